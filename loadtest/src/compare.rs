@@ -58,6 +58,8 @@ pub(crate) enum Group {
     Stall,
     /// What coding agents send: 150 KB with 30 tools and a long stream, over TLS on both sides.
     Agent,
+    /// Figure 3: the body of an agent's request in each API, with a short answer.
+    Apis,
 }
 
 /// Peers that are installed on demand.

@@ -21,6 +21,7 @@ use rustls::ClientConfig;
 use serde::Serialize;
 
 use crate::body;
+use crate::dialect::Dialect;
 use crate::histogram::Summary;
 use crate::interrupt;
 use crate::loopback::Target;
@@ -211,7 +212,7 @@ pub(crate) fn requests(
     let build = |variant: usize| {
         let (model, headers) = vary(variant);
         let body = body::chat_request(&model, stream, style.body_bytes, variant as u64 + 1);
-        request(target, stream, style.headers.iter().chain(&headers), &body)
+        request(target, "/chat/completions", stream, style.headers.iter().chain(&headers), &body)
     };
     (0..style.variants.max(1)).map(build).collect()
 }
@@ -219,19 +220,19 @@ pub(crate) fn requests(
 /// The requests that `agents` coding agents send to `target` in turn, each for `turns` turns.
 pub(crate) fn agent_requests(
     target: &Target,
-    model: &str,
+    (api, model): (Dialect, &str),
     headers: &[(String, String)],
     bytes: usize,
     (agents, turns): (usize, usize),
 ) -> Arc<[Bytes]> {
-    let each: Vec<_> = (0..agents).map(|agent| body::agent_requests(model, bytes, turns, agent as u64 + 1)).collect();
-    (0..turns).flat_map(|turn| each.iter().map(move |one| request(target, true, headers, &one[turn]))).collect()
+    let each: Vec<_> = (0..agents).map(|agent| body::agent_requests(api, model, bytes, turns, agent as u64 + 1)).collect();
+    (0..turns).flat_map(|turn| each.iter().map(move |one| request(target, &api.stream_path(model), true, headers, &one[turn]))).collect()
 }
 
 /// A whole request, head and body.
-fn request<'a>(target: &Target, stream: bool, headers: impl IntoIterator<Item = &'a (String, String)>, body: &[u8]) -> Bytes {
+fn request<'a>(target: &Target, path: &str, stream: bool, headers: impl IntoIterator<Item = &'a (String, String)>, body: &[u8]) -> Bytes {
     let mut request = format!(
-        "POST {}/chat/completions HTTP/1.1\r\nhost: {}:{}\r\nuser-agent: tidegate-loadtest\r\naccept: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n",
+        "POST {}{path} HTTP/1.1\r\nhost: {}:{}\r\nuser-agent: tidegate-loadtest\r\naccept: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n",
         target.path,
         target.host,
         target.address.port(),

@@ -9,6 +9,7 @@
 mod body;
 mod compare;
 mod console;
+mod dialect;
 mod floor;
 mod histogram;
 mod http1;

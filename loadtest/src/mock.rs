@@ -1,14 +1,14 @@
-//! The upstream: constant answers in three dialects, as cheap as they can be made.
+//! The upstream: constant answers in four dialects, as cheap as they can be made.
 //!
 //! It parses the head, finds the model name in the body and writes bytes that were prepared before. It must never be the
 //! bottleneck, so it checks nothing and allocates little. Not a fake provider for tests of behaviour; that is `provider-sim`.
 
 mod answers;
+mod http2;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::{Buf, Bytes, BytesMut};
@@ -17,14 +17,15 @@ use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, interval_at};
 use tokio_rustls::TlsAcceptor;
 
+use crate::dialect::Dialect;
 use crate::http1::{BodyReader, Framing, Head};
 use crate::scenario::{Scenario, Stream as Shape};
 use crate::sse::wall_micros;
 
-use answers::{Chunk, Dialect, Stream};
+use answers::{Chunk, Stream};
 
 /// Largest request body, bytes; the largest figure uses 1 MB.
 const LARGEST_BODY: usize = 64 * 1024 * 1024;
@@ -56,6 +57,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             let _ = match tls {
                 None => serve(stream, &prepared).await,
                 Some(tls) => match tls.accept(stream).await {
+                    Ok(stream) if stream.get_ref().1.alpn_protocol() == Some(b"h2") => http2::serve(stream, &prepared).await,
                     Ok(stream) => serve(stream, &prepared).await,
                     Err(_) => Ok(()),
                 },
@@ -73,7 +75,7 @@ fn tls_server(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
     let builder = builder.with_safe_default_protocol_versions()?.with_no_client_auth();
     let mut config = builder.with_single_cert(chain, key).context("use the certificate")?;
     config.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
@@ -187,30 +189,39 @@ fn scenario_of(body: &[u8]) -> Scenario {
 /// One write per chunk, as providers flush every event; the first leaves together with the head. Paced chunks carry the moment
 /// of sending.
 async fn write_stream<S: AsyncWrite + Unpin>(stream: &mut S, prepared: &Stream, shape: Shape) -> Result<()> {
-    let paced = shape.pace_ms > 0;
-    let pace = shape.pace().max(Duration::from_millis(1));
-    let mut ticks = interval_at(Instant::now() + pace, pace);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let mut chunk = prepared.chunk.clone();
-    let stamp = |chunk: &mut Chunk| {
-        if paced {
-            chunk.stamp(wall_micros());
-        }
-    };
-    stamp(&mut chunk);
+    let (mut pace, mut chunk) = (Pace::of(shape), prepared.chunk.clone());
+    pace.stamp(&mut chunk);
     let first = [&prepared.opening, chunk.bytes()].concat();
     send(stream, &first).await.context("write the first chunk")?;
     for _ in 1..shape.chunks {
-        if paced {
-            ticks.tick().await;
-        }
-        stamp(&mut chunk);
+        pace.wait().await;
+        pace.stamp(&mut chunk);
         send(stream, chunk.bytes()).await?;
     }
-    if paced {
-        ticks.tick().await;
-    }
+    pace.wait().await;
     send(stream, &prepared.closing).await
+}
+
+/// The clock of a stream; none if its chunks follow each other at once.
+struct Pace(Option<Interval>);
+
+impl Pace {
+    fn of(shape: Shape) -> Self {
+        Self((shape.pace_ms > 0).then(|| interval_at(Instant::now() + shape.pace(), shape.pace())))
+    }
+
+    fn stamp(&self, chunk: &mut Chunk) {
+        if self.0.is_some() {
+            chunk.stamp(wall_micros());
+        }
+    }
+
+    /// Waits until the next chunk is due. Chunks that are late follow at once.
+    async fn wait(&mut self) {
+        if let Some(ticks) = &mut self.0 {
+            ticks.tick().await;
+        }
+    }
 }
 
 /// Over TLS only a flush says that bytes have left.

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::fleet::{Contender, Kind};
 use super::measure::{AGENT, AGENT_BODY, AGENT_TURNS};
-use super::tidegate::{ANTHROPIC, GEMINI, SAME_DIALECT, TLS};
+use super::tidegate::{ANTHROPIC, GEMINI, HTTP2, RESPONSES, SAME_DIALECT, TLS};
+use crate::dialect::Dialect;
 use crate::load::{self, Plan, RequestStyle};
 use crate::scenario::Scenario;
 
@@ -21,10 +22,16 @@ pub(super) struct Case {
     /// Requests that are counted under callgrind: so many that the start and end of connections do not show.
     pub(super) requests: u64,
     tls: bool,
+    /// The API of the caller, if that is a coding agent.
+    agent: Option<Dialect>,
 }
 
 const fn case(name: &'static str, author: &'static str, scenario: Scenario, body: usize, requests: u64) -> Case {
-    Case { name, author, scenario, body, requests, tls: false }
+    Case { name, author, scenario, body, requests, tls: false, agent: None }
+}
+
+const fn agent(name: &'static str, api: Dialect, author: &'static str) -> Case {
+    Case { agent: Some(api), ..case(name, author, STREAM, AGENT_BODY, 40) }
 }
 
 const STREAM: Scenario = Scenario::sse(100, 0);
@@ -43,7 +50,14 @@ pub(super) const CASES: &[Case] = &[
     case("sse-100-anthropic", ANTHROPIC, STREAM, 2_000, 150),
     case("json-gemini", GEMINI, Scenario::Json, 2_000, 800),
     case("sse-100-gemini", GEMINI, STREAM, 2_000, 150),
-    Case { tls: true, ..case("agent", TLS, AGENT, AGENT_BODY, 12) },
+    Case { tls: true, scenario: AGENT, requests: 12, ..agent("agent", Dialect::Openai, TLS) },
+    Case { tls: true, scenario: AGENT, requests: 12, ..agent("agent-http2", Dialect::Openai, HTTP2) },
+    agent("agent-chat", Dialect::Openai, SAME_DIALECT),
+    agent("agent-messages", Dialect::Anthropic, ANTHROPIC),
+    agent("agent-responses", Dialect::Responses, RESPONSES),
+    agent("agent-gemini", Dialect::Gemini, GEMINI),
+    agent("agent-chat-to-messages", Dialect::Openai, ANTHROPIC),
+    agent("agent-messages-to-chat", Dialect::Anthropic, SAME_DIALECT),
 ];
 
 /// Longest time for one case.
@@ -62,11 +76,13 @@ impl Case {
         let style = RequestStyle { headers: one.headers.clone(), body_bytes: self.body, variants: VARIANTS };
         let requests = load::requests(&one.plain, self.scenario, &style, |_| (format!("{author}/{}", self.scenario), Vec::new()));
         let plan = plan_of(one, self.scenario, requests);
-        if self.scenario == AGENT {
-            // Streams take long, so many of them run at the same time.
-            let target = one.secure_through.clone()?;
-            let requests = load::agent_requests(&target, &format!("{}/{AGENT}", self.author), &one.headers, self.body, AGENT_TURNS);
-            return Some(Plan { target, tls: Some(Arc::clone(tls)), requests, connections: AGENTS, ..plan });
+        if let Some(api) = self.agent {
+            let target = if self.tls { one.secure_through.clone()? } else { one.plain.clone() };
+            let model = format!("{}/{}", self.author, self.scenario);
+            let requests = load::agent_requests(&target, (api, &model), &one.headers, self.body, AGENT_TURNS);
+            // Paced streams take long, so many of them run at the same time.
+            let connections = if self.scenario == AGENT { AGENTS } else { CONNECTIONS };
+            return Some(Plan { target, tls: self.tls.then(|| Arc::clone(tls)), requests, connections, ..plan });
         }
         match self.tls {
             true => Some(Plan { target: one.secure.clone()?, tls: Some(Arc::clone(tls)), ..plan }),

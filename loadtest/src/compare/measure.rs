@@ -12,9 +12,10 @@ use rustls::ClientConfig;
 
 use super::fleet::{Contender, Kind, LaunchContext, Size};
 use super::results::{Results, Sample};
-use super::tidegate::{ANTHROPIC, ENDPOINTS_PER_MODEL, GEMINI, SAME_DIALECT, TLS, extra_model, key};
+use super::tidegate::{ANTHROPIC, ENDPOINTS_PER_MODEL, GEMINI, HTTP2, RESPONSES, SAME_DIALECT, TLS, extra_model, key};
 use super::{Arguments, Group};
 use crate::console;
+use crate::dialect::Dialect;
 use crate::histogram::Summary;
 use crate::interrupt;
 use crate::load::{self, Measurement, Plan, RequestStyle, Shape};
@@ -42,6 +43,15 @@ const FRONTIER_STEPS: &[f64] = &[0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 0.9, 1.0];
 const HOLD_STEPS: &[(u32, &[usize])] = &[(5, &[100, 200, 400, 800]), (20, &[500, 1_000, 2_000, 4_000])];
 /// Body sizes of figure 3.
 pub(crate) const BODIES: &[(&str, usize)] = &[("2k", 2_000), ("20k", 20_000), ("200k", 200_000), ("1m", 1_000_000)];
+/// The APIs of agents in figure 3: a name, what the agent speaks, and the author of the model that it asks for.
+pub(crate) const APIS: [(&str, Dialect, &str); 6] = [
+    ("chat", Dialect::Openai, SAME_DIALECT),
+    ("messages", Dialect::Anthropic, ANTHROPIC),
+    ("responses", Dialect::Responses, RESPONSES),
+    ("gemini", Dialect::Gemini, GEMINI),
+    ("chat-to-messages", Dialect::Openai, ANTHROPIC),
+    ("messages-to-chat", Dialect::Anthropic, SAME_DIALECT),
+];
 /// Sequential requests of the stall figure (G13).
 const SEQUENTIAL: u64 = 1_000;
 /// Open streams of the memory figure.
@@ -113,6 +123,7 @@ impl Bench<'_> {
             Group::Scale => self.scale(),
             Group::Stall => self.stall(),
             Group::Agent => self.agent(),
+            Group::Apis => self.apis(),
         }
     }
 
@@ -361,24 +372,43 @@ impl Bench<'_> {
     /// Long conversations with tools, each nearly the same as the one before; TLS from the caller and to the upstream; long streams.
     fn agent(&mut self) -> Result<()> {
         let length = AGENT.stream().map_or(Duration::ZERO, |stream| stream.pace() * stream.chunks);
-        self.turns(
-            AGENT_FIGURE,
-            |one| one.secure_through.is_some(),
-            |bench, one| {
-                let target = one.secure_through.clone().context("the contender does not speak TLS to its upstream")?;
-                Ok(Plan {
-                    tls: target.tls.then(|| Arc::clone(&bench.tls)),
-                    requests: load::agent_requests(&target, &format!("{TLS}/{AGENT}"), &one.headers, AGENT_BODY, AGENT_TURNS),
+        let mut rows: Vec<_> = self.contenders.iter().map(|one| (one, TLS, one.name.clone())).collect();
+        let tidegate = self.contenders.iter().find(|one| one.kind == Kind::Tidegate);
+        rows.extend(tidegate.map(|one| (one, HTTP2, format!("{}, HTTP/2 upstream", one.name))));
+        for round in 1..=self.arguments.rounds {
+            for (one, author, name) in &rows {
+                let Some(target) = one.secure_through.clone() else { continue };
+                let model = format!("{author}/{AGENT}");
+                let plan = Plan {
+                    tls: target.tls.then(|| Arc::clone(&self.tls)),
+                    requests: load::agent_requests(&target, (Dialect::Openai, &model), &one.headers, AGENT_BODY, AGENT_TURNS),
                     target,
                     connections: if one.kind == Kind::Litellm { AGENTS_OF_LITELLM } else { AGENTS },
                     requests_per_connection: Some(AGENT_REQUESTS_PER_CONNECTION),
                     // The ramp takes as long as a stream, so that starts and ends are spread evenly.
                     warm_up: length * 2,
-                    window: bench.window().max(length),
-                    ..bench.plan(one, AGENT)
-                })
-            },
-        )
+                    window: self.window().max(length),
+                    ..self.plan(one, AGENT)
+                };
+                let measured = self.run(&format!("agent, {author}, round {round}"), one, &plan)?;
+                let (scenario, metrics) = (AGENT_FIGURE.to_owned(), figures(&measured, AGENT));
+                self.results.push(Sample { scenario, round, contender: name.clone(), metrics, error: measured.first_error });
+            }
+        }
+        Ok(())
+    }
+
+    /// What it costs to read the body of an agent's request; the floor relays the same bytes.
+    fn apis(&mut self) -> Result<()> {
+        let who = |one: &Contender| matches!(one.kind, Kind::Tidegate | Kind::Floor | Kind::External);
+        for (name, api, author) in APIS {
+            self.turns(&format!("apis/{name}"), who, |bench, one| {
+                let model = format!("{author}/{ONE_CHUNK}");
+                let requests = load::agent_requests(&one.plain, (api, &model), &one.headers, AGENT_BODY, (VARIANTS, 2));
+                Ok(Plan { connections: 16, requests, ..bench.plan(one, ONE_CHUNK) })
+            })?;
+        }
+        Ok(())
     }
 
     /// Measures every chosen contender in turn, round after round.

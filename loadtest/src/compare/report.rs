@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::measure::{AGENT_FIGURE, BODIES, FRONTIER_LIMITS, ONE_EACH, SAME_TRAFFIC, SIZES, SPREAD_TRAFFIC, sized};
+use super::measure::{AGENT_FIGURE, APIS, BODIES, FRONTIER_LIMITS, ONE_EACH, SAME_TRAFFIC, SIZES, SPREAD_TRAFFIC, sized};
 use super::results::{Results, Spread};
 use super::verdict::Verdict;
 
@@ -97,6 +97,7 @@ fn tables() -> Vec<Table> {
             "translated/",
             by_case("translated", &["anthropic-json", "anthropic-sse", "gemini-json", "gemini-sse"]),
         ),
+        Table::new("3c. CPU by the API of an agent: 150 KB with 30 tools, and one piece", "apis/", by_case("apis", &APIS.map(|api| api.0))),
         Table::new(
             "4a. Streams of 100 chunks without pauses, 16 connections",
             "sse/unpaced",

@@ -16,8 +16,12 @@ pub(crate) const SAME_DIALECT: &str = "bench";
 pub(crate) const ANTHROPIC: &str = "bench-anthropic";
 /// Author of the models whose upstream speaks Gemini.
 pub(crate) const GEMINI: &str = "bench-gemini";
-/// Author of the models whose upstream speaks the caller's dialect over TLS.
+/// Author of the models whose upstream speaks OpenAI's Responses API.
+pub(crate) const RESPONSES: &str = "bench-responses";
+/// Author of the models whose upstream speaks the caller's dialect over TLS, with HTTP/1.1 as it does with the other contenders.
 pub(crate) const TLS: &str = "bench-tls";
+/// The same with HTTP/2.
+pub(crate) const HTTP2: &str = "bench-http2";
 
 /// Endpoints of each model.
 pub(crate) const ENDPOINTS_PER_MODEL: usize = 3;
@@ -100,7 +104,9 @@ pub(crate) fn config(setup: &Setup<'_>) -> String {
         (SAME_DIALECT, "openai-chat", format!("{plain}/v1")),
         (ANTHROPIC, "anthropic-messages", plain.clone()),
         (GEMINI, "gemini", format!("{plain}/v1beta")),
+        (RESPONSES, "openai-responses", format!("{plain}/v1")),
         (TLS, "openai-chat", format!("{secure}/v1")),
+        (HTTP2, "openai-chat", format!("{secure}/v1")),
     ];
     let authors = if setup.all_authors { authors } else { &authors[..1] };
     for (author, dialect, base_url) in authors {
@@ -108,7 +114,14 @@ pub(crate) fn config(setup: &Setup<'_>) -> String {
             line(2, &format!("{author}-{number}:"));
             line(4, &format!("dialect: {dialect}"));
             line(4, &format!("base_url: \"{base_url}\""));
-            if *author == TLS {
+            // As at the real vendors, so that the history of an agent is looked through for what they refuse.
+            match *dialect {
+                "openai-chat" => line(4, "quirks: { call_ids: at-most-forty, message_rejects: [reasoning, cache_control] }"),
+                "gemini" => line(4, "quirks: { signs_calls: true }"),
+                _ => {}
+            }
+            if base_url.starts_with("https:") {
+                line(4, if *author == HTTP2 { "http: http2" } else { "http: http1" });
                 line(4, &format!("tls: {{ extra_roots: [{}], only_extra_roots: true }}", quoted(&certificate.cert)));
             }
             line(4, &format!("credentials: [\"env:{UPSTREAM_KEY_VARIABLE}\"]"));
@@ -193,9 +206,9 @@ mod tests {
     #[test]
     fn each_model_has_three_endpoints_at_three_providers() {
         let text = setup(10, 0);
-        assert_eq!(text.matches("base_url:").count(), 12);
-        assert_eq!(text.matches("base_url: \"https://127.0.0.1:5/v1\"").count(), ENDPOINTS_PER_MODEL);
-        assert_eq!(text.matches("- { provider:").count(), 2 * 4 * ENDPOINTS_PER_MODEL);
+        assert_eq!(text.matches("base_url:").count(), 6 * ENDPOINTS_PER_MODEL);
+        assert_eq!(text.matches("base_url: \"https://127.0.0.1:5/v1\"").count(), 2 * ENDPOINTS_PER_MODEL);
+        assert_eq!(text.matches("- { provider:").count(), 2 * 6 * ENDPOINTS_PER_MODEL);
         assert_eq!(text.matches("digest:").count(), 10);
         assert!(text.contains("  bench-gemini/sse-100-0: {}\n"), "{text}");
     }

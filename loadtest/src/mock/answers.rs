@@ -4,34 +4,8 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 
-use crate::scenario::Scenario;
+use crate::dialect::Dialect;
 use crate::sse::{STAMP_DIGITS, STAMP_MARK, write_stamp};
-
-/// The API shape that a path asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Dialect {
-    /// `…/chat/completions`, and every other path.
-    Openai,
-    /// `…/messages`.
-    Anthropic,
-    /// `…/models/<model>:generateContent` and `:streamGenerateContent`.
-    Gemini,
-}
-
-impl Dialect {
-    /// In the order of their discriminants.
-    pub(crate) const ALL: [Self; 3] = [Self::Openai, Self::Anthropic, Self::Gemini];
-
-    /// The dialect of a path, and the scenario when the path holds the model.
-    pub(crate) fn of_path(path: &str) -> (Self, Option<Scenario>) {
-        let path = path.split('?').next().unwrap_or(path);
-        if let Some((models, _)) = path.rsplit_once(':') {
-            let model = models.rsplit("models/").next().unwrap_or(models).replace("%2F", "/");
-            return (Self::Gemini, Some(Scenario::of_model(&model)));
-        }
-        if path.ends_with("/messages") { (Self::Anthropic, None) } else { (Self::Openai, None) }
-    }
-}
 
 /// A whole JSON response.
 pub(crate) fn json(dialect: Dialect) -> Bytes {
@@ -76,6 +50,12 @@ impl Chunk {
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
+
+    /// The event without its framing.
+    pub(crate) fn event(&self) -> &[u8] {
+        let start = memchr::memchr(b'\n', &self.bytes).map_or(0, |at| at + 1);
+        &self.bytes[start..self.bytes.len() - b"\r\n".len()]
+    }
 }
 
 impl Stream {
@@ -101,7 +81,7 @@ fn framed(event: &str) -> String {
 }
 
 /// Events before the content, one content event, events after it.
-fn events(dialect: Dialect) -> (&'static [&'static str], &'static str, &'static [&'static str]) {
+pub(super) fn events(dialect: Dialect) -> (&'static [&'static str], &'static str, &'static [&'static str]) {
     match dialect {
         Dialect::Openai => (
             &[
@@ -126,6 +106,16 @@ fn events(dialect: Dialect) -> (&'static [&'static str], &'static str, &'static 
                 "event: message_stop\ndata: {\"type\":\"message_stop\"}\n\n",
             ],
         ),
+        Dialect::Responses => (
+            &[
+                "event: response.created\ndata: {\"type\":\"response.created\",\"response\":{\"id\":\"resp_68af4030592c81938ec0a5fbab4a3e9f\",\"object\":\"response\",\"created_at\":1764567890,\"status\":\"in_progress\",\"model\":\"mock\",\"output\":[]}}\n\n",
+                "event: response.output_item.added\ndata: {\"type\":\"response.output_item.added\",\"output_index\":0,\"item\":{\"type\":\"message\",\"id\":\"msg_68af\",\"status\":\"in_progress\",\"role\":\"assistant\",\"content\":[]}}\n\n",
+            ],
+            "event: response.output_text.delta\ndata: {\"type\":\"response.output_text.delta\",\"item_id\":\"msg_68af\",\"output_index\":0,\"content_index\":0,\"delta\":\" tide @0000000000000000\",\"logprobs\":[]}\n\n",
+            &[
+                "event: response.completed\ndata: {\"type\":\"response.completed\",\"response\":{\"id\":\"resp_68af4030592c81938ec0a5fbab4a3e9f\",\"object\":\"response\",\"created_at\":1764567890,\"status\":\"completed\",\"model\":\"mock\",\"output\":[{\"type\":\"message\",\"id\":\"msg_68af\",\"status\":\"completed\",\"role\":\"assistant\",\"content\":[{\"type\":\"output_text\",\"text\":\" tide\",\"annotations\":[]}]}],\"usage\":{\"input_tokens\":420,\"output_tokens\":100,\"total_tokens\":520}}}\n\n",
+            ],
+        ),
         Dialect::Gemini => (
             &[],
             "data: {\"candidates\":[{\"content\":{\"parts\":[{\"text\":\" tide @0000000000000000\"}],\"role\":\"model\"},\"index\":0}],\"usageMetadata\":{\"promptTokenCount\":420,\"candidatesTokenCount\":10,\"totalTokenCount\":430},\"modelVersion\":\"mock\"}\n\n",
@@ -137,7 +127,7 @@ fn events(dialect: Dialect) -> (&'static [&'static str], &'static str, &'static 
 }
 
 /// A JSON answer of about 0.6 KB.
-fn json_answer(dialect: Dialect) -> String {
+pub(super) fn json_answer(dialect: Dialect) -> String {
     let text = "The gate opens while the river runs out and shuts by itself when the tide turns, so the fields behind it stay dry.";
     match dialect {
         Dialect::Openai => format!(
@@ -145,6 +135,9 @@ fn json_answer(dialect: Dialect) -> String {
         ),
         Dialect::Anthropic => format!(
             "{{\"id\":\"msg_01XFDUDYJgAACzvnptvVoYEL\",\"type\":\"message\",\"role\":\"assistant\",\"model\":\"mock\",\"content\":[{{\"type\":\"text\",\"text\":\"{text}\"}}],\"stop_reason\":\"end_turn\",\"stop_sequence\":null,\"usage\":{{\"input_tokens\":420,\"cache_creation_input_tokens\":0,\"cache_read_input_tokens\":0,\"output_tokens\":26,\"service_tier\":\"standard\"}}}}"
+        ),
+        Dialect::Responses => format!(
+            "{{\"id\":\"resp_68af4030592c81938ec0a5fbab4a3e9f\",\"object\":\"response\",\"created_at\":1764567890,\"status\":\"completed\",\"model\":\"mock\",\"output\":[{{\"type\":\"message\",\"id\":\"msg_68af\",\"status\":\"completed\",\"role\":\"assistant\",\"content\":[{{\"type\":\"output_text\",\"text\":\"{text}\",\"annotations\":[]}}]}}],\"usage\":{{\"input_tokens\":420,\"output_tokens\":26,\"total_tokens\":446}}}}"
         ),
         Dialect::Gemini => format!(
             "{{\"candidates\":[{{\"content\":{{\"parts\":[{{\"text\":\"{text}\"}}],\"role\":\"model\"}},\"finishReason\":\"STOP\",\"index\":0,\"avgLogprobs\":-0.07}}],\"usageMetadata\":{{\"promptTokenCount\":420,\"candidatesTokenCount\":26,\"totalTokenCount\":446,\"promptTokensDetails\":[{{\"modality\":\"TEXT\",\"tokenCount\":420}}]}},\"modelVersion\":\"mock\",\"responseId\":\"mLGHaf3oDLSf\"}}"
@@ -192,13 +185,5 @@ mod tests {
                 assert!(data == "[DONE]" || serde_json::from_str::<serde_json::Value>(data).is_ok(), "{event}");
             }
         }
-    }
-
-    #[test]
-    fn paths_choose_the_dialect() {
-        assert_eq!(Dialect::of_path("/v1/chat/completions"), (Dialect::Openai, None));
-        assert_eq!(Dialect::of_path("/anthropic/v1/messages?beta=true"), (Dialect::Anthropic, None));
-        let gemini = Dialect::of_path("/v1beta/models/bench/sse-4-5:streamGenerateContent?alt=sse");
-        assert_eq!(gemini, (Dialect::Gemini, Some(Scenario::sse(4, 5))));
     }
 }
