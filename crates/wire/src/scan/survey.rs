@@ -106,12 +106,13 @@ impl<'a> Survey<'a> {
         let document = self.bytes;
         let mut at = self.end;
         for words in self.window.as_chunks_mut::<GROUP>().0 {
-            let mut filled = [b' '; TEXT];
+            let mut filled;
             let text = match at.checked_sub(BLOCK).and_then(|from| document.get(from..)?.first_chunk()) {
                 Some(text) => text,
                 None => {
                     // This is the first or the last text of the document. It is filled up with spaces, which are ASCII and have no special
                     // meaning.
+                    filled = [b' '; TEXT];
                     let before = at.min(BLOCK);
                     let here = document.get(at - before..).unwrap_or_default();
                     let here = here.get(..before + TEXT - BLOCK).unwrap_or(here);
@@ -121,16 +122,21 @@ impl<'a> Survey<'a> {
             };
             // Beyond the end, and not only up to it; see `advance`.
             let blocks = ((document.len() - at) / BLOCK + 1).min(GROUP);
-            let (foreign, backslashes) = note(simd, text, &mut words[..blocks]);
-            // The processor cannot predict where escape sequences and characters above ASCII are, but most groups have none at all. So there is
-            // one branch per group.
-            if backslashes | self.escaped != 0 {
-                self.escaped = check_escapes(simd, document, at, text, &mut words[..blocks], self.escaped)?;
+            let (words, mut rare) = (&mut words[..blocks], [0; GROUP]);
+            // Text with characters above ASCII usually goes on so. Its encoding is then checked in the same loop, which is a tenth faster.
+            let found = match self.foreign {
+                true => note::<S, true>(simd, text, words, &mut rare, &mut self.escaped),
+                false => note::<S, false>(simd, text, words, &mut rare, &mut self.escaped),
+            };
+            // The processor cannot predict where rare escape sequences and characters above ASCII are, but most groups have none at all. So there
+            // is one branch per group.
+            if found.rare {
+                check_letters(document, at, &rare)?;
             }
-            if (foreign || self.foreign) && !is_encoded(simd, text, blocks) {
+            if found.mistakes || (found.foreign && !self.foreign && !is_encoded(simd, text, blocks)) {
                 wrong_encoding(document)?;
             }
-            self.foreign = foreign;
+            self.foreign = found.foreign;
             at += blocks * BLOCK;
             if at > document.len() {
                 break;
@@ -140,20 +146,39 @@ impl<'a> Survey<'a> {
     }
 }
 
-/// Notes ends and backslashes in `words`. Returns whether there are bytes above ASCII, and the backslashes.
+/// What a group of blocks has.
+struct Found {
+    /// Escaped letters that are not among the [`USUAL_LETTERS`].
+    rare: bool,
+    /// Bytes above ASCII.
+    foreign: bool,
+    /// Mistakes in the encoding, if that was checked.
+    mistakes: bool,
+}
+
+/// Notes ends and backslashes in `words`, and the letters of rare escape sequences in `rare`.
+///
+/// Each block needs the `carry` of the one before. Keep it so: if blocks are independent, LLVM 22 vectorises this loop a second time for AVX2, byte
+/// by byte, and it takes five times as long.
 #[inline(always)]
-fn note<S: Simd>(simd: S, text: &[u8; TEXT], words: &mut [Word]) -> (bool, u64) {
-    let (mut union, mut all) = (u8x64::splat(simd, 0), 0);
-    for (word, block) in words.iter_mut().zip(&text.as_chunks::<BLOCK>().0[1..]) {
-        let bytes = u8x64::from_slice(simd, block);
+fn note<S: Simd, const ENCODING: bool>(simd: S, text: &[u8; TEXT], words: &mut [Word], rare: &mut [u64; GROUP], carry: &mut u64) -> Found {
+    let (mut any_rare, mut union, mut mistakes) = (0, u8x64::splat(simd, 0), u8x64::splat(simd, 0));
+    for ((word, rare), blocks) in words.iter_mut().zip(rare).zip(text.as_chunks::<BLOCK>().0.array_windows()) {
+        if ENCODING {
+            mistakes |= encoding::mistakes(simd, blocks);
+        }
+        let bytes = u8x64::from_slice(simd, &blocks[1]);
         union |= bytes;
         // The XOR turns a quote into a space and a space into a quote. So exactly the quotes and the control characters are now at most a space.
         let ends = (bytes ^ (b'"' ^ b' ')).simd_le(b' ').to_bitmask();
         let backslashes = bytes.simd_eq(b'\\').to_bitmask();
-        *word = Word { ends, backslashes };
-        all |= backslashes;
+        let usual = look_up(simd, &USUAL_LETTERS, bytes.max(AFTER_QUOTE) & 0x0F).simd_eq(bytes).to_bitmask();
+        let escaped = escaped(backslashes, carry);
+        *word = Word { ends: ends & !escaped, backslashes };
+        *rare = escaped & !usual;
+        any_rare |= *rare;
     }
-    (union.simd_ge(0x80).any_true(), all)
+    Found { rare: any_rare != 0, foreign: union.simd_ge(0x80).any_true(), mistakes: !mistakes.simd_eq(0).all_true() }
 }
 
 /// Bytes after an odd number of backslashes, which are the escaped ones. An addition carries through each run of backslashes and so finds its end
@@ -170,34 +195,6 @@ fn escaped(backslashes: u64, carry: &mut u64) -> u64 {
     (EVEN ^ (through << 1)) & follows
 }
 
-/// Removes escaped quotes from the ends in `words`, and checks the escape sequences in `text`, which begins at `begin`. `carry` is 1 if the first
-/// byte is escaped; the result is 1 if the byte after the text is.
-#[inline(always)]
-fn check_escapes<S: Simd>(
-    simd: S,
-    document: &[u8],
-    begin: usize,
-    text: &[u8; TEXT],
-    words: &mut [Word],
-    mut carry: u64,
-) -> Result<u64, ScanError> {
-    let (mut letters, mut any) = ([0; GROUP], 0);
-    for ((word, block), letters) in words.iter_mut().zip(&text.as_chunks::<BLOCK>().0[1..]).zip(&mut letters) {
-        let escaped = escaped(word.backslashes, &mut carry);
-        word.ends &= !escaped;
-        let (high, low) = nibbles(u8x64::from_slice(simd, block));
-        // `known` is 0 for a letter that JSON does not allow here, and has its top bit set for `u`, which needs a further check. After subtracting
-        // 1, both are the largest values.
-        let known = look_up(simd, &ESCAPES_HIGH, high) & look_up(simd, &ESCAPES_LOW, low);
-        *letters = (known - 1).simd_ge(UNICODE - 1).to_bitmask() & escaped;
-        any |= *letters;
-    }
-    if any != 0 {
-        check_letters(document, begin, &letters)?;
-    }
-    Ok(carry)
-}
-
 /// Checks the escape sequences whose letters are marked; there is one word for each block from `begin` on.
 #[inline(never)]
 fn check_letters(document: &[u8], begin: usize, letters: &[u64; GROUP]) -> Result<(), ScanError> {
@@ -211,6 +208,7 @@ fn check_each(document: &[u8], start: usize, mut letters: u64) -> Result<(), Sca
         letters &= letters - 1;
         let good = match document.get(at) {
             Some(b'u') => document.get(at + 1..at + 5).is_some_and(|hex| hex.iter().all(u8::is_ascii_hexdigit)),
+            Some(b'b') => true,
             // The document ends with a backslash. So its string has no end, which is reported elsewhere.
             None => true,
             Some(_) => false,
@@ -226,12 +224,8 @@ fn check_each(document: &[u8], start: usize, mut letters: u64) -> Result<(), Sca
 #[inline(always)]
 fn is_encoded<S: Simd>(simd: S, text: &[u8; TEXT], blocks: usize) -> bool {
     let mut mistakes = u8x64::splat(simd, 0);
-    let [before, text @ ..] = text.as_chunks::<BLOCK>().0 else { return true };
-    let mut before = u8x64::from_slice(simd, before);
-    for block in text.iter().take(blocks) {
-        let block = u8x64::from_slice(simd, block);
-        mistakes |= encoding::mistakes(simd, before, block);
-        before = block;
+    for blocks in text.as_chunks::<BLOCK>().0.array_windows().take(blocks) {
+        mistakes |= encoding::mistakes(simd, blocks);
     }
     mistakes.simd_eq(0).all_true()
 }
@@ -249,30 +243,18 @@ fn look_up<S: Simd>(simd: S, table: &[u8; 16], halves: u8x64<S>) -> u8x64<S> {
     u8x64::block_splat(u8x16::from_slice(simd, table)).swizzle_dyn_within_blocks(halves)
 }
 
-/// The upper and the lower half of each byte.
-#[inline(always)]
-fn nibbles<S: Simd>(bytes: u8x64<S>) -> (u8x64<S>, u8x64<S>) {
-    (bytes >> 4, bytes & 0x0F)
-}
-
-/// The letters allowed after a backslash, `"\\/bfnrtu`. Each table is indexed by one half of a letter: the letter is allowed if both entries share
-/// a bit.
-const ESCAPES_HIGH: [u8; 16] = {
-    let mut table = [0; 16];
-    (table[0x2], table[0x5], table[0x6], table[0x7]) = (1, 2, 4, 8 | UNICODE);
-    table
-};
-const ESCAPES_LOW: [u8; 16] = {
-    let (letters, mut table, mut at) = (b"\"\\/bfnrt", [0; 16], 0);
+/// The letters that may follow a backslash, but for `b` and `u`, each at the lower half of its byte. The quote has the same half as `r`, so it
+/// stands at that of [`AFTER_QUOTE`].
+const USUAL_LETTERS: [u8; 16] = {
+    let (letters, mut table, mut at) = (b"\\/fnrt", [0; 16], 0);
     while at < letters.len() {
-        table[(letters[at] & 0x0F) as usize] |= ESCAPES_HIGH[(letters[at] >> 4) as usize] & !UNICODE;
+        table[(letters[at] & 0x0F) as usize] = letters[at];
         at += 1;
     }
-    table[(b'u' & 0x0F) as usize] |= UNICODE;
+    table[(AFTER_QUOTE & 0x0F) as usize] = b'"';
     table
 };
-/// The bit that only `u` has.
-const UNICODE: u8 = 0x80;
+const AFTER_QUOTE: u8 = b'"' + 1;
 
 /// Number of bytes for which one word has bits.
 const BLOCK: usize = 64;
@@ -363,6 +345,14 @@ mod tests {
             }
             let expected = std::str::from_utf8(&bytes).map_err(|error| error.valid_up_to()).map(drop);
             prop_assert_eq!(whole(&bytes).map_err(|error| error.at), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_letters_of_json_may_follow_a_backslash() {
+        for letter in 0..=u8::MAX {
+            let text = [b'\\', letter, b'0', b'0', b'0', b'0'];
+            assert_eq!(whole(&text).is_ok(), b"\"\\/bfnrtu".contains(&letter), "{letter:02x}");
         }
     }
 

@@ -6,7 +6,7 @@
 
 use fearless_simd::{prelude::*, u8x64};
 
-use super::{BLOCK, look_up, nibbles};
+use super::{BLOCK, look_up};
 
 /// A lead byte is not followed by a continuation byte.
 const TOO_SHORT: u8 = 1 << 0;
@@ -63,15 +63,19 @@ const SECOND_HIGH: [u8; 16] = {
     table
 };
 
-/// Not all zero if a byte of `block` must not follow the bytes before it. `before` is the block before this one.
+/// Not all zero if a byte of the second of two `blocks` must not follow the bytes before it.
 #[inline(always)]
-pub(super) fn mistakes<S: Simd>(simd: S, before: u8x64<S>, block: u8x64<S>) -> u8x64<S> {
-    let (first_high, first_low) = nibbles(before.slide::<{ BLOCK - 1 }>(block));
-    let (second_high, _) = nibbles(block);
-    let first = look_up(simd, &FIRST_HIGH, first_high) & look_up(simd, &FIRST_LOW, first_low);
-    let wrong = first & look_up(simd, &SECOND_HIGH, second_high);
+pub(super) fn mistakes<S: Simd>(simd: S, blocks: &[[u8; BLOCK]; 2]) -> u8x64<S> {
+    let (first, second) = (earlier(simd, blocks, 1), earlier(simd, blocks, 0));
+    let wrong = look_up(simd, &FIRST_HIGH, first >> 4) & look_up(simd, &FIRST_LOW, first & 0x0F) & look_up(simd, &SECOND_HIGH, second >> 4);
     // The top bit is set if the lead byte two or three bytes earlier needs this continuation byte: E0 and more, F0 and more.
-    let third = before.slide::<{ BLOCK - 2 }>(block).saturating_sub(u8x64::splat(simd, 0xE0 - 0x80));
-    let fourth = before.slide::<{ BLOCK - 3 }>(block).saturating_sub(u8x64::splat(simd, 0xF0 - 0x80));
+    let third = earlier(simd, blocks, 2).saturating_sub(u8x64::splat(simd, 0xE0 - 0x80));
+    let fourth = earlier(simd, blocks, 3).saturating_sub(u8x64::splat(simd, 0xF0 - 0x80));
     wrong ^ ((third | fourth) & TWO_CONTINUATIONS)
+}
+
+/// For each byte of the second block, the one that stands `by` bytes before it. Loading them again costs less than shifting a vector.
+#[inline(always)]
+fn earlier<S: Simd>(simd: S, blocks: &[[u8; BLOCK]; 2], by: usize) -> u8x64<S> {
+    u8x64::from_slice(simd, &blocks.as_flattened()[BLOCK - by..][..BLOCK])
 }
