@@ -28,6 +28,9 @@ fuzz_target!(|body: &[u8]| {
         serde_json::from_slice::<IgnoredAny>(body).expect("a body that is accepted is JSON for everybody");
         serde_json::from_slice::<IgnoredAny>(call.body()).expect("as a chat completion it is JSON too");
         assert_eq!((call.api(), call.as_sent().as_ref()), (api, body));
+        // Only a long body has an outline, which must change nothing.
+        let long = api.read([body, &[b' '; 4096]].concat().into(), &ReadLimits::default()).expect("white space may follow");
+        assert_eq!(long.body(), call.body());
         for (dialect, provider, model) in UPSTREAMS {
             ask(&call, body, dialect, provider, model);
         }

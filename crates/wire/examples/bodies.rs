@@ -1,9 +1,9 @@
-//! What reading a request body costs, by size and by what is in it.
+//! What reading a request body costs, by size, by what is in it, and by the APIs of caller and provider.
 //!
 //! ```sh
 //! cargo run --release --workspace --example bodies              # microseconds per body, the least of many
 //! cargo run --release --workspace --example bodies -- chat 1m   # cases whose name holds all of these words
-//! valgrind --tool=callgrind --toggle-collect='*ChatCall*::read' target/release/examples/bodies once chat 1m
+//! valgrind --tool=callgrind --toggle-collect='bodies::read' target/release/examples/bodies once chat 1m
 //! ```
 //!
 //! The clock of a busy machine is a rough guide; `once` reads each body a single time, for a tool that counts instructions.
@@ -15,52 +15,85 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tidegate_wire::{ChatCall, Dialect, ProviderCatalog, ReadLimits, Target, encode};
+use tidegate_wire::{Api, Dialect, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, Target, UpstreamRequest, encode};
 
 fn main() {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
     let once = words.iter().position(|word| word == "once").map(|at| words.remove(at)).is_some();
-    for (kind, content) in KINDS {
+    let measure = |kind: &str, from: Api, to: &Vendor, content: &dyn Fn(usize) -> Bytes| {
         for (size, bytes) in SIZES {
             let name = format!("{kind} {size}");
             if !words.iter().all(|word| name.split(' ').any(|part| part == word)) {
                 continue;
             }
-            let body = Bytes::from(content(*bytes));
-            read(&body);
+            let body = content(*bytes);
+            read(&body, from, to);
             if once {
                 continue;
             }
-            let least = (0..200).map(|_| timed(&body)).min().unwrap_or_default();
+            let least = (0..200).map(|_| timed(&body, from, to)).min().unwrap_or_default();
             let rate = body.len() as f64 / least.as_nanos().max(1) as f64;
-            println!("{name:<16} {:>9} bytes {:>9.1} µs {rate:>7.2} GB/s", body.len(), least.as_nanos() as f64 / 1e3);
+            println!("{name:<40} {:>9} bytes {:>9.1} µs {rate:>7.2} GB/s", body.len(), least.as_nanos() as f64 / 1e3);
+        }
+    };
+    let vendors = [
+        Vendor::new(Api::Chat, "openai", "openai/gpt-4.1"),
+        Vendor::new(Api::Responses, "openai", "openai/gpt-5"),
+        Vendor::new(Api::Messages, "anthropic", "anthropic/claude-sonnet-4.5"),
+        Vendor::new(Api::Gemini, "google-ai-studio", "google/gemini-3-pro-preview"),
+    ];
+    for (kind, content) in KINDS {
+        measure(kind, Api::Chat, &vendors[0], &|bytes| content(bytes).into());
+    }
+    for (kind, content) in KINDS_OF_EVERY_API {
+        for from in &vendors {
+            // What a vendor of that API is sent is also what a caller of that API sends.
+            let content = |bytes| read(&content(bytes).into(), Api::Chat, from).body.concat().into();
+            for to in &vendors {
+                measure(&format!("{kind} from-{} to-{}", from.api.as_str(), to.api.as_str()), from.api, to, &content);
+            }
         }
     }
 }
 
-fn timed(body: &Bytes) -> Duration {
+/// A model of the shipped catalogue at its vendor.
+struct Vendor {
+    api: Api,
+    provider: &'static ProviderInfo,
+    quirks: Quirks,
+}
+
+impl Vendor {
+    fn new(api: Api, provider: &str, slug: &str) -> Self {
+        let provider = ProviderCatalog::shipped().get(provider).expect("a shipped provider");
+        let upstream = slug.rsplit('/').next().unwrap_or(slug);
+        Self { api, provider, quirks: provider.quirks_of(ModelName { slug, upstream }) }
+    }
+}
+
+fn timed(body: &Bytes, from: Api, to: &Vendor) -> Duration {
     let begun = Instant::now();
-    read(body);
+    black_box(read(body, from, to));
     begun.elapsed()
 }
 
-/// Everything that is done with a request of the provider's own dialect.
-fn read(body: &Bytes) {
-    let Ok(call) = ChatCall::read(body.clone(), &ReadLimits::default()) else { return println!("a body was refused") };
+/// Everything that is done with a body.
+#[inline(never)]
+fn read(body: &Bytes, from: Api, to: &Vendor) -> UpstreamRequest {
+    let call = from.read(body.clone(), &ReadLimits::default()).expect("the body is good");
     black_box((call.prompt_tokens_estimate(), call.conversation_hash(), call.inputs()));
-    let Some(provider) = ProviderCatalog::shipped().get("openai") else { return println!("the provider is not known") };
     let target = Target {
-        dialect: Dialect::OpenaiChat,
+        dialect: to.api.dialect().unwrap_or(Dialect::OpenaiChat),
         model: "model-of-the-provider",
-        provider,
-        quirks: &provider.quirks,
+        provider: to.provider,
+        quirks: &to.quirks,
         supports: &|_| true,
         context_length: None,
         max_output: None,
         user: None,
         stream: false,
     };
-    black_box(encode(&call, &target).is_ok());
+    encode(&call, &target).expect("every vendor takes the body")
 }
 
 /// Turns of a conversation, each of about `turn` bytes: words of `text` in no order, so that no branch is foreseen from the last time.
@@ -102,11 +135,12 @@ fn agent(bytes: usize) -> String {
     let tools: Vec<String> = (0..30).map(tool).collect();
     let mut body =
         format!(r#"{{"model":"a/b","stream":true,"tools":[{}],"messages":[{{"role":"system","content":"{words}"}}"#, tools.join(","));
+    body.push_str(r#",{"role":"user","content":"Make the tests pass."}"#);
     for number in 0.. {
         let call = format!(r#"{{"id":"call_{number}","type":"function","function":{{"name":"tool_1","arguments":"{{\"path\":\"a\"}}"}}}}"#);
         body.push_str(&format!(r#",{{"role":"assistant","content":null,"tool_calls":[{call}]}}"#));
         let file = CODE.repeat(30.min(bytes.saturating_sub(body.len()) / CODE.len()));
-        body.push_str(&format!(r#",{{"role":"tool","tool_call_id":"call_{number}","content":"{file}"}}"#));
+        body.push_str(&format!(r#",{{"role":"tool","tool_call_id":"call_{number}","content":"  {file}"}}"#));
         if body.len() + 1_000 > bytes {
             break;
         }
@@ -123,9 +157,8 @@ const KINDS: &[(&str, Content)] = &[
     ("code", |bytes| conversation(bytes, 8192, CODE)),
     ("accents", |bytes| conversation(bytes, 4096, ACCENTS)),
     ("chinese", |bytes| conversation(bytes, 4096, CHINESE)),
-    ("picture", picture),
-    ("agent", agent),
 ];
+const KINDS_OF_EVERY_API: &[(&str, Content)] = &[("agent", agent), ("picture", picture)];
 
 const SIZES: &[(&str, usize)] = &[("2k", 2_000), ("20k", 20_000), ("200k", 200_000), ("1m", 1_000_000)];
 

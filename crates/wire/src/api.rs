@@ -14,6 +14,7 @@
 //! A [`Task`] that is no conversation has neither deltas nor choices. The module of such an API has a function `encode`, which writes the request
 //! for an upstream of any dialect, and `read_answer`; [`crate::encode`] and [`crate::read_completion`] call these first.
 
+mod at;
 pub(crate) mod chat;
 mod completions;
 pub(crate) mod embeddings;

@@ -4,6 +4,7 @@
 //! spans; unknown fields are neither checked nor lost. A request that gives a top-level field twice is refused: JSON does not say which one
 //! counts, and a gateway must never check one and forward the other. `null` means absent.
 
+mod body;
 mod custom;
 mod known;
 mod messages;
@@ -16,10 +17,10 @@ mod tools;
 mod validate;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 
 use self::tools::Tools;
 pub(crate) use self::{
+    body::{Body, Member, members},
     messages::{Messages, fold, is_empty},
     native::{Source, Untranslatable},
     texts::Texts,
@@ -88,21 +89,12 @@ pub enum ResponseFormat {
 /// An OpenAI/OpenRouter chat request, or the request of another API rewritten as one.
 #[derive(Debug, Clone)]
 pub struct ChatCall {
-    body: Bytes,
+    body: Body,
     members: Vec<Member>,
     messages: Messages,
     facts: RequestFacts,
     /// The original request, if its caller speaks another API.
     native: Option<Box<native::Native>>,
-}
-
-/// One top-level member.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Member {
-    pub(crate) key: StringToken,
-    pub(crate) value: Span,
-    pub(crate) kind: Kind,
-    pub(crate) field: Option<Field>,
 }
 
 /// What the known fields say. Spans lie in the body.
@@ -145,7 +137,7 @@ enum Text {
 
 impl Text {
     fn new(token: StringToken, body: &[u8]) -> Self {
-        if token.escaped { Self::Decoded(token.decode(body).into()) } else { Self::Plain(token.inner) }
+        if token.is_escaped() { Self::Decoded(token.decode(body).into()) } else { Self::Plain(token.inner) }
     }
 
     fn get<'a>(&'a self, body: &'a [u8]) -> &'a str {
@@ -164,6 +156,7 @@ impl ChatCall {
             return Err(RequestError::of(ErrorType::PayloadTooLarge, message));
         }
         let mut cursor = Cursor::open(&body).map_err(not_json)?.bounded(limits.max_depth);
+        cursor.begin_outline();
         if cursor.kind().map_err(not_json)? != Kind::Object {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
@@ -172,7 +165,8 @@ impl ChatCall {
         let (mut messages, mut tools) = (None, Tools::default());
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
-            let field = if key.escaped { Field::from_name(key.decode(&body).as_bytes()) } else { Field::from_name(key.inner.of(&body)) };
+            let field =
+                if key.is_escaped() { Field::from_name(key.decode(&body).as_bytes()) } else { Field::from_name(key.inner.of(&body)) };
             let kind = cursor.kind().map_err(not_json)?;
             let value = match field {
                 Some(Field::Messages) if kind != Kind::Null => {
@@ -191,7 +185,7 @@ impl ChatCall {
             };
             members.push(Member { key, value, kind, field });
         }
-        cursor.finish().map_err(not_json)?;
+        let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
         refuse_duplicates(&members, &body)?;
         let Some(messages) = messages else {
             return Err(RequestError::invalid("messages", "`messages` is required"));
@@ -403,6 +397,11 @@ impl ChatCall {
         self.messages.count
     }
 
+    /// The body, for a walk through it.
+    pub(crate) fn outlined(&self) -> &Body {
+        &self.body
+    }
+
     pub(crate) fn members(&self) -> &[Member] {
         &self.members
     }
@@ -425,7 +424,7 @@ fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError
     for (index, member) in members.iter().enumerate() {
         let same = |other: &Member| match (member.field, other.field) {
             (Some(one), Some(two)) => one == two,
-            (None, None) if !member.key.escaped && !other.key.escaped => member.key.inner.of(body) == other.key.inner.of(body),
+            (None, None) if !member.key.is_escaped() && !other.key.is_escaped() => member.key.inner.of(body) == other.key.inner.of(body),
             (None, None) => member.key.decode(body) == other.key.decode(body),
             _ => false,
         };
@@ -439,33 +438,6 @@ fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError
         }
     }
     Ok(())
-}
-
-/// The members of the object at `at`, in a body that is known to be well-formed.
-pub(crate) fn members(body: &[u8], at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
-    let mut members = SmallVec::new();
-    let mut cursor = Cursor::resume(body, at);
-    let mut object = cursor.enter_object()?;
-    while let Some(key) = cursor.next_key(&mut object)? {
-        let kind = cursor.kind()?;
-        members.push(Member { key, kind, value: cursor.skip()?, field: None });
-    }
-    Ok(members)
-}
-
-/// Where the objects in the array at `at` begin.
-pub(crate) fn objects(body: &[u8], at: usize) -> Result<Vec<usize>, ScanError> {
-    let mut objects = Vec::new();
-    let mut cursor = Cursor::resume(body, at);
-    let mut array = cursor.enter_array()?;
-    while cursor.next_element(&mut array)? {
-        let kind = cursor.kind()?;
-        let value = cursor.skip()?;
-        if kind == Kind::Object {
-            objects.push(value.start);
-        }
-    }
-    Ok(objects)
 }
 
 /// Usual number of top-level fields in a long request; if there are more, a larger piece of memory is allocated.

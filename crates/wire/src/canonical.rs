@@ -145,9 +145,9 @@ pub(crate) struct ImageConfig<'a> {
 impl<'a> Request<'a> {
     /// Parses what `call` has checked, one level deeper.
     pub(crate) fn parse(call: &'a ChatCall) -> Result<Request<'a>, RequestError> {
-        let mut request: Request<'a> = serde_json::from_slice(call.body()).map_err(|error| {
-            // The error names only the position. Serde's text would quote values, which may be prompts.
-            let (line, column) = (error.line(), error.column());
+        let mut request: Request<'a> = call.outlined().checked().read().map_err(|error| {
+            let lines = call.body()[..error.at].split(|byte| *byte == b'\n');
+            let (line, column) = lines.fold((0, 0), |(count, _), line| (count + 1, line.len()));
             RequestError::of(
                 ErrorType::InvalidRequest,
                 format!("a value does not have the type that a chat completion gives it, at line {line}, column {column}"),

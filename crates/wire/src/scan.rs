@@ -6,12 +6,21 @@
 //!
 //! The encoding is checked ahead of the cursor and, in [`Cursor::finish`], to the end. So after a document was read to its end, every span between
 //! token boundaries is valid UTF-8.
+//!
+//! The first reader of a long request leaves an outline of it, along which later readers jump.
 
+mod checked;
+mod outline;
 mod survey;
+mod typed;
 
 use std::borrow::Cow;
 
-use self::survey::Survey;
+pub(crate) use self::{checked::Checked, outline::Outline, typed::AS_WRITTEN};
+use self::{
+    outline::{Ahead, Notes},
+    survey::Survey,
+};
 
 /// Deepest nesting that is accepted. Sixty-four levels fit into the bits of one word, and no honest request needs twenty.
 pub const MAX_DEPTH: u32 = 64;
@@ -27,13 +36,14 @@ pub struct Span {
 
 impl Span {
     /// The bytes in this span; empty if it does not lie within `bytes`.
+    #[inline]
     pub fn of(self, bytes: &[u8]) -> &[u8] {
         bytes.get(self.start..self.end).unwrap_or_default()
     }
 
     /// The text in this span; empty if it is not UTF-8, but token spans of a checked document always are.
     pub fn text(self, bytes: &[u8]) -> &str {
-        std::str::from_utf8(self.of(bytes)).unwrap_or_default()
+        simdutf8::basic::from_utf8(self.of(bytes)).unwrap_or_default()
     }
 
     /// Number of bytes.
@@ -52,11 +62,27 @@ impl Span {
 pub struct StringToken {
     /// The span between the quotes.
     pub inner: Span,
-    /// Whether it contains a backslash.
-    pub escaped: bool,
+    spelling: Spelling,
+}
+
+/// A whole word instead of a `bool`: the padding after a `bool` is copied in pieces that overlap, and the processor stalls on them at every key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(usize)]
+enum Spelling {
+    Plain,
+    Escaped,
 }
 
 impl StringToken {
+    pub(crate) fn new(start: usize, end: usize, escaped: bool) -> Self {
+        Self { inner: Span { start, end }, spelling: if escaped { Spelling::Escaped } else { Spelling::Plain } }
+    }
+
+    /// Whether it contains a backslash.
+    pub fn is_escaped(self) -> bool {
+        self.spelling == Spelling::Escaped
+    }
+
     /// The token with its quotes.
     pub fn outer(self) -> Span {
         Span { start: self.inner.start - 1, end: self.inner.end + 1 }
@@ -65,12 +91,18 @@ impl StringToken {
     /// The decoded text. Halves of surrogate pairs, which JSON allows and UTF-8 does not, become U+FFFD.
     pub fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
         let raw = self.inner.text(bytes);
-        if self.escaped { Cow::Owned(unescape(raw)) } else { Cow::Borrowed(raw) }
+        if self.is_escaped() { Cow::Owned(unescape(raw)) } else { Cow::Borrowed(raw) }
     }
 
     /// Whether the decoded text is exactly `text`.
+    #[inline]
     pub fn is(self, bytes: &[u8], text: &str) -> bool {
-        if self.escaped { self.decode(bytes) == text } else { self.inner.of(bytes) == text.as_bytes() }
+        if self.is_escaped() { self.decodes_to(bytes, text) } else { self.inner.of(bytes) == text.as_bytes() }
+    }
+
+    #[cold]
+    fn decodes_to(self, bytes: &[u8], text: &str) -> bool {
+        self.decode(bytes) == text
     }
 }
 
@@ -111,12 +143,27 @@ pub struct Cursor<'a> {
     deepest: u32,
     /// What is known about the next bytes. A cursor inside a document that was already accepted has none, and searches the bytes instead.
     survey: Option<Survey<'a>>,
+    /// The outline that this cursor writes, as the first reader of its document.
+    notes: Option<Notes>,
+    /// The outline that the first reader left.
+    ahead: Ahead<'a>,
 }
 
 impl<'a> Cursor<'a> {
     /// A cursor before the first value.
     pub fn open(bytes: &'a [u8]) -> Result<Self, ScanError> {
-        Ok(Self { bytes, at: 0, depth: 0, deepest: MAX_DEPTH, survey: Some(Survey::of(bytes)?) })
+        Ok(Self { bytes, at: 0, depth: 0, deepest: MAX_DEPTH, survey: Some(Survey::of(bytes)?), notes: None, ahead: Ahead::default() })
+    }
+
+    /// Makes a cursor that has read nothing yet write an outline.
+    pub(crate) fn begin_outline(&mut self) {
+        self.notes = Notes::for_document(self.bytes.len());
+    }
+
+    /// Checks the end as [`Cursor::finish`] does, and returns the outline.
+    pub(crate) fn finish_outline(&mut self) -> Result<Outline, ScanError> {
+        self.finish()?;
+        Ok(self.notes.take().map(Notes::finish).unwrap_or_default())
     }
 
     /// Sets a lower limit for nesting than [`MAX_DEPTH`].
@@ -128,7 +175,17 @@ impl<'a> Cursor<'a> {
 
     /// A cursor at `at` inside a document that was already accepted as a whole.
     pub(crate) fn resume(bytes: &'a [u8], at: usize) -> Self {
-        Self { bytes, at, depth: 0, deepest: MAX_DEPTH, survey: None }
+        Self::with(bytes, Ahead::default(), at)
+    }
+
+    /// The same for a document with an outline.
+    pub(crate) fn along(bytes: &'a [u8], outline: &'a Outline, at: usize) -> Self {
+        Self::with(bytes, outline.ahead().at(at), at)
+    }
+
+    #[inline]
+    fn with(bytes: &'a [u8], ahead: Ahead<'a>, at: usize) -> Self {
+        Self { bytes, at, depth: 0, deepest: MAX_DEPTH, survey: None, notes: None, ahead }
     }
 
     /// The document.
@@ -142,6 +199,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Kind of the next value, without consuming it.
+    #[inline]
     pub fn kind(&mut self) -> Result<Kind, ScanError> {
         Ok(match self.next_byte() {
             Some(b'{') => Kind::Object,
@@ -155,17 +213,18 @@ impl<'a> Cursor<'a> {
     }
 
     /// Enters an object. Read its members with [`Cursor::next_key`] until that returns `None`.
+    #[inline]
     pub fn enter_object(&mut self) -> Result<Members, ScanError> {
         self.enter(b'{', "expected an object")?;
         Ok(Members { first: true })
     }
 
     /// Reads the next key and stops before its value; `None` at the end of the object, which is then left.
+    #[inline]
     pub fn next_key(&mut self, members: &mut Members) -> Result<Option<StringToken>, ScanError> {
         let mut next = self.next_byte();
         if next == Some(b'}') {
-            self.at += 1;
-            self.depth -= 1;
+            self.step_out();
             return Ok(None);
         }
         if !std::mem::replace(&mut members.first, false) {
@@ -187,17 +246,18 @@ impl<'a> Cursor<'a> {
     }
 
     /// Enters an array. Go to each element with [`Cursor::next_element`] until that returns `false`.
+    #[inline]
     pub fn enter_array(&mut self) -> Result<Members, ScanError> {
         self.enter(b'[', "expected an array")?;
         Ok(Members { first: true })
     }
 
     /// Goes to the next element and stops before it; `false` at the end of the array, which is then left.
+    #[inline]
     pub fn next_element(&mut self, members: &mut Members) -> Result<bool, ScanError> {
         match self.next_byte() {
             Some(b']') => {
-                self.at += 1;
-                self.depth -= 1;
+                self.step_out();
                 return Ok(false);
             }
             _ if members.first => members.first = false,
@@ -213,6 +273,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes one string.
+    #[inline]
     pub fn string(&mut self) -> Result<StringToken, ScanError> {
         if self.next_byte() != Some(b'"') {
             return Err(self.error("expected a string"));
@@ -221,28 +282,37 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes the string whose opening quote is the next byte.
-    #[inline]
+    #[inline(always)]
     fn string_here(&mut self) -> Result<StringToken, ScanError> {
         let start = self.at + 1;
         // Keys and short values usually end within the same word of 64 bytes, and every document has dozens of them.
-        if let Some(survey) = &self.survey
-            && let Some((end, escaped)) = survey.end_nearby(start)
-            && self.bytes.get(end) == Some(&b'"')
-        {
-            self.at = end + 1;
-            return Ok(StringToken { inner: Span { start, end }, escaped });
-        }
-        self.long_string(start)
+        let nearby = match &self.survey {
+            Some(survey) => survey.end_nearby(start),
+            None => special_nearby(self.bytes, start).map(|end| (end, false)),
+        };
+        let escaped = match nearby {
+            Some((end, escaped)) if self.bytes.get(end) == Some(&b'"') => {
+                self.at = end + 1;
+                escaped
+            }
+            _ => self.long_string(start)?,
+        };
+        Ok(StringToken::new(start, self.at - 1, escaped))
     }
 
+    /// Consumes the string whose content begins at `start`; returns whether it has escape sequences.
     #[inline(never)]
-    fn long_string(&mut self, start: usize) -> Result<StringToken, ScanError> {
+    fn long_string(&mut self, start: usize) -> Result<bool, ScanError> {
         let (end, escaped) = self.end_of_string(start)?;
         self.at = end + 1;
-        Ok(StringToken { inner: Span { start, end }, escaped })
+        if let Some(notes) = &mut self.notes {
+            notes.string(StringToken::new(start, end, escaped));
+        }
+        Ok(escaped)
     }
 
     /// Consumes one value of any kind, and checks all of it.
+    #[inline]
     pub fn skip(&mut self) -> Result<Span, ScanError> {
         let next = self.next_byte();
         let start = self.at;
@@ -250,7 +320,10 @@ impl<'a> Cursor<'a> {
             Some(b'"') => {
                 self.string_here()?;
             }
-            Some(b'{' | b'[') => self.container()?,
+            Some(b'{' | b'[') => match self.ahead.jump(start) {
+                Some((end, _)) => self.at = end,
+                None => self.container()?,
+            },
             _ => self.scalar()?,
         }
         Ok(Span { start, end: self.at })
@@ -282,16 +355,36 @@ impl<'a> Cursor<'a> {
         self.bytes.get(self.at).copied()
     }
 
+    #[inline]
     fn enter(&mut self, opening: u8, reason: &'static str) -> Result<(), ScanError> {
         if self.next_byte() != Some(opening) {
             return Err(self.error(reason));
         }
+        self.step_in()
+    }
+
+    /// Consumes an opening bracket.
+    #[inline]
+    fn step_in(&mut self) -> Result<(), ScanError> {
         if self.depth >= self.deepest {
             return Err(self.error("nested too deeply"));
+        }
+        if let Some(notes) = &mut self.notes {
+            notes.open(self.at);
         }
         self.depth += 1;
         self.at += 1;
         Ok(())
+    }
+
+    /// Consumes a closing bracket.
+    #[inline]
+    fn step_out(&mut self) {
+        self.depth -= 1;
+        self.at += 1;
+        if let Some(notes) = &mut self.notes {
+            notes.close(self.at);
+        }
     }
 
     /// The next byte that is no white space. The cursor stops before it.
@@ -313,6 +406,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Skips an object or array without recursion; the bits of `objects` say which of the open containers are objects.
+    #[inline(never)]
     fn container(&mut self) -> Result<(), ScanError> {
         let base = self.depth;
         let mut objects = 0_u64;
@@ -321,12 +415,8 @@ impl<'a> Cursor<'a> {
             let Some(byte) = self.next_byte() else { return Err(self.error("unexpected end")) };
             match (expect, byte) {
                 (Expect::Value | Expect::ValueOrEnd, b'{' | b'[') => {
-                    if self.depth >= self.deepest {
-                        return Err(self.error("nested too deeply"));
-                    }
-                    self.depth += 1;
+                    self.step_in()?;
                     objects = objects << 1 | u64::from(byte == b'{');
-                    self.at += 1;
                     expect = if byte == b'{' { Expect::KeyOrEnd } else { Expect::ValueOrEnd };
                     continue;
                 }
@@ -334,8 +424,7 @@ impl<'a> Cursor<'a> {
                     self.string_here()?;
                 }
                 (Expect::ValueOrEnd, b']') | (Expect::KeyOrEnd, b'}') => {
-                    self.at += 1;
-                    self.depth -= 1;
+                    self.step_out();
                     objects >>= 1;
                 }
                 (Expect::Value | Expect::ValueOrEnd, _) => self.scalar()?,
@@ -366,8 +455,7 @@ impl<'a> Cursor<'a> {
                     Some(b']') if !in_object => {}
                     _ => return Err(self.error(if in_object { "expected `,` or `}`" } else { "expected `,` or `]`" })),
                 }
-                self.at += 1;
-                self.depth -= 1;
+                self.step_out();
                 objects >>= 1;
             }
         }
@@ -433,8 +521,11 @@ impl<'a> Cursor<'a> {
                 }
                 Ok((end, escaped))
             }
-            // The document was already accepted, so there is no control character in its strings.
-            None => string_end(self.bytes, start),
+            None => match self.ahead.jump(start - 1) {
+                Some((after, escaped)) => Ok((after - 1, escaped)),
+                // The document was already accepted, so there is no control character in its strings.
+                None => string_end(self.bytes, start),
+            },
         }
     }
 }
@@ -502,6 +593,13 @@ fn next_special(bytes: &[u8], start: usize) -> Option<usize> {
         at += 8;
     }
     memchr::memchr2(b'"', b'\\', bytes.get(at..)?).map(|index| at + index)
+}
+
+/// The next quote or backslash within sixteen bytes.
+#[inline(always)]
+fn special_nearby(bytes: &[u8], start: usize) -> Option<usize> {
+    let [first, second, ..] = bytes.get(start..)?.as_chunks().0 else { return None };
+    special_in(*first).or_else(|| Some(8 + special_in(*second)?)).map(|index| start + index)
 }
 
 /// Index of the first quote or backslash among eight bytes.

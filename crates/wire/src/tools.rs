@@ -216,8 +216,7 @@ impl Called {
 }
 
 fn decode(escaped: &[u8]) -> std::borrow::Cow<'_, str> {
-    let inner = Span { start: 0, end: escaped.len() };
-    StringToken { inner, escaped: escaped.contains(&b'\\') }.decode(escaped)
+    StringToken::new(0, escaped.len(), escaped.contains(&b'\\')).decode(escaped)
 }
 
 /// Most bytes of names and arguments in one answer. Models also write files by means of tools, but few are larger than this.

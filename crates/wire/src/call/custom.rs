@@ -5,13 +5,13 @@ use memchr::memmem;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{ChatCall, Member, ReadLimits, members, not_json, objects, validate::Value};
+use super::{Body, ChatCall, Member, ReadLimits, not_json, validate::Value};
 use crate::{
     canonical::{Json, JsonStr},
     custom::{self, Format},
     error::RequestError,
     field::Field,
-    scan::{Cursor, Kind, ScanError, Span},
+    scan::{Kind, ScanError, Span},
     splice::Edits,
 };
 
@@ -19,8 +19,8 @@ use crate::{
 pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
     let mut names = Vec::new();
     if memmem::find(tools.span.of(tools.body), KIND).is_some() {
-        for tool in objects(tools.body, tools.span.start).map_err(not_json)? {
-            if let Some(custom) = custom_in(tools.body, &members(tools.body, tool).map_err(not_json)?) {
+        for tool in tools.body.objects(tools.span.start).map_err(not_json)? {
+            if let Some(custom) = custom_in(tools.body, &tools.body.members(tool).map_err(not_json)?) {
                 let name: Option<Named<'_>> = serde_json::from_str(custom.text(tools.body)).ok();
                 names.extend(name.map(|custom| custom.name.inner().into()));
             }
@@ -49,19 +49,19 @@ impl ChatCall {
     }
 
     fn put_functions(&self, edits: &mut Edits) -> Result<bool, ScanError> {
-        let body: &[u8] = &self.body;
+        let body = &self.body;
         let mut spoken = false;
         for member in &self.members {
             match member.field {
                 Some(Field::Tools) => {
-                    for tool in objects(body, member.value.start)? {
-                        if let Some(custom) = custom_in(body, &members(body, tool)?) {
+                    for tool in body.objects(member.value.start)? {
+                        if let Some(custom) = custom_in(body, &body.members(tool)?) {
                             spoken |= replace(body, tool, edits, |json| tool_as_function(custom.text(body), json))?;
                         }
                     }
                 }
                 Some(Field::ToolChoice) if member.kind == Kind::Object => {
-                    if let Some(custom) = custom_in(body, &members(body, member.value.start)?) {
+                    if let Some(custom) = custom_in(body, &body.members(member.value.start)?) {
                         replace(body, member.value.start, edits, |json| {
                             json.string_at("type", "function");
                             json.copy("function", custom.text(body));
@@ -72,10 +72,10 @@ impl ChatCall {
             }
         }
         for &message in &self.messages.rich {
-            let calls = members(body, message)?.into_iter().find(|member| member.kind == Kind::Array && member.key.is(body, "tool_calls"));
+            let calls = body.members(message)?.into_iter().find(|member| member.kind == Kind::Array && member.key.is(body, "tool_calls"));
             let Some(calls) = calls else { continue };
-            for call in objects(body, calls.value.start)? {
-                let call_members = members(body, call)?;
+            for call in body.objects(calls.value.start)? {
+                let call_members = body.members(call)?;
                 let Some(custom) = custom_in(body, &call_members) else { continue };
                 let id = call_members.iter().find(|member| member.key.is(body, "id")).map(|member| member.value.text(body));
                 replace(body, call, edits, |json| call_of_function(id, custom.text(body), json))?;
@@ -86,20 +86,20 @@ impl ChatCall {
 }
 
 /// The span of the `custom` object of a tool, a call or a choice, if it is of that type.
-fn custom_in(body: &[u8], members: &[Member]) -> Option<Span> {
+fn custom_in(body: &Body, members: &[Member]) -> Option<Span> {
     let is_custom = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == KIND);
     let custom = members.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "custom"))?;
     is_custom.then_some(custom.value)
 }
 
 /// Replaces the object at `at` by another one.
-fn replace<T>(body: &[u8], at: usize, edits: &mut Edits, write: impl FnOnce(&mut Json<'_>) -> T) -> Result<T, ScanError> {
+fn replace<T>(body: &Body, at: usize, edits: &mut Edits, write: impl FnOnce(&mut Json<'_>) -> T) -> Result<T, ScanError> {
     let mut out = bytes::BytesMut::new();
     let mut json = Json::new(&mut out);
     json.open_object();
     let said = write(&mut json);
     json.close_object();
-    edits.replace(Cursor::resume(body, at).skip()?, out);
+    edits.replace(body.span(at)?, out);
     Ok(said)
 }
 

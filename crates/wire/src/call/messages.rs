@@ -127,16 +127,17 @@ impl Messages {
         let Some(role) = role else {
             return Err(RequestError::invalid(format!("messages[{at}].role"), "`role` is required"));
         };
-        let role_name = role.decode(bytes);
-        self.media_in_results |= self.media_parts > media_before && role_name == "tool";
-        self.ends_with_assistant = role_name == "assistant" && !calls;
-        let system = match &*role_name {
-            "developer" => {
+        let decoded = role.is_escaped().then(|| role.decode(bytes));
+        let role_name = decoded.as_deref().map_or(role.inner.of(bytes), str::as_bytes);
+        self.media_in_results |= self.media_parts > media_before && role_name == b"tool";
+        self.ends_with_assistant = role_name == b"assistant" && !calls;
+        let system = match role_name {
+            b"developer" => {
                 self.developer_roles.push(role.outer());
                 true
             }
-            "system" => true,
-            "user" | "assistant" | "tool" | "function" => false,
+            b"system" => true,
+            b"user" | b"assistant" | b"tool" | b"function" => false,
             _ => {
                 let message = "`role` must be one of system, developer, user, assistant, tool";
                 return Err(RequestError::invalid(format!("messages[{at}].role"), message));

@@ -8,12 +8,12 @@ use std::{borrow::Cow, sync::Arc};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::{ChatCall, Member, ReadLimits, not_json, refuse_duplicates};
+use super::{Body, ChatCall, Member, ReadLimits, not_json, refuse_duplicates};
 use crate::{
     api::{Api, Context, Framing},
     error::{ErrorType, RequestError},
     field::Field,
-    scan::{Cursor, Kind},
+    scan::{Checked, Cursor, Kind},
     target::Change,
 };
 
@@ -71,7 +71,7 @@ impl Untranslatable {
 /// A body and the spans of its top-level members.
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
-    pub(crate) body: Bytes,
+    pub(crate) body: Body,
     pub(crate) members: Vec<Member>,
 }
 
@@ -83,6 +83,7 @@ impl Source {
             return Err(RequestError::of(ErrorType::PayloadTooLarge, message));
         }
         let mut cursor = Cursor::open(&body).map_err(not_json)?.bounded(limits.max_depth);
+        cursor.begin_outline();
         if cursor.kind().map_err(not_json)? != Kind::Object {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
@@ -94,15 +95,21 @@ impl Source {
             let kind = cursor.kind().map_err(not_json)?;
             members.push(Member { key, value: cursor.skip().map_err(not_json)?, kind, field });
         }
-        cursor.finish().map_err(not_json)?;
+        let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
         refuse_duplicates(&members, &body)?;
         Ok(Self { body, members })
     }
 
     /// The members that are not null: name, kind and raw JSON.
-    pub(crate) fn given(&self) -> impl Iterator<Item = (Cow<'_, str>, Kind, &str)> {
+    pub(crate) fn given(&self) -> impl Iterator<Item = (Cow<'_, str>, Kind, Checked<'_>)> {
+        let all = self.body.checked();
         let given = self.members.iter().filter(|member| member.kind != Kind::Null);
-        given.map(|member| (member.key.decode(&self.body), member.kind, member.value.text(&self.body)))
+        given.map(move |member| (member.key.decode(&self.body), member.kind, all.at(member.value)))
+    }
+
+    /// Whether this member is given, and not null.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.members.iter().any(|member| member.kind != Kind::Null && member.key.is(&self.body, name))
     }
 }
 

@@ -40,7 +40,7 @@ impl Tools {
                 continue;
             }
             let word = cursor.string()?;
-            if self.of_router.is_none() && (word.escaped || word.inner.of(bytes).starts_with(ROUTER.as_bytes())) {
+            if self.of_router.is_none() && (word.is_escaped() || word.inner.of(bytes).starts_with(ROUTER.as_bytes())) {
                 let word = word.decode(bytes);
                 self.of_router = word.starts_with(ROUTER).then(|| word.chars().take(LONGEST_NAME).collect());
             }

@@ -1,6 +1,6 @@
 //! Checks the known fields against the ranges of the public API, and keeps what they say.
 
-use super::{Member, ReadLimits, RequestFacts, ResponseFormat, Text, Tools, custom, known, router};
+use super::{Body, Member, ReadLimits, RequestFacts, ResponseFormat, Text, Tools, custom, known, router};
 use crate::{
     error::{ErrorType, RequestError},
     field::Field,
@@ -16,7 +16,7 @@ const MAX_METADATA_PAIRS: usize = 16;
 const MAX_METADATA_KEY: usize = 64;
 const MAX_METADATA_VALUE: usize = 512;
 
-pub(super) fn read_facts(body: &[u8], members: &[Member], tools: Tools, limits: &ReadLimits) -> Result<RequestFacts, RequestError> {
+pub(super) fn read_facts(body: &Body, members: &[Member], tools: Tools, limits: &ReadLimits) -> Result<RequestFacts, RequestError> {
     let mut facts = RequestFacts { tools, ..RequestFacts::default() };
     for member in members {
         if member.kind == Kind::Null {
@@ -33,7 +33,7 @@ pub(super) fn read_facts(body: &[u8], members: &[Member], tools: Tools, limits: 
 /// One known field with its value, inside a body that is known to be well-formed.
 #[derive(Clone, Copy)]
 pub(super) struct Value<'a> {
-    pub(super) body: &'a [u8],
+    pub(super) body: &'a Body,
     pub(super) field: Field,
     pub(super) span: Span,
     pub(super) kind: Kind,
@@ -321,7 +321,7 @@ impl<'a> Value<'a> {
     }
 
     fn cursor(self) -> Cursor<'a> {
-        Cursor::resume(self.body, self.span.start)
+        self.body.cursor(self.span.start)
     }
 
     /// The body was accepted before, so this does not happen; it is an error nevertheless, because a panic would not answer the caller.

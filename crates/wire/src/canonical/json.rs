@@ -6,6 +6,7 @@
 use bytes::BytesMut;
 
 use super::text::JsonStr;
+use crate::json::is_plain;
 
 /// A JSON document under construction at the end of `out`.
 pub(crate) struct Json<'b> {
@@ -35,6 +36,7 @@ impl<'b> Json<'b> {
     }
 
     /// `"name":`; `name` is one of ours and needs no escape.
+    #[inline]
     pub(crate) fn key(&mut self, name: &'static str) {
         self.separate();
         self.byte(b'"');
@@ -185,6 +187,7 @@ impl<'b> Json<'b> {
         }
     }
 
+    #[inline]
     fn byte(&mut self, byte: u8) {
         self.out.extend_from_slice(&[byte]);
     }
@@ -194,8 +197,10 @@ impl<'b> Json<'b> {
 pub(crate) fn escape(text: &str, out: &mut BytesMut) {
     let bytes = text.as_bytes();
     out.reserve(bytes.len());
+    // The address of a picture may be megabytes of base64.
+    let plain = 64 * bytes.as_chunks::<64>().0.iter().take_while(|block| is_plain(*block)).count();
     let mut clean = 0;
-    for (at, &byte) in bytes.iter().enumerate() {
+    for (at, &byte) in bytes.iter().enumerate().skip(plain) {
         let short = match byte {
             b'"' => b'"',
             b'\\' => b'\\',
@@ -241,7 +246,7 @@ mod tests {
 
     #[test]
     fn escapes_agree_with_the_reference_encoder() {
-        let text: String = (0u8..=127).map(char::from).chain("é漢🦀".chars()).collect();
+        let text: String = [b'x'; 150].into_iter().chain(0..=127).map(char::from).chain("é漢🦀".chars()).collect();
         let mut out = BytesMut::new();
         Json::new(&mut out).string(&text);
         assert_eq!(serde_json::from_slice::<String>(&out).unwrap(), text);

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
+use fearless_simd::{Level, dispatch, prelude::*, u8x64};
 use serde::de::{self, Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::{
     json::Json,
-    text::{JsonStr, Text},
+    text::{JsonStr, StringOr, Text},
 };
 use crate::error::RequestError;
 
@@ -102,11 +103,10 @@ pub(crate) enum Content<'a> {
 
 impl<'de: 'a, 'a> Deserialize<'de> for Content<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let raw = <&'a RawValue>::deserialize(deserializer)?;
-        if let Some(text) = JsonStr::from_raw(raw) {
-            return Ok(Content::Text(text));
-        }
-        serde_json::from_str(raw.get()).map(Content::Parts).map_err(de::Error::custom)
+        Ok(match StringOr::deserialize(deserializer)? {
+            StringOr::String(text) => Content::Text(text),
+            StringOr::Other(parts) => Content::Parts(parts),
+        })
     }
 }
 
@@ -149,12 +149,10 @@ impl<'de: 'a, 'a> Deserialize<'de> for Address<'a> {
             detail: Option<Text<'a>>,
         }
 
-        let raw = <&'a RawValue>::deserialize(deserializer)?;
-        if let Some(url) = JsonStr::from_raw(raw) {
-            return Ok(Address { url: url.decode(), detail: None });
-        }
-        let object: Object<'a> = serde_json::from_str(raw.get()).map_err(de::Error::custom)?;
-        Ok(Address { url: object.url.0, detail: object.detail })
+        Ok(match StringOr::deserialize(deserializer)? {
+            StringOr::String(url) => Address { url: url.decode(), detail: None },
+            StringOr::Other(Object { url, detail }) => Address { url: url.0, detail },
+        })
     }
 }
 
@@ -348,12 +346,30 @@ impl<'a> DataUrl<'a> {
         let (head, data) = rest.split_once(',').ok_or("the data URL has no comma")?;
         let head = head.strip_suffix(";base64").ok_or("the data URL is not base64")?;
         let media_type = head.split(';').next().unwrap_or_default();
-        let alphabet = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=' | b'-' | b'_');
-        if data.is_empty() || !data.bytes().all(alphabet) {
+        if data.is_empty() || !dispatch!(Level::new(), simd => is_base64(simd, data.as_bytes())) {
             return Err("the data URL does not hold base64");
         }
         Ok(DataUrl { media_type, data })
     }
+}
+
+/// Whether all bytes are of one of the two alphabets of base64, or its padding.
+#[inline(always)]
+fn is_base64<S: Simd>(simd: S, data: &[u8]) -> bool {
+    let (blocks, rest) = data.as_chunks::<64>();
+    let mut last = [b'='; 64];
+    last[..rest.len()].copy_from_slice(rest);
+    for block in blocks.iter().chain([&last]) {
+        let bytes = u8x64::from_slice(simd, block);
+        let mut known = ((bytes | 0x20) - b'a').simd_le(b'z' - b'a') | (bytes - b'0').simd_le(9);
+        for sign in *b"+/=-_" {
+            known |= bytes.simd_eq(sign);
+        }
+        if !known.all_true() {
+            return false;
+        }
+    }
+    true
 }
 
 #[cfg(test)]
@@ -364,6 +380,14 @@ mod tests {
         let source = format!(r#"{{"name":"f","arguments":{json}}}"#);
         let function: Function<'_> = serde_json::from_str(&source).unwrap();
         function.arguments_object().into_owned()
+    }
+
+    #[test]
+    fn every_byte_of_a_data_url_must_be_base64() {
+        for (letter, before) in ('\0'..='\u{ff}').flat_map(|letter| [0, 63, 64, 130].map(|before| (letter, before))) {
+            let url = format!("data:;base64,{}{letter}AA", "A".repeat(before));
+            assert_eq!(DataUrl::parse(&url).unwrap().is_ok(), letter.is_ascii_alphanumeric() || "+/=-_".contains(letter), "{url:?}");
+        }
     }
 
     #[test]

@@ -5,9 +5,12 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::marker::PhantomData;
 
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 use serde_json::value::RawValue;
+
+use crate::scan::AS_WRITTEN;
 
 /// A JSON string exactly as the sender wrote it, including quotes and escape sequences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +19,10 @@ pub(crate) struct JsonStr<'a>(&'a str);
 impl JsonStr<'static> {
     /// Separates two paragraphs.
     pub(crate) const PARAGRAPH: Self = JsonStr("\"\\n\\n\"");
+    /// Begins a data URL.
+    pub(crate) const DATA_URL: Self = JsonStr("\"data:\"");
+    /// Stands between the media type and the data of a data URL.
+    pub(crate) const IN_BASE64: Self = JsonStr("\";base64,\"");
     /// No text.
     pub(crate) const EMPTY: Self = JsonStr("\"\"");
 }
@@ -43,14 +50,15 @@ impl<'a> JsonStr<'a> {
         // Blank text in JSON is short and begins with a space or an escape sequence, so the first byte nearly always decides.
         match inner.as_bytes().first() {
             None => true,
-            Some(b' ' | b'\\') => self.decode().trim().is_empty(),
+            // So do files that a tool has read. These are not decoded: they soon have a letter that is in no escape sequence for white space.
+            Some(b' ' | b'\\') => !inner.bytes().any(is_visible) && self.decode().trim().is_empty(),
             Some(_) => false,
         }
     }
 
     /// The decoded characters.
     pub(crate) fn decode(self) -> Cow<'a, str> {
-        if !self.0.as_bytes().contains(&b'\\') {
+        if memchr::memchr(b'\\', self.0.as_bytes()).is_none() {
             return Cow::Borrowed(self.inner());
         }
         match serde_json::from_str::<String>(self.0) {
@@ -71,10 +79,49 @@ impl<'a> JsonStr<'a> {
     }
 }
 
+/// Whether a text that is written with this byte surely has more than white space.
+fn is_visible(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !byte.is_ascii_hexdigit() && !b"\\nrtu".contains(&byte)
+}
+
 impl<'de: 'a, 'a> Deserialize<'de> for JsonStr<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let raw = <&'a RawValue>::deserialize(deserializer)?;
         JsonStr::from_raw(raw).ok_or_else(|| de::Error::custom("expected a string"))
+    }
+}
+
+/// A string as it is written, or an array or object that is a `T`. Only [`Checked::read`](crate::scan::Checked::read) can read it.
+pub(super) enum StringOr<'a, T> {
+    String(JsonStr<'a>),
+    Other(T),
+}
+
+impl<'de: 'a, 'a, T: Deserialize<'de>> Deserialize<'de> for StringOr<'a, T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Either<T>(PhantomData<T>);
+
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
+            type Value = StringOr<'de, T>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a string, an array or an object")
+            }
+
+            fn visit_borrowed_str<E: de::Error>(self, literal: &'de str) -> Result<Self::Value, E> {
+                JsonStr::of(literal).map(StringOr::String).ok_or_else(|| E::custom("expected a string as it is written"))
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, array: A) -> Result<Self::Value, A::Error> {
+                T::deserialize(de::value::SeqAccessDeserializer::new(array)).map(StringOr::Other)
+            }
+
+            fn visit_map<A: de::MapAccess<'de>>(self, object: A) -> Result<Self::Value, A::Error> {
+                T::deserialize(de::value::MapAccessDeserializer::new(object)).map(StringOr::Other)
+            }
+        }
+
+        deserializer.deserialize_newtype_struct(AS_WRITTEN, Either(PhantomData))
     }
 }
 
@@ -138,6 +185,8 @@ mod tests {
     fn blank_text_is_recognised_through_escapes() {
         assert!(literal(r#""""#).is_blank());
         assert!(literal(r#"" \n\t""#).is_blank());
+        assert!(literal(r#""\r\f\u00A0\u200a ""#).is_blank());
+        assert!(!literal(r#"" n""#).is_blank());
         assert!(!literal(r#"" x""#).is_blank());
         assert!(!literal(r#""\u0041""#).is_blank());
     }

@@ -1,9 +1,19 @@
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
+use serde_json::value::RawValue;
 
 use super::*;
 
 fn accepts(text: &[u8]) -> bool {
     check(text).is_ok()
+}
+
+pub(super) fn outline_of(document: &str) -> Outline {
+    let mut cursor = Cursor::open(document.as_bytes()).unwrap();
+    cursor.begin_outline();
+    cursor.skip().unwrap();
+    cursor.finish_outline().unwrap()
 }
 
 #[test]
@@ -116,7 +126,60 @@ fn json() -> impl Strategy<Value = serde_json::Value> {
     })
 }
 
+/// Takes `value` apart level by level, as the readers of the APIs do, and compares each level with what `serde_json` reads.
+fn assert_same_parts(value: Checked<'_>) {
+    assert_eq!(value.read::<serde_json::Value>().ok(), serde_json::from_str(&value).ok());
+    let mut parts: Vec<_> = value.elements().into_iter().flatten().collect();
+    let mut expected: Vec<&RawValue> = serde_json::from_str(&value).unwrap_or_default();
+    if let Ok(members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(&value) {
+        let each = value.each_member(|name, part| {
+            expected.push(members[&*name]);
+            parts.push(part);
+        });
+        assert_eq!((each, parts.len()), (Ok(()), members.len()));
+    }
+    assert_eq!(parts.len(), expected.len());
+    for (part, expected) in parts.into_iter().zip(expected) {
+        assert_eq!(part, expected.get());
+        assert_eq!(value.part(expected).read::<&RawValue>().unwrap().get(), expected.get());
+        assert_same_parts(part);
+    }
+}
+
+#[test]
+fn types_are_read_and_refused_as_serde_json_does() {
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Typed {
+        name: String,
+        #[serde(default)]
+        count: Option<u8>,
+        #[serde(default)]
+        inner: Vec<Typed>,
+    }
+    for json in [
+        r#"{"name":"a","other":{"name":1},"count":null}"#,
+        r#" { "n\u0061me" : "\n" , "inner" : [ ["b"], ["c",2] ] } "#,
+        r#"{"name":"a","name":"b"}"#,
+        r#"{"name":"\ud800"}"#,
+        r#"{"name":"a","count":256}"#,
+        r#"{"name":"a","count":1.0}"#,
+        r#"{"name":"a","inner":{}}"#,
+        r#"["a",1,[],2]"#,
+        "{}",
+        "true",
+    ] {
+        assert_eq!(Checked::alone(json).read::<Typed>().ok(), serde_json::from_str(json).ok(), "{json}");
+    }
+}
+
 proptest! {
+    #[test]
+    fn a_walk_along_the_outline_finds_what_serde_json_finds(before in json(), after in json(), pretty: bool) {
+        let value = serde_json::json!([before, "long enough for an outline\n".repeat(160), after]);
+        let document = if pretty { format!("{value:#}") } else { value.to_string() };
+        assert_same_parts(Checked::document(document.as_bytes(), &outline_of(&document)));
+    }
+
     #[test]
     fn every_document_is_accepted(value in json(), pretty: bool) {
         let text = if pretty { serde_json::to_vec_pretty(&value) } else { serde_json::to_vec(&value) }.unwrap();

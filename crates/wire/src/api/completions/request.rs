@@ -29,6 +29,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
     json.open_object();
     let (mut prompt, mut choices, mut best_of) = (None, "1", None);
     for (name, kind, value) in source.given() {
+        let value = value.get();
         match &*name {
             PROMPT => prompt = Some(read_prompt(value)?),
             "suffix" if value == "\"\"" => {}

@@ -2,12 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::object::{At, members, string};
+use super::object::{members, string};
 use crate::{
+    api::at::At,
     call::Untranslatable,
     canonical::{Json, JsonStr, Piece},
     dialect::gemini::OWN_CALL_ID,
     error::RequestError,
+    scan::Checked,
 };
 
 /// A call that the model made.
@@ -25,17 +27,17 @@ pub(super) struct Response<'a> {
     pub(super) name: Option<Cow<'a, str>>,
     pub(super) output: Piece<'a>,
     /// Pictures and files, as a JSON list.
-    pub(super) parts: Option<&'a str>,
+    pub(super) parts: Option<Checked<'a>>,
 }
 
 /// Reads a call. `place` is the index of its content, and of the part within that content.
-pub(super) fn read<'a>(raw: &'a str, place: (usize, usize), at: &At<'_>, lost: &mut Untranslatable) -> Result<Call<'a>, RequestError> {
+pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, lost: &mut Untranslatable) -> Result<Call<'a>, RequestError> {
     let (mut id, mut name, mut arguments) = (None, None, "{}");
     for (member, value) in members(raw, at)? {
         match &*member {
             "id" => id = Some(string(value, &At::Member(at, "id"))?.decode()),
             "name" => name = Some(string(value, &At::Member(at, "name"))?),
-            "args" if value.starts_with('{') => arguments = value,
+            "args" if value.starts_with('{') => arguments = value.get(),
             "args" => return Err(At::Member(at, "args").invalid("must be an object")),
             _ => lost.note("contents"),
         }
@@ -48,7 +50,7 @@ pub(super) fn read<'a>(raw: &'a str, place: (usize, usize), at: &At<'_>, lost: &
 }
 
 /// Reads a result.
-pub(super) fn read_response<'a>(raw: &'a str, at: &At<'_>, lost: &mut Untranslatable) -> Result<Response<'a>, RequestError> {
+pub(super) fn read_response<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Result<Response<'a>, RequestError> {
     let mut response = Response { id: None, name: None, output: Piece::Json("{}"), parts: None };
     for (member, value) in members(raw, at)? {
         match &*member {
@@ -63,13 +65,13 @@ pub(super) fn read_response<'a>(raw: &'a str, at: &At<'_>, lost: &mut Untranslat
 }
 
 /// The result as the text that other APIs expect. An object whose only member is the text `output` stands for that text.
-fn output<'a>(raw: &'a str, at: &At<'_>) -> Result<Piece<'a>, RequestError> {
+fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Piece<'a>, RequestError> {
     let members = members(raw, at)?;
     let text = match members.as_slice() {
-        [(name, text)] if name == "output" => JsonStr::of(text),
+        [(name, text)] if name == "output" => JsonStr::of(text.get()),
         _ => None,
     };
-    Ok(text.map_or(Piece::Json(raw), Piece::Literal))
+    Ok(text.map_or(Piece::Json(raw.get()), Piece::Literal))
 }
 
 /// The call that a result belongs to: the one with its id, otherwise the first call with its name that has no result yet.

@@ -6,15 +6,16 @@
 use super::{
     calls::{self, Call},
     media,
-    object::{At, elements, members, string},
+    object::{elements, members, string},
     signature,
 };
 use crate::{
-    api::seal,
+    api::{at::At, seal},
     call::Untranslatable,
     canonical::{Json, JsonStr},
     dialect::gemini::{FOREIGN_CALL, REASONING_FORMAT},
     error::RequestError,
+    scan::Checked,
 };
 
 /// One part of a content.
@@ -31,10 +32,10 @@ struct Part<'a> {
 enum Data<'a> {
     #[default]
     Nothing,
-    Call(&'a str),
-    Response(&'a str),
-    Inline(&'a str),
-    File(&'a str),
+    Call(Checked<'a>),
+    Response(Checked<'a>),
+    Inline(Checked<'a>),
+    File(Checked<'a>),
 }
 
 /// What the model has said since the user's last message.
@@ -56,14 +57,14 @@ struct Thought<'a> {
 }
 
 /// Writes the messages into the array that is open in `json`.
-pub(super) fn write(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let top = At::Top("contents");
-    let contents = elements(raw, &top)?;
-    if contents.is_empty() {
+    let mut contents = elements(raw, &top)?.peekable();
+    if contents.peek().is_none() {
         return Err(top.invalid("must not be empty"));
     }
     let mut messages = Messages { json, lost, turn: Turn::default(), calls: Vec::new() };
-    for (index, content) in contents.into_iter().enumerate() {
+    for (index, content) in contents.enumerate() {
         messages.content(content, index, &At::Element(&top, index))?;
     }
     messages.end_turn();
@@ -71,12 +72,12 @@ pub(super) fn write(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -
 }
 
 /// Writes the system message, if it has any text.
-pub(super) fn write_system(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write_system(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let top = At::Top("systemInstruction");
     let mut texts = Vec::new();
     for (name, parts) in members(raw, &top)?.iter().filter(|(name, _)| name == "parts") {
         let at = At::Member(&top, name);
-        for (index, part) in elements(parts, &at)?.into_iter().enumerate() {
+        for (index, part) in elements(*parts, &at)?.enumerate() {
             let part = read_part(part, &At::Element(&at, index), lost)?;
             if matches!(part.data, Data::Nothing) {
                 texts.extend(part.text);
@@ -104,7 +105,7 @@ struct Messages<'w, 'b, 'a> {
 }
 
 impl<'a> Messages<'_, '_, 'a> {
-    fn content(&mut self, raw: &'a str, index: usize, at: &At<'_>) -> Result<(), RequestError> {
+    fn content(&mut self, raw: Checked<'a>, index: usize, at: &At<'_>) -> Result<(), RequestError> {
         let (mut of_model, mut parts) = (false, Vec::new());
         for (name, value) in members(raw, at)? {
             let at = At::Member(at, &name);
@@ -118,7 +119,7 @@ impl<'a> Messages<'_, '_, 'a> {
                     }
                 }
                 "parts" => {
-                    for (index, part) in elements(value, &at)?.into_iter().enumerate() {
+                    for (index, part) in elements(value, &at)?.enumerate() {
                         parts.push(read_part(part, &At::Element(&at, index), self.lost)?);
                     }
                 }
@@ -164,7 +165,7 @@ impl<'a> Messages<'_, '_, 'a> {
         Ok(())
     }
 
-    fn result(&mut self, raw: &'a str, at: &At<'_>) -> Result<(), RequestError> {
+    fn result(&mut self, raw: Checked<'a>, at: &At<'_>) -> Result<(), RequestError> {
         let calls::Response { id, name, output, parts } = calls::read_response(raw, at, self.lost)?;
         let call = calls::answered(&mut self.calls, id, name)
             .ok_or_else(|| at.invalid("answers no `functionCall` of the model's turn before it, by `id` or by `name`"))?;
@@ -184,7 +185,7 @@ impl<'a> Messages<'_, '_, 'a> {
                 output.write(self.json);
                 self.json.close_object();
                 let at = At::Member(at, "parts");
-                for (index, part) in elements(parts, &at)?.into_iter().enumerate() {
+                for (index, part) in elements(parts, &at)?.enumerate() {
                     let at = At::Element(&at, index);
                     match read_part(part, &at, self.lost)?.data {
                         Data::Inline(data) => media::write_inline(data, &At::Member(&at, "inlineData"), self.json)?,
@@ -288,7 +289,7 @@ impl Thought<'_> {
     }
 }
 
-fn read_part<'a>(raw: &'a str, at: &At<'_>, lost: &mut Untranslatable) -> Result<Part<'a>, RequestError> {
+fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Result<Part<'a>, RequestError> {
     let mut part = Part::default();
     for (name, value) in members(raw, at)? {
         let data = match &*name {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     api::{Api, End, Framing},
-    call::{ChatCall, Source, members},
+    call::{Body, ChatCall, Source, members},
     completion::Completion,
     dialect::{gemini, openai_chat::remove},
     error::{ErrorBody, RequestError},
@@ -62,7 +62,7 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
 struct Writer<'a> {
     call: &'a ChatCall,
     target: &'a Target<'a>,
-    body: &'a [u8],
+    body: &'a Body,
     edits: Edits,
     dropped: SmallVec<[&'static str; 4]>,
     changed: SmallVec<[Change; 2]>,
@@ -75,7 +75,7 @@ impl Writer<'_> {
 
     /// Removes the settings that the model does not accept.
     fn config(&mut self, config: Span) -> Result<Result<(), RequestError>, ScanError> {
-        let members = members(self.body, config.start)?;
+        let members = self.body.members(config.start)?;
         let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
         for member in &members {
             let name = camel(member.key.decode(self.body));

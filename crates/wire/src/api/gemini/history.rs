@@ -6,19 +6,20 @@
 use std::borrow::Cow;
 
 use memchr::memmem;
+use smallvec::{SmallVec, smallvec};
 
 use super::{object::camel, signature};
 use crate::{
-    call::{Member, members, objects},
+    call::{Body, Member},
     dialect::gemini::FOREIGN_CALL,
     json,
     quirks::{CallIds, Quirks},
-    scan::{Cursor, Kind, ScanError},
+    scan::{Kind, ScanError},
     splice::Edits,
 };
 
 /// Changes `contents`, a member of `body`, so that Google accepts it.
-pub(super) fn fit(body: &[u8], contents: &Member, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
+pub(super) fn fit(body: &Body, contents: &Member, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
     let has = |word: &str| memmem::find(contents.value.of(body), word.as_bytes()).is_some();
     let calls = quirks.signs_calls || quirks.call_ids == CallIds::None;
     if !has(signature::ENCODED_MARK) && !(calls && (has("\"functionCall\"") || has("\"function_call\""))) {
@@ -41,8 +42,8 @@ pub(super) fn fit(body: &[u8], contents: &Member, quirks: &Quirks, edits: &mut E
 }
 
 /// Where the objects of a list begin. A single object counts as a list, too.
-fn starts(body: &[u8], list: &Member) -> Result<Vec<usize>, ScanError> {
-    if list.kind == Kind::Object { Ok(vec![list.value.start]) } else { objects(body, list.value.start) }
+fn starts(body: &Body, list: &Member) -> Result<SmallVec<[usize; 8]>, ScanError> {
+    if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
 }
 
 /// One of the contents.
@@ -51,13 +52,13 @@ struct Content {
     of_model: bool,
     /// Whether the user says something here, and does not only send results of functions.
     begins_turn: bool,
-    parts: Vec<usize>,
+    parts: SmallVec<[usize; 8]>,
 }
 
 impl Content {
-    fn read(body: &[u8], at: usize) -> Result<Self, ScanError> {
-        let mut content = Self { at, of_model: false, begins_turn: false, parts: Vec::new() };
-        for member in members(body, at)? {
+    fn read(body: &Body, at: usize) -> Result<Self, ScanError> {
+        let mut content = Self { at, of_model: false, begins_turn: false, parts: SmallVec::new() };
+        for member in body.members(at)? {
             if member.key.is(body, "role") {
                 content.of_model = member.value.of(body) == b"\"model\"";
             } else if member.key.is(body, "parts") {
@@ -66,13 +67,13 @@ impl Content {
         }
         for part in content.parts.iter().filter(|_| !content.of_model) {
             let is_result = |name: &str| name == "functionResponse";
-            content.begins_turn |= !members(body, *part)?.iter().any(|member| is_result(&camel(member.key.decode(body))));
+            content.begins_turn |= !body.members(*part)?.iter().any(|member| is_result(&camel(member.key.decode(body))));
         }
         Ok(content)
     }
 
     /// The content in the form that Google accepts; `None` if nothing of it is left.
-    fn fitted<'a>(&self, body: &'a [u8], quirks: &Quirks, in_turn: bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+    fn fitted<'a>(&self, body: &'a Body, quirks: &Quirks, in_turn: bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
         let mut parts: Vec<Cow<'_, [u8]>> = Vec::with_capacity(self.parts.len());
         // Of several parallel calls, only the first has a signature.
         let mut signs = quirks.signs_calls && self.of_model && in_turn;
@@ -83,14 +84,14 @@ impl Content {
             parts.extend(fitted);
         }
         if !is_changed {
-            return Ok(Some(Cow::Borrowed(Cursor::resume(body, self.at).skip()?.of(body))));
+            return Ok(Some(Cow::Borrowed(body.span(self.at)?.of(body))));
         }
         if parts.is_empty() {
             return Ok(None);
         }
         let mut content = b"{".to_vec();
         let mut out = json::Members::starting(&mut content);
-        for member in members(body, self.at)? {
+        for member in body.members(self.at)? {
             if !member.key.is(body, "parts") {
                 out.copy(member.key.outer().of(body), member.value.of(body));
             }
@@ -102,11 +103,10 @@ impl Content {
 }
 
 /// `signs` says whether the next call needs a signature.
-fn fitted_part<'a>(body: &'a [u8], at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
-    let mut part = b"{".to_vec();
-    let mut out = json::Members::starting(&mut part);
+fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+    let mut kept = SmallVec::<[_; 4]>::new();
     let (mut is_changed, mut says, mut is_call, mut is_signed) = (false, false, false, false);
-    for member in members(body, at)? {
+    for member in body.members(at)? {
         let (key, value) = (member.key.outer().of(body), member.value.of(body));
         match &*camel(member.key.decode(body)) {
             "thoughtSignature" if signature::is_marked(member.value.text(body)) => {
@@ -119,7 +119,7 @@ fn fitted_part<'a>(body: &'a [u8], at: usize, quirks: &Quirks, signs: &mut bool)
             name @ ("functionCall" | "functionResponse") => {
                 says = true;
                 is_call = name == "functionCall";
-                let ids = members(body, member.value.start)?;
+                let ids = body.members(member.value.start)?;
                 if quirks.call_ids == CallIds::None && ids.iter().any(|member| member.key.is(body, "id")) {
                     is_changed = true;
                     let mut without = b"{".to_vec();
@@ -128,21 +128,27 @@ fn fitted_part<'a>(body: &'a [u8], at: usize, quirks: &Quirks, signs: &mut bool)
                         inner.copy(member.key.outer().of(body), member.value.of(body));
                     }
                     without.push(b'}');
-                    out.copy(key, &without);
+                    kept.push((key, Cow::Owned(without)));
                     continue;
                 }
             }
             _ => says = true,
         }
-        out.copy(key, value);
+        kept.push((key, Cow::Borrowed(value)));
     }
     if is_changed && !says {
         return Ok(None);
     }
-    if is_call && std::mem::take(signs) && !is_signed {
-        is_changed = true;
+    let lacks_signature = is_call && std::mem::take(signs) && !is_signed;
+    if !is_changed && !lacks_signature {
+        return Ok(Some(body.span(at)?.of(body).into()));
+    }
+    let mut part = b"{".to_vec();
+    let mut out = json::Members::starting(&mut part);
+    kept.iter().for_each(|(key, value)| out.copy(key, value));
+    if lacks_signature {
         out.string("thoughtSignature", FOREIGN_CALL);
     }
     part.push(b'}');
-    Ok(Some(if is_changed { Cow::Owned(part) } else { Cow::Borrowed(Cursor::resume(body, at).skip()?.of(body)) }))
+    Ok(Some(part.into()))
 }

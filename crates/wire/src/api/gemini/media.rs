@@ -3,14 +3,16 @@
 use std::borrow::Cow;
 
 use super::{
-    object::{At, members, string},
+    object::{members, string},
     signature::decode,
 };
 use crate::{
+    api::at::At,
     call::Untranslatable,
     canonical::{Json, JsonStr},
     dialect::gemini::{UPLOADS, is_video_page, media_type_of},
     error::RequestError,
+    scan::Checked,
 };
 
 /// Writes a part of text.
@@ -22,7 +24,7 @@ pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
 }
 
 /// Writes a medium that is sent with its data.
-pub(super) fn write_inline(raw: &str, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
     let (mut media_type, mut data, mut name) = (None, None, None);
     for (member, value) in members(raw, at)? {
         let at = At::Member(at, &member);
@@ -67,7 +69,7 @@ pub(super) fn write_inline(raw: &str, at: &At<'_>, json: &mut Json<'_>) -> Resul
 }
 
 /// Writes a medium that is sent as an address.
-pub(super) fn write_file(raw: &str, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let (mut media_type, mut address, mut name) = (None, None, None);
     for (member, value) in members(raw, at)? {
         let at = At::Member(at, &member);

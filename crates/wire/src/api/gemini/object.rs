@@ -1,80 +1,43 @@
 //! Objects as Google reads them: names of members in `camelCase` or in `snake_case`, and a single object where a list is expected.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 use smallvec::SmallVec;
 
-use crate::{
-    call,
-    canonical::JsonStr,
-    error::RequestError,
-    scan::{Cursor, Kind, ScanError},
-};
-
-/// The path of a value in the request, for error messages. The text is built only when there is an error.
-#[derive(Clone, Copy)]
-pub(super) enum At<'p> {
-    Top(&'p str),
-    Member(&'p At<'p>, &'p str),
-    Element(&'p At<'p>, usize),
-}
-
-impl At<'_> {
-    /// An error about the value at this path.
-    pub(super) fn invalid(&self, what: impl fmt::Display) -> RequestError {
-        RequestError::invalid(self.to_string(), format!("`{self}` {what}"))
-    }
-}
-
-impl fmt::Display for At<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Top(name) => f.write_str(name),
-            Self::Member(of, name) => write!(f, "{of}.{name}"),
-            Self::Element(of, index) => write!(f, "{of}[{index}]"),
-        }
-    }
-}
+use crate::{api::at::At, canonical::JsonStr, error::RequestError, scan::Checked};
 
 /// Members with their names in `camelCase`, and their values as JSON.
-pub(super) type Members<'a> = SmallVec<[(Cow<'a, str>, &'a str); 8]>;
+pub(super) type Members<'a> = SmallVec<[(Cow<'a, str>, Checked<'a>); 4]>;
 
-/// The members of the object `raw` that are not null. `raw` is a part of a request that was already read as JSON.
-pub(super) fn members<'a>(raw: &'a str, at: &At<'_>) -> Result<Members<'a>, RequestError> {
-    let bytes = raw.as_bytes();
-    let found = call::members(bytes, 0).map_err(|_| at.invalid("must be an object"))?;
-    let mut members = Members::with_capacity(found.len());
-    for member in found.iter().filter(|member| member.kind != Kind::Null) {
-        let name = camel(member.key.decode(bytes));
-        if members.iter().any(|(known, _)| *known == name) {
-            return Err(At::Member(at, &name).invalid("is given twice"));
+/// The members of the object `raw` that are not null.
+pub(super) fn members<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Members<'a>, RequestError> {
+    let mut members = Members::new();
+    let given = raw.each_member(|name, value| {
+        if value != "null" {
+            members.push((camel(name), value));
         }
-        members.push((name, member.value.text(bytes)));
+    });
+    given.map_err(|_| at.invalid("must be an object"))?;
+    // Sorted, and not each compared with each: the result of a function may have any number of members.
+    let mut names: SmallVec<[&str; 4]> = members.iter().map(|(name, _)| &**name).collect();
+    names.sort_unstable();
+    if let Some([name, _]) = names.array_windows().find(|[one, next]| one == next) {
+        return Err(At::Member(at, name).invalid("is given twice"));
     }
+    drop(names);
     Ok(members)
 }
 
 /// The elements of the list `raw`. A single object counts as a list of one, as in many of Google's own examples.
-pub(super) fn elements<'a>(raw: &'a str, at: &At<'_>) -> Result<Vec<&'a str>, RequestError> {
-    let bytes = raw.as_bytes();
-    if raw.starts_with('{') {
-        return Ok(vec![raw]);
-    }
-    let walk = || -> Result<Vec<&'a str>, ScanError> {
-        let mut elements = Vec::new();
-        let mut cursor = Cursor::resume(bytes, 0);
-        let mut array = cursor.enter_array()?;
-        while cursor.next_element(&mut array)? {
-            elements.push(cursor.skip()?.text(bytes));
-        }
-        Ok(elements)
-    };
-    walk().map_err(|_| at.invalid("must be a list"))
+pub(super) fn elements<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<impl Iterator<Item = Checked<'a>> + use<'a>, RequestError> {
+    let mut alone = raw.starts_with('{').then_some(raw);
+    let mut list = if alone.is_some() { None } else { Some(raw.elements().map_err(|_| at.invalid("must be a list"))?) };
+    Ok(std::iter::from_fn(move || alone.take().or_else(|| list.as_mut()?.next())))
 }
 
 /// Reads `raw` as a string.
-pub(super) fn string<'a>(raw: &'a str, at: &At<'_>) -> Result<JsonStr<'a>, RequestError> {
-    JsonStr::of(raw).ok_or_else(|| at.invalid("must be a string"))
+pub(super) fn string<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<JsonStr<'a>, RequestError> {
+    JsonStr::of(raw.get()).ok_or_else(|| at.invalid("must be a string"))
 }
 
 /// Reads `raw` as a number. Google also accepts a number as a string.
@@ -115,22 +78,15 @@ mod tests {
         ] {
             assert_eq!(camel(given.into()), name);
         }
-        let twice = members(r#"{"top_p":1,"topP":2}"#, &At::Top("generationConfig")).unwrap_err();
+        let twice = members(Checked::alone(r#"{"top_p":1,"topP":2}"#), &At::Top("generationConfig")).unwrap_err();
         assert_eq!(twice.param.as_deref(), Some("generationConfig.topP"));
     }
 
     #[test]
     fn an_object_alone_is_a_list_of_one() {
         let at = At::Top("contents");
-        assert_eq!(elements(r#"{"a":1}"#, &at).unwrap(), [r#"{"a":1}"#]);
-        assert_eq!(elements(r#"[{"a":1}, 2]"#, &at).unwrap(), [r#"{"a":1}"#, "2"]);
-        assert_eq!(elements("3", &at).unwrap_err().message, "`contents` must be a list");
-    }
-
-    #[test]
-    fn places_are_named_as_they_are_written() {
-        let (contents, part) = (At::Top("contents"), "functionCall");
-        let place = At::Element(&contents, 2);
-        assert_eq!(At::Member(&place, part).to_string(), "contents[2].functionCall");
+        assert_eq!(elements(Checked::alone(r#"{"a":1}"#), &at).unwrap().collect::<Vec<_>>(), [r#"{"a":1}"#]);
+        assert_eq!(elements(Checked::alone(r#"[{"a":1}, 2]"#), &at).unwrap().collect::<Vec<_>>(), [r#"{"a":1}"#, "2"]);
+        assert_eq!(elements(Checked::alone("3"), &at).err().unwrap().message, "`contents` must be a list");
     }
 }

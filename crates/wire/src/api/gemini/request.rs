@@ -1,25 +1,25 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::{
     MEMBERS, content,
-    object::{At, camel, elements, members, number, string},
+    object::{camel, elements, members, number, string},
     schema, tools,
 };
 use crate::{
-    api::{Api, Context, InPath},
+    api::{Api, Context, InPath, at::At},
     call::{ChatCall, ReadLimits, Source, Untranslatable},
     canonical::Json,
     error::RequestError,
     field::Field,
-    scan::Kind,
+    scan::{Checked, Kind},
 };
 
 /// Reads a request body, and what its path says.
 pub(crate) fn read(body: Bytes, path: &InPath, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let mut chat = BytesMut::with_capacity(source.body.len() + 512);
+    let mut chat = source.body.room_for_translation();
     let mut writer = Writer { json: Json::new(&mut chat), lost: Untranslatable::default(), given: Given::default(), shows_thoughts: false };
     writer.json.open_object();
     for (name, _, value) in source.given() {
@@ -40,7 +40,7 @@ pub(crate) fn prompt(body: Bytes, limits: &ReadLimits) -> Result<Bytes, RequestE
     let inner = source.members.iter().find(|member| camel(member.key.decode(&source.body)) == "generateContentRequest");
     Ok(match inner.filter(|member| member.kind == Kind::Object) {
         Some(inner) => source.body.slice(inner.value.start..inner.value.end),
-        None => source.body,
+        None => Bytes::clone(&source.body),
     })
 }
 
@@ -54,16 +54,16 @@ struct Writer<'w, 'a> {
 /// Members that must be written in a certain order, whatever order they came in.
 #[derive(Default)]
 struct Given<'a> {
-    model: Option<&'a str>,
-    contents: Option<&'a str>,
-    system: Option<&'a str>,
-    tools: Option<&'a str>,
-    tool_config: Option<&'a str>,
-    config: Option<&'a str>,
+    model: Option<Checked<'a>>,
+    contents: Option<Checked<'a>>,
+    system: Option<Checked<'a>>,
+    tools: Option<Checked<'a>>,
+    tool_config: Option<Checked<'a>>,
+    config: Option<Checked<'a>>,
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, value: &'a str) -> Result<(), RequestError> {
+    fn member(&mut self, name: &str, value: Checked<'a>) -> Result<(), RequestError> {
         let own = camel(name.into());
         let place = match &*own {
             "model" => &mut self.given.model,
@@ -78,7 +78,7 @@ impl<'a> Writer<'_, 'a> {
         if place.replace(value).is_some() { Err(At::Top(&own).invalid("is given twice")) } else { Ok(()) }
     }
 
-    fn other(&mut self, own: &str, name: &str, value: &str) -> Result<(), RequestError> {
+    fn other(&mut self, own: &str, name: &str, value: Checked<'_>) -> Result<(), RequestError> {
         match own {
             "safetySettings" if value != "[]" => self.lost.note("safetySettings"),
             "cacheControl" => self.lost.note("cacheControl"),
@@ -104,7 +104,7 @@ impl<'a> Writer<'_, 'a> {
                     return Err(RequestError::invalid(name, message));
                 }
                 // A member for the gateway, or one that is newer than this code.
-                self.json.copy(name, value);
+                self.json.copy(name, &value);
             }
         }
         Ok(())
@@ -137,29 +137,29 @@ impl<'a> Writer<'_, 'a> {
     }
 
     /// `generationConfig`.
-    fn config(&mut self, raw: &str) -> Result<(), RequestError> {
+    fn config(&mut self, raw: Checked<'_>) -> Result<(), RequestError> {
         let top = At::Top("generationConfig");
         let (mut media_type, mut answer_schema) = (None, None);
         for (name, value) in members(raw, &top)? {
             let at = At::Member(&top, &name);
             if let Some((_, chat)) = NUMBERS.iter().find(|(own, _)| *own == name) {
                 self.json.key(chat);
-                self.json.raw(number(value));
+                self.json.raw(number(&value));
                 continue;
             }
             match &*name {
                 "stopSequences" => {
-                    if elements(value, &at)?.len() > MOST_STOPS {
+                    if elements(value, &at)?.count() > MOST_STOPS {
                         self.lost.need(at.to_string(), "only an endpoint of Google's API takes more than four stop sequences");
                     } else if value != "[]" {
-                        self.json.copy("stop", value);
+                        self.json.copy("stop", &value);
                     }
                 }
-                "responseLogprobs" => self.json.copy("logprobs", value),
+                "responseLogprobs" => self.json.copy("logprobs", &value),
                 "responseMimeType" => media_type = Some(string(value, &at)?.decode()),
-                "responseSchema" => answer_schema = Some(schema::closed(value, &at)?),
+                "responseSchema" => answer_schema = Some(schema::closed(&value, &at)?),
                 "responseJsonSchema" | "_responseJsonSchema" => {
-                    answer_schema = Some(serde_json::from_str(value).map_err(|_| at.invalid("must be a JSON Schema"))?);
+                    answer_schema = Some(serde_json::from_str(&value).map_err(|_| at.invalid("must be a JSON Schema"))?);
                 }
                 "responseModalities" => self.modalities(value, &at)?,
                 "thinkingConfig" => self.thinking(value, &at)?,
@@ -202,9 +202,9 @@ impl<'a> Writer<'_, 'a> {
         json.close_object();
     }
 
-    fn modalities(&mut self, raw: &str, at: &At<'_>) -> Result<(), RequestError> {
+    fn modalities(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         let mut wanted = Vec::new();
-        for (index, modality) in elements(raw, at)?.into_iter().enumerate() {
+        for (index, modality) in elements(raw, at)?.enumerate() {
             wanted.push(string(modality, &At::Element(at, index))?.decode().to_ascii_lowercase());
         }
         if wanted.iter().any(|modality| modality == "audio") {
@@ -218,14 +218,14 @@ impl<'a> Writer<'_, 'a> {
     }
 
     /// Writes whether and how hard the model thinks, and whether its thoughts are shown.
-    fn thinking(&mut self, raw: &str, at: &At<'_>) -> Result<(), RequestError> {
+    fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         let (mut budget, mut level) = (None, None);
         for (name, value) in members(raw, at)? {
             let at = At::Member(at, &name);
             match &*name {
                 "includeThoughts" => self.shows_thoughts = value == "true",
                 "thinkingBudget" => {
-                    budget = Some(number(value).parse::<i64>().map_err(|_| at.invalid("must be a whole number"))?);
+                    budget = Some(number(&value).parse::<i64>().map_err(|_| at.invalid("must be a whole number"))?);
                 }
                 "thinkingLevel" => {
                     let word = string(value, &at)?.decode().to_ascii_lowercase();
@@ -266,12 +266,12 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    fn image(&mut self, raw: &str, at: &At<'_>) -> Result<(), RequestError> {
+    fn image(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         self.json.object_at("image_config");
         for (name, value) in members(raw, at)? {
             match &*name {
-                "aspectRatio" => self.json.copy("aspect_ratio", value),
-                "imageSize" => self.json.copy("image_size", value),
+                "aspectRatio" => self.json.copy("aspect_ratio", &value),
+                "imageSize" => self.json.copy("image_size", &value),
                 _ => self.lost.note("generationConfig.imageConfig"),
             }
         }

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::object::{At, camel};
-use crate::error::RequestError;
+use super::object::camel;
+use crate::{api::at::At, error::RequestError};
 
 /// The schema as JSON Schema.
 pub(super) fn translated(raw: &str, at: &At<'_>) -> Result<String, RequestError> {

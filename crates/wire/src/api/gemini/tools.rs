@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 use super::{
-    object::{At, elements, members, string},
+    object::{elements, members, string},
     schema,
 };
-use crate::{call::Untranslatable, canonical::Json, error::RequestError};
+use crate::{api::at::At, call::Untranslatable, canonical::Json, error::RequestError, scan::Checked};
 
 /// Which functions may or must be called.
 #[derive(Default)]
@@ -18,7 +18,7 @@ pub(super) struct Choice<'a> {
 }
 
 /// Reads `toolConfig`.
-pub(super) fn read_config<'a>(raw: &'a str, lost: &mut Untranslatable) -> Result<Choice<'a>, RequestError> {
+pub(super) fn read_config<'a>(raw: Checked<'a>, lost: &mut Untranslatable) -> Result<Choice<'a>, RequestError> {
     let top = At::Top("toolConfig");
     let mut choice = Choice::default();
     for (name, value) in members(raw, &top)? {
@@ -37,7 +37,7 @@ pub(super) fn read_config<'a>(raw: &'a str, lost: &mut Untranslatable) -> Result
                     }
                 }
                 "allowedFunctionNames" => {
-                    for (index, name) in elements(value, &at)?.into_iter().enumerate() {
+                    for (index, name) in elements(value, &at)?.enumerate() {
                         choice.allowed.push(string(name, &At::Element(&at, index))?.decode());
                     }
                 }
@@ -49,7 +49,12 @@ pub(super) fn read_config<'a>(raw: &'a str, lost: &mut Untranslatable) -> Result
 }
 
 /// Writes `tools`, `tool_choice` and `web_search_options` into the open chat request.
-pub(super) fn write(raw: Option<&str>, choice: &Choice<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write(
+    raw: Option<Checked<'_>>,
+    choice: &Choice<'_>,
+    json: &mut Json<'_>,
+    lost: &mut Untranslatable,
+) -> Result<(), RequestError> {
     // Chat completions can force one function by its name. If several are allowed, only these are offered.
     let (is_forced, named) = (choice.mode == "ANY", choice.allowed.as_slice());
     let is_offered = |name: &str| (is_forced && named.len() == 1) || named.is_empty() || named.iter().any(|allowed| allowed == name);
@@ -57,13 +62,13 @@ pub(super) fn write(raw: Option<&str>, choice: &Choice<'_>, json: &mut Json<'_>,
         let top = At::Top("tools");
         let mut searches = false;
         json.array_at("tools");
-        for (index, tool) in elements(raw, &top)?.into_iter().enumerate() {
+        for (index, tool) in elements(raw, &top)?.enumerate() {
             let at = At::Element(&top, index);
             for (name, value) in members(tool, &at)? {
                 let at = At::Member(&at, &name);
                 match &*name {
                     "functionDeclarations" => {
-                        for (index, function) in elements(value, &at)?.into_iter().enumerate() {
+                        for (index, function) in elements(value, &at)?.enumerate() {
                             write_function(function, &is_offered, &At::Element(&at, index), json, lost)?;
                         }
                     }
@@ -101,7 +106,7 @@ pub(super) fn write(raw: Option<&str>, choice: &Choice<'_>, json: &mut Json<'_>,
 }
 
 fn write_function(
-    raw: &str,
+    raw: Checked<'_>,
     is_offered: &dyn Fn(&str) -> bool,
     at: &At<'_>,
     json: &mut Json<'_>,
@@ -113,8 +118,8 @@ fn write_function(
         match &*member {
             "name" => name = Some(string(value, &at)?),
             "description" => description = Some(string(value, &at)?),
-            "parameters" => parameters = Some(schema::translated(value, &at)?.into()),
-            "parametersJsonSchema" => parameters = Some(Cow::Borrowed(value)),
+            "parameters" => parameters = Some(schema::translated(&value, &at)?.into()),
+            "parametersJsonSchema" => parameters = Some(Cow::Borrowed(value.get())),
             "behavior" if value == "\"BLOCKING\"" => {}
             // The schema of the function's result, and whether the model waits for it.
             _ => lost.note("tools"),

@@ -1,16 +1,15 @@
 //! Reads the messages with their blocks, and writes them as those of a chat completion.
 
-use std::borrow::Cow;
-
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
-    api::seal,
+    api::{at::At, seal},
     call::Untranslatable,
     canonical::{Json, JsonStr, Text},
     dialect::anthropic_messages::REASONING_FORMAT,
     error::RequestError,
+    scan::Checked,
 };
 
 #[derive(Deserialize)]
@@ -73,22 +72,21 @@ struct Source<'a> {
 }
 
 /// Writes the messages into the array that is open in `json`.
-pub(super) fn write(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
-    let messages: Vec<&RawValue> =
-        serde_json::from_str(raw).map_err(|_| RequestError::invalid("messages", "`messages` must be an array"))?;
-    if messages.is_empty() {
+pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+    let mut messages = raw.elements().map_err(|_| RequestError::invalid("messages", "`messages` must be an array"))?.peekable();
+    if messages.peek().is_none() {
         return Err(RequestError::invalid("messages", "`messages` must not be empty"));
     }
-    let mut writer = Writer { json, lost };
-    for (index, message) in messages.into_iter().enumerate() {
-        let path = format!("messages[{index}]");
-        let message: Message<'_> = serde_json::from_str(message.get())
-            .map_err(|_| RequestError::invalid(&path, "a message must be an object with a `role` and `content`"))?;
-        let content = format!("{path}.content");
+    for (index, raw) in messages.enumerate() {
+        let mut writer = Writer { json, lost, message: raw };
+        let path = At::Element(&At::Top("messages"), index);
+        let message: Message<'_> =
+            raw.read().map_err(|_| RequestError::invalid(path.to_string(), "a message must be an object with a `role` and `content`"))?;
+        let content = At::Member(&path, "content");
         match &*message.role {
             "user" => writer.user(message.content, &content)?,
             "assistant" => writer.assistant(message.content, &content)?,
-            "system" => write_system(message.content.get(), &content, writer.json)?,
+            "system" => write_system(raw.part(message.content), &content, writer.json)?,
             _ => return Err(RequestError::invalid(format!("{path}.role"), "`role` must be one of user, assistant, system")),
         }
     }
@@ -96,16 +94,16 @@ pub(super) fn write(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -
 }
 
 /// Writes a system message: a text, or blocks of text with their cache marks.
-pub(super) fn write_system(raw: &str, path: &str, json: &mut Json<'_>) -> Result<(), RequestError> {
-    let invalid = || RequestError::invalid(path, format!("`{path}` must be a text or a list of blocks of text"));
-    let blocks = if raw.starts_with('"') { None } else { Some(serde_json::from_str::<Vec<Block<'_>>>(raw).map_err(|_| invalid())?) };
+pub(super) fn write_system(raw: Checked<'_>, path: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    let invalid = || path.invalid("must be a text or a list of blocks of text");
+    let blocks = if raw.starts_with('"') { None } else { Some(raw.read::<Vec<Block<'_>>>().map_err(|_| invalid())?) };
     if blocks.as_ref().is_some_and(Vec::is_empty) {
         return Ok(());
     }
     json.open_object();
     json.string_at("role", "system");
     match blocks {
-        None => json.copy("content", raw),
+        None => json.copy("content", &raw),
         Some(blocks) => {
             json.array_at("content");
             for block in &blocks {
@@ -118,14 +116,16 @@ pub(super) fn write_system(raw: &str, path: &str, json: &mut Json<'_>) -> Result
     Ok(())
 }
 
-struct Writer<'w, 'b> {
+/// Writes one message.
+struct Writer<'w, 'b, 'a> {
+    message: Checked<'a>,
     json: &'w mut Json<'b>,
     lost: &'w mut Untranslatable,
 }
 
-impl Writer<'_, '_> {
+impl Writer<'_, '_, '_> {
     /// Results of tools become messages of their own, which must follow the calls directly; everything else that the user says comes after them.
-    fn user(&mut self, content: &RawValue, path: &str) -> Result<(), RequestError> {
+    fn user(&mut self, content: &RawValue, path: &At<'_>) -> Result<(), RequestError> {
         if let Some(text) = JsonStr::from_raw(content) {
             self.json.open_object();
             self.json.string_at("role", "user");
@@ -133,10 +133,10 @@ impl Writer<'_, '_> {
             self.json.close_object();
             return Ok(());
         }
-        let blocks = blocks(content, path)?;
+        let blocks = blocks(self.message.part(content), path)?;
         let is_result = |block: &Block<'_>| &*block.kind == "tool_result";
         for (at, block) in blocks.iter().enumerate().filter(|(_, block)| is_result(block)) {
-            self.result(block, &format!("{path}[{at}]"))?;
+            self.result(block, &At::Element(path, at))?;
         }
         if blocks.iter().all(is_result) && !blocks.is_empty() {
             return Ok(());
@@ -145,14 +145,14 @@ impl Writer<'_, '_> {
         self.json.string_at("role", "user");
         self.json.array_at("content");
         for (at, block) in blocks.iter().enumerate().filter(|(_, block)| !is_result(block)) {
-            self.part(block, &format!("{path}[{at}]"))?;
+            self.part(block, &At::Element(path, at))?;
         }
         self.json.close_array();
         self.json.close_object();
         Ok(())
     }
 
-    fn result(&mut self, block: &Block<'_>, path: &str) -> Result<(), RequestError> {
+    fn result(&mut self, block: &Block<'_>, path: &At<'_>) -> Result<(), RequestError> {
         let id = block.tool_use_id.ok_or_else(|| RequestError::invalid(format!("{path}.tool_use_id"), "`tool_use_id` is required"))?;
         self.json.open_object();
         self.json.string_at("role", "tool");
@@ -176,9 +176,11 @@ impl Writer<'_, '_> {
                 match text {
                     Some(text) => text.into_iter().for_each(|text| write_text(text, None, self.json)),
                     None => {
-                        let path = format!("{path}.content");
-                        for (at, part) in block.content.map(|content| blocks(content, &path)).transpose()?.iter().flatten().enumerate() {
-                            self.part(part, &format!("{path}[{at}]"))?;
+                        let path = At::Member(path, "content");
+                        for (at, part) in
+                            block.content.map(|content| blocks(self.message.part(content), &path)).transpose()?.iter().flatten().enumerate()
+                        {
+                            self.part(part, &At::Element(&path, at))?;
                         }
                     }
                 }
@@ -192,7 +194,7 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    fn assistant(&mut self, content: &RawValue, path: &str) -> Result<(), RequestError> {
+    fn assistant(&mut self, content: &RawValue, path: &At<'_>) -> Result<(), RequestError> {
         self.json.open_object();
         self.json.string_at("role", "assistant");
         if let Some(text) = JsonStr::from_raw(content) {
@@ -200,7 +202,7 @@ impl Writer<'_, '_> {
             self.json.close_object();
             return Ok(());
         }
-        let blocks = blocks(content, path)?;
+        let blocks = blocks(self.message.part(content), path)?;
         let texts: Vec<&Block<'_>> = blocks.iter().filter(|block| &*block.kind == "text" && block.text.is_some()).collect();
         match texts.as_slice() {
             [] => self.json.string_at("content", ""),
@@ -224,7 +226,7 @@ impl Writer<'_, '_> {
             self.json.array_at("tool_calls");
             for block in blocks.iter().filter(calls) {
                 let (Some(id), Some(name)) = (block.id, block.name) else {
-                    return Err(RequestError::invalid(path, "a block of type tool_use needs an `id`, a `name` and an `input`"));
+                    return Err(RequestError::invalid(path.to_string(), "a block of type tool_use needs an `id`, a `name` and an `input`"));
                 };
                 self.json.open_object();
                 self.json.literal_at("id", id);
@@ -247,16 +249,20 @@ impl Writer<'_, '_> {
     }
 
     /// Writes a part of a user's message or of a tool's result.
-    fn part(&mut self, block: &Block<'_>, path: &str) -> Result<(), RequestError> {
+    fn part(&mut self, block: &Block<'_>, path: &At<'_>) -> Result<(), RequestError> {
         match (&*block.kind, block) {
             ("text", Block { text: Some(text), .. }) => write_text(*text, block.cache_control, self.json),
             ("image" | "document", Block { source: Some(source), .. }) => {
-                let source: Source<'_> = serde_json::from_str(source.get())
+                let source: Source<'_> = self
+                    .message
+                    .part(source)
+                    .read()
                     .map_err(|_| RequestError::invalid(format!("{path}.source"), "`source` must be an object with a `type`"))?;
                 self.media(block, &source, path)?;
             }
             ("search_result", Block { source: Some(source), content: Some(content), .. }) => {
-                let found: String = blocks(content, path)?.iter().filter_map(|block| Some(block.text?.decode().into_owned())).collect();
+                let found: String =
+                    blocks(self.message.part(content), path)?.iter().filter_map(|block| Some(block.text?.decode().into_owned())).collect();
                 let title = block.title.map(JsonStr::decode).unwrap_or_default();
                 self.tell(&format!("{title} ({}):\n{found}", source.get().trim_matches('"')), block);
             }
@@ -266,12 +272,12 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    fn media(&mut self, block: &Block<'_>, source: &Source<'_>, path: &str) -> Result<(), RequestError> {
-        let address: Cow<'_, str> = match (&*source.kind, source) {
+    fn media(&mut self, block: &Block<'_>, source: &Source<'_>, path: &At<'_>) -> Result<(), RequestError> {
+        let address: &[JsonStr<'_>] = match (&*source.kind, source) {
             ("base64", Source { media_type: Some(media_type), data: Some(data), .. }) => {
-                format!("data:{};base64,{}", media_type.decode(), data.decode()).into()
+                &[JsonStr::DATA_URL, *media_type, JsonStr::IN_BASE64, *data]
             }
-            ("url", Source { url: Some(url), .. }) => url.decode(),
+            ("url", Source { url: Some(url), .. }) => &[*url],
             ("text", Source { data: Some(text), .. }) => {
                 let title = block.title.map(JsonStr::decode).unwrap_or_default();
                 self.tell(&format!("<document title=\"{title}\">\n{}\n</document>", text.decode()), block);
@@ -282,13 +288,14 @@ impl Writer<'_, '_> {
                     write_text(text, block.cache_control, self.json);
                     return Ok(());
                 }
-                for (at, part) in blocks(content, path)?.iter().enumerate() {
-                    self.part(part, &format!("{path}.source.content[{at}]"))?;
+                for (at, part) in blocks(self.message.part(content), path)?.iter().enumerate() {
+                    self.part(part, &At::Element(&At::Member(path, "source.content"), at))?;
                 }
                 return Ok(());
             }
             ("file", Source { file_id: Some(_), .. }) => {
-                self.lost.need(path, "only Anthropic can read a file that is stored there; send it with its data or by address");
+                self.lost
+                    .need(path.to_string(), "only Anthropic can read a file that is stored there; send it with its data or by address");
                 return Ok(());
             }
             _ => {
@@ -303,7 +310,8 @@ impl Writer<'_, '_> {
         if &*block.kind == "image" {
             json.string_at("type", "image_url");
             json.object_at("image_url");
-            json.string_at("url", &address);
+            json.key("url");
+            json.joined(address);
         } else {
             json.string_at("type", "file");
             json.object_at("file");
@@ -311,7 +319,8 @@ impl Writer<'_, '_> {
                 Some(title) => json.literal_at("filename", title),
                 None => json.string_at("filename", "document.pdf"),
             }
-            json.string_at("file_data", &address);
+            json.key("file_data");
+            json.joined(address);
         }
         json.close_object();
         end_part(block.cache_control, json);
@@ -367,6 +376,6 @@ fn end_part(mark: Option<&RawValue>, json: &mut Json<'_>) {
     json.close_object();
 }
 
-fn blocks<'a>(raw: &'a RawValue, path: &str) -> Result<Vec<Block<'a>>, RequestError> {
-    serde_json::from_str(raw.get()).map_err(|_| RequestError::invalid(path, format!("`{path}` must be a text or a list of blocks")))
+fn blocks<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Block<'a>>, RequestError> {
+    raw.read().map_err(|_| path.invalid("must be a text or a list of blocks"))
 }

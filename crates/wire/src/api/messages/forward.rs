@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::{stream::stop, usage};
 use crate::{
     api::{Api, End, event, seal},
-    call::{ChatCall, Source, members, objects},
+    call::{Body, ChatCall, Source, members},
     canonical::Json,
     completion::Completion,
     dialect::{anthropic_messages, openai_chat::remove},
@@ -18,7 +18,7 @@ use crate::{
     field::{Field, Treatment},
     json,
     quirks::ThinkingStyle,
-    scan::{Cursor, Kind, ScanError, Span},
+    scan::{Kind, ScanError, Span},
     splice::Edits,
     sse::Event,
     target::{Target, UpstreamRequest},
@@ -31,7 +31,7 @@ const GATEWAY: &str = "fallbacks";
 /// Whether the model accepts the request as it came. Other models get it as a chat completion, whose encoder knows how to replace what they do not
 /// accept.
 pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
-    let body: &[u8] = &source.body;
+    let body = &source.body;
     let value = |name: &str| source.members.iter().find(|member| member.key.is(body, name)).map(|member| member.value.of(body));
     let has = |name: &str, word: &[u8]| value(name).is_some_and(|value| memchr::memmem::find(value, word).is_some());
     let thinks = match target.quirks.thinking {
@@ -47,7 +47,7 @@ pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
 /// Writes the caller's own request for an upstream that speaks the same API.
 pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
-    let body: &[u8] = &source.body;
+    let body = &source.body;
     let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
     for member in &source.members {
         let name = member.key.decode(body);
@@ -78,14 +78,13 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
         }
     }
     remove(&source.members, &removed, &mut edits);
-    let is_given = |name| source.members.iter().any(|member| member.key.is(body, name) && member.kind != Kind::Null);
     let mut appended = Vec::new();
     let mut members = json::Members::continuing(&mut appended);
     // A caller may name several models instead.
-    if !is_given("model") {
+    if !source.has("model") {
         members.string("model", target.model);
     }
-    if !is_given("max_tokens") {
+    if !source.has("max_tokens") {
         // The API demands `max_tokens`.
         members.raw("max_tokens", target.max_output.unwrap_or(anthropic_messages::DEFAULT_MAX_TOKENS).to_string().as_bytes());
     }
@@ -103,23 +102,23 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
 }
 
 /// Removes the thoughts of other vendors: this vendor refuses signatures that are not its own.
-fn forget_foreign_thoughts(body: &[u8], messages: Span, edits: &mut Edits) -> Result<(), ScanError> {
+fn forget_foreign_thoughts(body: &Body, messages: Span, edits: &mut Edits) -> Result<(), ScanError> {
     if memchr::memmem::find(messages.of(body), seal::MARK.as_bytes()).is_none() {
         return Ok(());
     }
-    for message in objects(body, messages.start)? {
-        let message = members(body, message)?;
+    for message in body.objects(messages.start)? {
+        let message = body.members(message)?;
         let Some(content) = message.iter().find(|member| member.kind == Kind::Array && member.key.is(body, "content")) else { continue };
         let is_foreign = |at: usize| -> Result<bool, ScanError> {
-            let block = members(body, at)?;
+            let block = body.members(at)?;
             let seals = block.iter().filter(|member| member.key.is(body, "signature") || member.key.is(body, "data"));
             Ok(seals.into_iter().any(|member| member.kind == Kind::String && seal::is_marked(member.value.text(body))))
         };
-        let blocks = objects(body, content.value.start)?;
+        let blocks = body.objects(content.value.start)?;
         let mut kept: Vec<&[u8]> = Vec::with_capacity(blocks.len());
         for &at in &blocks {
             if !is_foreign(at)? {
-                kept.push(Cursor::resume(body, at).skip()?.of(body));
+                kept.push(body.span(at)?.of(body));
             }
         }
         if kept.len() < blocks.len() {

@@ -1,22 +1,23 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{content, tools};
 use crate::{
-    api::{Api, Context},
+    api::{Api, Context, at::At},
     call::{ChatCall, ReadLimits, Source, Untranslatable},
     canonical::{Json, JsonStr, Text},
     error::RequestError,
     reasoning::Effort,
+    scan::Checked,
 };
 
 /// Reads a request body.
 pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let mut chat = BytesMut::with_capacity(source.body.len() + 512);
+    let mut chat = source.body.room_for_translation();
     let mut writer = Writer {
         json: Json::new(&mut chat),
         lost: Untranslatable::default(),
@@ -45,8 +46,8 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
 struct Writer<'w, 'a> {
     json: Json<'w>,
     lost: Untranslatable,
-    system: Option<&'a str>,
-    messages: Option<&'a str>,
+    system: Option<Checked<'a>>,
+    messages: Option<Checked<'a>>,
     thinking: Option<Thinking<'a>>,
     effort: Option<Text<'a>>,
     session: Option<JsonStr<'a>>,
@@ -71,10 +72,11 @@ struct OutputConfig<'a> {
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, value: &'a str) -> Result<(), RequestError> {
+    fn member(&mut self, name: &str, checked: Checked<'a>) -> Result<(), RequestError> {
+        let value = checked.get();
         match name {
-            "messages" => self.messages = Some(value),
-            "system" => self.system = Some(value),
+            "messages" => self.messages = Some(checked),
+            "system" => self.system = Some(checked),
             "stop_sequences" => {
                 let stops: Vec<&RawValue> =
                     serde_json::from_str(value).map_err(|_| RequestError::invalid(name, "`stop_sequences` must be an array of strings"))?;
@@ -84,7 +86,7 @@ impl<'a> Writer<'_, 'a> {
                     self.json.copy("stop", value);
                 }
             }
-            "tools" => tools::write(value, &mut self.json, &mut self.lost)?,
+            "tools" => tools::write(checked, &mut self.json, &mut self.lost)?,
             "tool_choice" => tools::write_choice(value, &mut self.json)?,
             "metadata" => {
                 #[derive(Deserialize)]
@@ -204,7 +206,7 @@ impl<'a> Writer<'_, 'a> {
         let messages = self.messages.ok_or_else(|| RequestError::invalid("messages", "`messages` is required"))?;
         self.json.array_at("messages");
         if let Some(system) = self.system {
-            content::write_system(system, "system", &mut self.json)?;
+            content::write_system(system, &At::Top("system"), &mut self.json)?;
         }
         content::write(messages, &mut self.json, &mut self.lost)?;
         self.json.close_array();

@@ -7,6 +7,7 @@ use crate::{
     call::Untranslatable,
     canonical::{Json, JsonStr, Text},
     error::RequestError,
+    scan::Checked,
 };
 
 #[derive(Deserialize)]
@@ -27,12 +28,12 @@ struct Tool<'a> {
 
 /// Writes `tools` and `web_search_options` into the open chat request. Tools that Anthropic's models load only when they need them are offered at
 /// once, because other models do not search for tools.
-pub(super) fn write(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
-    let tools: Vec<&RawValue> = serde_json::from_str(raw).map_err(|_| RequestError::invalid("tools", "`tools` must be an array"))?;
+pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+    let tools = raw.elements().map_err(|_| RequestError::invalid("tools", "`tools` must be an array"))?;
     let mut searches = false;
     json.array_at("tools");
-    for (index, tool) in tools.into_iter().enumerate() {
-        let tool: Tool<'_> = serde_json::from_str(tool.get()).map_err(|_| {
+    for (index, tool) in tools.enumerate() {
+        let tool: Tool<'_> = tool.read().map_err(|_| {
             RequestError::invalid(format!("tools[{index}]"), "a tool must be an object with a `name` and an `input_schema`")
         })?;
         match tool.kind.as_deref() {

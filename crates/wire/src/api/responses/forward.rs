@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use crate::{
     api::{Api, End, event, seal},
-    call::{ChatCall, Source, members, objects},
+    call::{ChatCall, Source, members},
     canonical::Json,
     completion::Completion,
     dialect::{
@@ -77,7 +77,7 @@ impl Writer<'_> {
         let (mut names_model, mut stores, mut names_user, mut includes) = (false, false, false, false);
         for member in members {
             let name = member.key.decode(&self.source.body);
-            let raw = member.value.text(&self.source.body);
+            let raw = || member.value.text(&self.source.body);
             let is_kept = member.kind != Kind::Null && self.keeps(&name, member.field);
             removed.push(!is_kept);
             if !is_kept {
@@ -95,10 +95,10 @@ impl Writer<'_> {
                 }
                 "include" => {
                     includes = true;
-                    self.include(member.value, raw);
+                    self.include(member.value, raw());
                 }
-                "reasoning" => self.reasoning(member.value, raw),
-                "max_output_tokens" if raw.parse::<u32>().is_ok_and(|limit| limit < LEAST_OUTPUT) => {
+                "reasoning" => self.reasoning(member.value, raw()),
+                "max_output_tokens" if raw().parse::<u32>().is_ok_and(|limit| limit < LEAST_OUTPUT) => {
                     self.change("max_output_tokens", "the model may write 16 tokens, the least that can be asked for");
                     self.edits.replace(member.value, LEAST_OUTPUT.to_string());
                 }
@@ -186,15 +186,15 @@ impl Writer<'_> {
 
     /// Removes the thoughts that the vendor could not read: those of other vendors, and those without a seal.
     fn input(&mut self, span: Span) -> Result<(), ScanError> {
-        let body: &[u8] = &self.source.body;
+        let body = &self.source.body;
         if memchr::memmem::find(span.of(body), b"\"reasoning\"").is_none() {
             return Ok(());
         }
         let reads = self.able && (self.target.supports)("reasoning_details");
-        let starts = objects(body, span.start)?;
+        let starts = body.objects(span.start)?;
         let mut kept = None;
         for (at, &start) in starts.iter().enumerate() {
-            let item = members(body, start)?;
+            let item = body.members(start)?;
             let value = |name: &str| item.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
             let is_thought = value("type") == Some("\"reasoning\"");
             let seal = value("encrypted_content").filter(|seal| seal.len() > 2 && *seal != "null" && !seal::is_marked(seal));
@@ -219,12 +219,12 @@ impl Writer<'_> {
 
     /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor refuses for functions.
     fn tools(&mut self, span: Span) -> Result<(), ScanError> {
-        let body: &[u8] = &self.source.body;
+        let body = &self.source.body;
         if memchr::memmem::find(span.of(body), b"Of\"").is_none() {
             return Ok(());
         }
-        for tool in objects(body, span.start)? {
-            let tool = members(body, tool)?;
+        for tool in body.objects(span.start)? {
+            let tool = body.members(tool)?;
             let schema = tool.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "parameters"));
             if let Some((schema, plain)) = schema.and_then(|schema| Some((schema.value, without_choice(schema.value.text(body))?))) {
                 self.edits.replace(schema, plain);

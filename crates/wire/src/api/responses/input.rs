@@ -8,32 +8,35 @@ use serde_json::value::RawValue;
 
 use super::tools::{flat_name, named};
 use crate::{
-    api::seal,
+    api::{at::At, seal},
     call::Untranslatable,
     canonical::{Json, JsonStr, Text},
     custom,
     dialect::openai_responses::REASONING_FORMAT,
     error::RequestError,
+    scan::Checked,
 };
 
 /// Writes the messages into the array that is open in `json`. Returns the lists of tools among the items, each with its path.
-pub(super) fn write<'a>(raw: &'a str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<Vec<(String, &'a str)>, RequestError> {
-    if let Ok(text) = serde_json::from_str::<JsonStr<'_>>(raw) {
+pub(super) fn write<'a>(
+    raw: Checked<'a>,
+    json: &mut Json<'_>,
+    lost: &mut Untranslatable,
+) -> Result<Vec<(String, Checked<'a>)>, RequestError> {
+    if let Some(text) = JsonStr::of(&raw) {
         json.open_object();
         json.string_at("role", "user");
         json.literal_at("content", text);
         json.close_object();
         return Ok(Vec::new());
     }
-    let items: Vec<&RawValue> =
-        serde_json::from_str(raw).map_err(|_| RequestError::invalid("input", "`input` must be a text or a list of items"))?;
-    if items.is_empty() {
+    let mut items = raw.elements().map_err(|_| RequestError::invalid("input", "`input` must be a text or a list of items"))?.peekable();
+    if items.peek().is_none() {
         return Err(RequestError::invalid("input", "`input` must not be empty"));
     }
-    let mut messages = Messages { json, lost, turn: Turn::default(), tools: Vec::new() };
-    for (index, item) in items.into_iter().enumerate() {
-        let read = serde_json::from_str(item.get());
-        let item: Item<'_> = read.map_err(|_| {
+    let mut messages = Messages { input: raw, json, lost, turn: Turn::default(), tools: Vec::new() };
+    for (index, item) in items.enumerate() {
+        let item: Item<'_> = item.read().map_err(|_| {
             RequestError::invalid(
                 format!("input[{index}]"),
                 "an item must be an object whose members have the types that its `type` gives them",
@@ -135,21 +138,23 @@ enum Arguments<'a> {
 }
 
 struct Messages<'w, 'b, 'a> {
+    input: Checked<'a>,
     json: &'w mut Json<'b>,
     lost: &'w mut Untranslatable,
     turn: Turn<'a>,
-    tools: Vec<(String, &'a str)>,
+    tools: Vec<(String, Checked<'a>)>,
 }
 
 impl<'a> Messages<'_, '_, 'a> {
     fn item(&mut self, index: usize, item: Item<'a>) -> Result<(), RequestError> {
+        let place = At::Element(&At::Top("input"), index);
         let required =
             |name: &str| RequestError::invalid(format!("input[{index}].{name}"), format!("`{name}` is required in an item of this type"));
         match item.kind.as_deref().unwrap_or("message") {
             "message" => {
                 let role = item.role.as_deref().ok_or_else(|| required("role"))?;
                 let content = item.content.ok_or_else(|| required("content"))?;
-                self.message(index, role, content)?;
+                self.message(&place, role, content)?;
             }
             kind @ ("function_call" | "custom_tool_call") => {
                 let arguments = if kind == "function_call" {
@@ -174,11 +179,11 @@ impl<'a> Messages<'_, '_, 'a> {
                 self.json.open_object();
                 self.json.string_at("role", "tool");
                 self.json.literal_at("tool_call_id", id);
-                self.content(output, &format!("input[{index}].output"))?;
+                self.content(output, &At::Member(&place, "output"))?;
                 self.json.close_object();
             }
             "reasoning" => {
-                let parts = |raw: Option<&'a RawValue>| raw.and_then(|raw| serde_json::from_str::<Vec<Part<'a>>>(raw.get()).ok());
+                let parts = |raw: Option<&'a RawValue>| raw.and_then(|raw| self.input.part(raw).read::<Vec<Part<'a>>>().ok());
                 let text = parts(item.summary).into_iter().chain(parts(item.content)).flatten().filter_map(|part| part.text).collect();
                 self.turn.thoughts.push(Thought { text, seal: item.encrypted_content.filter(|seal| !seal.is_empty()), id: item.id });
                 self.turn.has_begun = true;
@@ -186,12 +191,12 @@ impl<'a> Messages<'_, '_, 'a> {
             // The tools of an agent may change in the middle of a conversation. Those at the end are offered.
             "additional_tools" => {
                 self.lost.for_openai = true;
-                self.tools.extend(item.tools.map(|tools| (format!("input[{index}].tools"), tools.get())));
+                self.tools.extend(item.tools.map(|tools| (format!("input[{index}].tools"), self.input.part(tools))));
             }
             // A message from another agent to this one.
             "agent_message" => {
                 let content = item.content.ok_or_else(|| required("content"))?;
-                let path = format!("input[{index}].content");
+                let path = At::Member(&place, "content");
                 self.end_turn();
                 self.json.open_object();
                 self.json.string_at("role", "user");
@@ -202,8 +207,8 @@ impl<'a> Messages<'_, '_, 'a> {
                     self.json.string_at("text", &format!("Message from the agent {}:", author.decode()));
                     self.json.close_object();
                 }
-                for (at, part) in parts(content, &path)?.iter().enumerate() {
-                    self.part(part, &format!("{path}[{at}]"))?;
+                for (at, part) in parts(self.input.part(content), &path)?.iter().enumerate() {
+                    self.part(part, &At::Element(&path, at))?;
                 }
                 self.json.close_array();
                 self.json.close_object();
@@ -221,19 +226,19 @@ impl<'a> Messages<'_, '_, 'a> {
         Ok(())
     }
 
-    fn message(&mut self, index: usize, role: &str, content: &'a RawValue) -> Result<(), RequestError> {
-        let path = format!("input[{index}].content");
+    fn message(&mut self, place: &At<'_>, role: &str, content: &'a RawValue) -> Result<(), RequestError> {
+        let path = At::Member(place, "content");
         if role == "assistant" {
             self.turn.has_begun = true;
             match JsonStr::from_raw(content) {
                 Some(text) => self.turn.parts.push(Part { text: Some(text), ..Part::default() }),
-                None => self.turn.parts.extend(parts(content, &path)?),
+                None => self.turn.parts.extend(parts(self.input.part(content), &path)?),
             }
             return Ok(());
         }
         if !matches!(role, "user" | "system" | "developer") {
             let message = "`role` must be one of user, assistant, system, developer";
-            return Err(RequestError::invalid(format!("input[{index}].role"), message));
+            return Err(RequestError::invalid(format!("{place}.role"), message));
         }
         self.end_turn();
         self.json.open_object();
@@ -244,20 +249,20 @@ impl<'a> Messages<'_, '_, 'a> {
     }
 
     /// Writes the `content` of a message or of a result.
-    fn content(&mut self, raw: &'a RawValue, path: &str) -> Result<(), RequestError> {
+    fn content(&mut self, raw: &'a RawValue, path: &At<'_>) -> Result<(), RequestError> {
         if let Some(text) = JsonStr::from_raw(raw) {
             self.json.literal_at("content", text);
             return Ok(());
         }
         self.json.array_at("content");
-        for (at, part) in parts(raw, path)?.iter().enumerate() {
-            self.part(part, &format!("{path}[{at}]"))?;
+        for (at, part) in parts(self.input.part(raw), path)?.iter().enumerate() {
+            self.part(part, &At::Element(path, at))?;
         }
         self.json.close_array();
         Ok(())
     }
 
-    fn part(&mut self, part: &Part<'_>, path: &str) -> Result<(), RequestError> {
+    fn part(&mut self, part: &Part<'_>, path: &At<'_>) -> Result<(), RequestError> {
         let json = &mut *self.json;
         match (part.kind.as_deref(), part) {
             (_, Part { text: Some(text), .. }) => {
@@ -281,7 +286,8 @@ impl<'a> Messages<'_, '_, 'a> {
                 return Ok(());
             }
             (Some("input_image"), Part { file_id: Some(_), .. }) => {
-                self.lost.need(path, "only OpenAI can look at a picture that is stored there; send it as a data URL or by address");
+                self.lost
+                    .need(path.to_string(), "only OpenAI can look at a picture that is stored there; send it as a data URL or by address");
                 return Ok(());
             }
             (Some("input_file"), _) => {
@@ -302,7 +308,12 @@ impl<'a> Messages<'_, '_, 'a> {
                 json.string_at("type", "input_audio");
                 json.copy("input_audio", audio.get());
             }
-            _ => return Err(RequestError::invalid(path, "expected input_text, input_image, input_file or input_audio with its members")),
+            _ => {
+                return Err(RequestError::invalid(
+                    path.to_string(),
+                    "expected input_text, input_image, input_file or input_audio with its members",
+                ));
+            }
         }
         if let Some(mark) = part.cache_control.filter(|mark| mark.get() != "null") {
             json.copy("cache_control", mark.get());
@@ -402,6 +413,6 @@ impl Call<'_> {
     }
 }
 
-fn parts<'a>(raw: &'a RawValue, path: &str) -> Result<Vec<Part<'a>>, RequestError> {
-    serde_json::from_str(raw.get()).map_err(|_| RequestError::invalid(path, format!("`{path}` must be a text or a list of parts")))
+fn parts<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Part<'a>>, RequestError> {
+    raw.read().map_err(|_| path.invalid("must be a text or a list of parts"))
 }

@@ -1,6 +1,6 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -14,13 +14,13 @@ use crate::{
     canonical::{Json, JsonStr, Text},
     error::RequestError,
     json,
-    scan::Kind,
+    scan::{Checked, Kind},
 };
 
 /// Reads a request body.
 pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let mut chat = BytesMut::with_capacity(source.body.len() + 512);
+    let mut chat = source.body.room_for_translation();
     let mut writer = Writer {
         json: Json::new(&mut chat),
         lost: Untranslatable::default(),
@@ -36,7 +36,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
     writer.write_messages()?;
     writer.write_tools()?;
     writer.json.close_object();
-    for (name, usual) in ALWAYS.iter().filter(|(name, _)| !source.given().any(|(given, ..)| given == *name && REPEATED.contains(name))) {
+    for (name, usual) in ALWAYS.iter().filter(|(name, _)| !(REPEATED.contains(name) && source.has(name))) {
         json::Members::continuing(&mut writer.context.repeated).raw(name, usual.as_bytes());
     }
     let Writer { lost, context, .. } = writer;
@@ -47,19 +47,20 @@ struct Writer<'w, 'a> {
     json: Json<'w>,
     lost: Untranslatable,
     context: Context,
-    input: Option<&'a str>,
+    input: Option<Checked<'a>>,
     instructions: Option<&'a str>,
     /// Lists of tools, each with its path in the request.
-    tools: Vec<(String, &'a str)>,
+    tools: Vec<(String, Checked<'a>)>,
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, kind: Kind, value: &'a str) -> Result<(), RequestError> {
+    fn member(&mut self, name: &str, kind: Kind, checked: Checked<'a>) -> Result<(), RequestError> {
+        let value = checked.get();
         if REPEATED.contains(&name) && value.len() <= LONGEST_REPEATED {
             json::Members::continuing(&mut self.context.repeated).raw(name, value.as_bytes());
         }
         match name {
-            "input" => self.input = Some(value),
+            "input" => self.input = Some(checked),
             "instructions" => self.instructions = Some(value),
             "max_output_tokens" => {
                 if kind != Kind::Number {
@@ -69,7 +70,7 @@ impl<'a> Writer<'_, 'a> {
                 self.json.raw(value);
             }
             "text" => self.text(value)?,
-            "tools" => self.tools.push((name.to_owned(), value)),
+            "tools" => self.tools.push((name.to_owned(), checked)),
             "tool_choice" => tools::write_choice(value, &mut self.json, &mut self.lost)?,
             "include" => {
                 if value.contains("\"message.output_text.logprobs\"") {
@@ -151,7 +152,7 @@ impl<'a> Writer<'_, 'a> {
         let input = self.input.ok_or_else(|| RequestError::invalid("input", "`input` is required: a text, or a list of items"))?;
         self.json.array_at("messages");
         if let Some(instructions) = self.instructions {
-            let Ok(text) = serde_json::from_str::<JsonStr<'_>>(instructions) else {
+            let Some(text) = JsonStr::of(instructions) else {
                 return Err(RequestError::invalid("instructions", "`instructions` must be a string"));
             };
             self.json.open_object();

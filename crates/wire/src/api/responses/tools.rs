@@ -4,10 +4,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
+    api::at::At,
     call::{Untranslatable, fold},
     canonical::{Json, JsonStr, Text},
     custom::{self, Format},
     error::RequestError,
+    scan::Checked,
 };
 
 /// Longest name of a function that all vendors accept, in characters.
@@ -90,15 +92,15 @@ struct Location<'a> {
 }
 
 /// Writes `tools` and `web_search_options` into the open chat request. If several of the `lists` define the same tool, the last one wins.
-pub(super) fn write(lists: &[(String, &str)], json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<Offered, RequestError> {
+pub(super) fn write(lists: &[(String, Checked<'_>)], json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<Offered, RequestError> {
     let offered = Offered { namespaced: Vec::new(), custom: Vec::new() };
     let mut writer = Writer { json, lost, offered, names: Vec::new(), defined: 0, search: None };
     writer.json.array_at("tools");
     for (path, list) in lists.iter().rev() {
-        let invalid = |_| RequestError::invalid(path.as_str(), format!("`{path}` must be an array"));
-        let tools: Vec<&RawValue> = serde_json::from_str(list).map_err(invalid)?;
-        for (index, tool) in tools.into_iter().enumerate() {
-            writer.tool(tool, None, &format!("{path}[{index}]"))?;
+        let path = At::Top(path);
+        let tools = list.elements().map_err(|_| path.invalid("must be an array"))?;
+        for (index, tool) in tools.enumerate() {
+            writer.tool(tool, None, &At::Element(&path, index))?;
         }
         writer.defined = writer.names.len();
     }
@@ -121,9 +123,8 @@ struct Writer<'w, 'b, 'a> {
 }
 
 impl<'a> Writer<'_, '_, 'a> {
-    fn tool(&mut self, raw: &'a RawValue, namespace: Option<JsonStr<'a>>, path: &str) -> Result<(), RequestError> {
-        let tool: Tool<'a> = serde_json::from_str(raw.get())
-            .map_err(|_| RequestError::invalid(path, format!("`{path}` must be an object with a `type` and the members of that type")))?;
+    fn tool(&mut self, raw: Checked<'a>, namespace: Option<JsonStr<'a>>, path: &At<'_>) -> Result<(), RequestError> {
+        let tool: Tool<'a> = raw.read().map_err(|_| path.invalid("must be an object with a `type` and the members of that type"))?;
         match &*tool.kind {
             "function" => {
                 let Some(name) = tool.name else {
@@ -140,7 +141,7 @@ impl<'a> Writer<'_, '_, 'a> {
                 let name = tool.name.ok_or_else(|| RequestError::invalid(format!("{path}.name"), "a namespace needs a `name`"))?;
                 self.lost.for_openai = true;
                 for (index, inner) in tool.tools.into_iter().flatten().enumerate() {
-                    self.tool(inner, named(Some(name)), &format!("{path}.tools[{index}]"))?;
+                    self.tool(raw.part(inner), named(Some(name)), &At::Element(&At::Member(path, "tools"), index))?;
                 }
             }
             "web_search" | "web_search_2025_08_26" | "web_search_preview" | "web_search_preview_2025_03_11"

@@ -1,6 +1,5 @@
 //! Writes the body of `POST /v1/messages`.
 
-use bytes::BytesMut;
 use http::{HeaderName, HeaderValue};
 use smallvec::{SmallVec, smallvec};
 
@@ -35,7 +34,7 @@ const BETA_HEADER: HeaderName = HeaderName::from_static("anthropic-beta");
 /// Translates the caller's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let request = Request::parse(call)?;
-    let mut body = BytesMut::with_capacity(call.body().len() + 512);
+    let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder::new(&request, target, call)?;
     let uses_files = encoder.write(&mut Json::new(&mut body))?;
 

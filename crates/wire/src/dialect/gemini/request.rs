@@ -1,6 +1,5 @@
 //! Writes the body of `generateContent`.
 
-use bytes::BytesMut;
 use smallvec::{SmallVec, smallvec};
 
 use super::{
@@ -18,7 +17,7 @@ use crate::{
 /// Translates the caller's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let request = Request::parse(call)?;
-    let mut body = BytesMut::with_capacity(call.body().len() + 512);
+    let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder::new(&request, target)?;
     encoder.write(&mut Json::new(&mut body))?;
     let (dropped, changed) = encoder.parameters.into_notes();

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::request::remove;
 use crate::{
-    call::{ChatCall, Member, fold, is_empty, members, objects},
+    call::{Body, ChatCall, Member, fold, is_empty},
     canonical::Function,
     field::Field,
     json,
@@ -37,9 +37,9 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
     if as_it_is && !messages.empty_calls {
         return Ok(());
     }
-    let mut history = History { body: call.body(), quirks, edits };
+    let mut history = History { body: call.outlined(), quirks, edits };
     if quirks.thoughts == ThoughtsMember::ReasoningContentAlways {
-        for message in objects(call.body(), messages.span.start)? {
+        for message in call.outlined().objects(messages.span.start)? {
             history.message(message)?;
         }
     } else {
@@ -49,11 +49,11 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
     }
     let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
     if let Some(tools) = tools.filter(|_| history.refuses(CACHE_MARK))
-        && memchr::memmem::find(tools.value.of(call.body()), CACHE_MARK.as_bytes()).is_some()
+        && memchr::memmem::find(tools.value.of(call.outlined()), CACHE_MARK.as_bytes()).is_some()
     {
-        for tool in objects(call.body(), tools.value.start)? {
-            let members = members(call.body(), tool)?;
-            let removed: Removed = members.iter().map(|member| member.key.is(call.body(), CACHE_MARK)).collect();
+        for tool in call.outlined().objects(tools.value.start)? {
+            let members = call.outlined().members(tool)?;
+            let removed: Removed = members.iter().map(|member| member.key.is(call.outlined(), CACHE_MARK)).collect();
             remove(&members, &removed, history.edits);
         }
     }
@@ -62,15 +62,15 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
 
 /// Rewrites tool schemas that have a choice such as `anyOf` at their top, and returns whether there were any.
 pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, ScanError> {
-    let body = call.body();
+    let body = call.outlined();
     let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
     // `anyOf`, `oneOf` and `allOf` are rare, so this search is usually all that is done.
     let Some(tools) = tools.filter(|tools| memchr::memmem::find(tools.value.of(body), b"Of\"").is_some()) else { return Ok(false) };
     let object = |at: usize, name: &str| -> Result<Option<Span>, ScanError> {
-        Ok(members(body, at)?.iter().find(|member| member.kind == Kind::Object && member.key.is(body, name)).map(|member| member.value))
+        Ok(body.members(at)?.iter().find(|member| member.kind == Kind::Object && member.key.is(body, name)).map(|member| member.value))
     };
     let mut found = false;
-    for tool in objects(body, tools.value.start)? {
+    for tool in body.objects(tools.value.start)? {
         let Some(function) = object(tool, "function")? else { continue };
         let Some(schema) = object(function.start, "parameters")? else { continue };
         if let Some(plain) = without_choice(schema.text(body)) {
@@ -84,13 +84,13 @@ pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bo
 /// For a vendor that accepts only one system message, and only as the first: turns all further ones into messages of the user. Returns whether
 /// there were any.
 pub(super) fn one_system(call: &ChatCall, edits: &mut Edits) -> Result<bool, ScanError> {
-    let (body, messages) = (call.body(), call.messages());
+    let (body, messages) = (call.outlined(), call.messages());
     let mut found = false;
     if !messages.has_system() {
         return Ok(found);
     }
-    for (number, message) in objects(body, messages.span.start)?.into_iter().enumerate() {
-        let members = members(body, message)?;
+    for (number, message) in body.objects(messages.span.start)?.into_iter().enumerate() {
+        let members = body.members(message)?;
         let Some(role) = members.iter().find(|member| member.key.is(body, "role")) else { continue };
         match (role.value.of(body), number) {
             (b"\"developer\"", 0) => edits.replace(role.value, *b"\"system\""),
@@ -106,13 +106,13 @@ pub(super) fn one_system(call: &ChatCall, edits: &mut Edits) -> Result<bool, Sca
 
 /// Gives tools without `parameters` the schema of an empty object.
 pub(super) fn give_parameters(call: &ChatCall, edits: &mut Edits) -> Result<(), ScanError> {
-    let body = call.body();
+    let body = call.outlined();
     let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
     let Some(tools) = tools else { return Ok(()) };
-    for tool in objects(body, tools.value.start)? {
-        let function = members(body, tool)?.into_iter().find(|member| member.kind == Kind::Object && member.key.is(body, "function"));
+    for tool in body.objects(tools.value.start)? {
+        let function = body.members(tool)?.into_iter().find(|member| member.kind == Kind::Object && member.key.is(body, "function"));
         let Some(function) = function else { continue };
-        let members = members(body, function.value.start)?;
+        let members = body.members(function.value.start)?;
         if let (Some(last), false) = (members.last(), members.iter().any(|member| member.key.is(body, "parameters"))) {
             edits.insert(last.value.end, *br#","parameters":{"type":"object","properties":{}}"#);
         }
@@ -126,10 +126,10 @@ pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) ->
     if quirks.result_media != ResultMedia::None || !call.messages().media_in_results {
         return Ok(false);
     }
-    let (body, messages) = (call.body(), call.messages().span);
+    let (body, messages) = (call.outlined(), call.messages().span);
     let mut moved = Vec::new();
-    for message in objects(body, messages.start)? {
-        let members = members(body, message)?;
+    for message in body.objects(messages.start)? {
+        let members = body.members(message)?;
         if !members.iter().any(|member| member.key.is(body, "role") && member.value.of(body) == b"\"tool\"") {
             if !moved.is_empty() {
                 edits.insert(message, [&shown(&std::mem::take(&mut moved)), b",".as_slice()].concat());
@@ -164,10 +164,10 @@ fn list(items: &[Vec<u8>]) -> Vec<u8> {
 type Written = Vec<Vec<u8>>;
 
 /// The texts among the parts at `at`, and the other parts. Members that the vendor refuses are removed.
-fn parts(body: &[u8], at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
+fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
     let (mut texts, mut media) = (Written::new(), Written::new());
-    for part in objects(body, at)? {
-        let members = members(body, part)?;
+    for part in body.objects(at)? {
+        let members = body.members(part)?;
         let taken = members.iter().filter(|member| !quirks.message_rejects.iter().any(|refused| member.key.is(body, refused)));
         let taken: Vec<&[u8]> = taken.map(|member| &body[member.key.outer().start..member.value.end]).collect();
         let is_text = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == b"\"text\"");
@@ -181,7 +181,7 @@ fn parts(body: &[u8], at: usize, quirks: &Quirks) -> Result<(Written, Written), 
 type Removed = SmallVec<[bool; 8]>;
 
 struct History<'a> {
-    body: &'a [u8],
+    body: &'a Body,
     quirks: &'a Quirks,
     edits: &'a mut Edits,
 }
@@ -189,12 +189,12 @@ struct History<'a> {
 impl History<'_> {
     fn message(&mut self, at: usize) -> Result<(), ScanError> {
         let body = self.body;
-        let members = members(body, at)?;
+        let members = body.members(at)?;
         let mut removed = self.refused(&members);
         for (at, member) in members.iter().enumerate() {
             removed[at] |= member.kind == Kind::Array && member.key.is(body, "tool_calls") && is_empty(member.value.of(body));
             if member.kind == Kind::Array && (member.key.is(body, "content") || member.key.is(body, "tool_calls")) {
-                for part in objects(body, member.value.start)? {
+                for part in body.objects(member.value.start)? {
                     self.part(part)?;
                 }
             } else if member.key.is(body, "tool_call_id") {
@@ -242,7 +242,7 @@ impl History<'_> {
 
     /// Removes refused members from a part of the content or from a call.
     fn part(&mut self, at: usize) -> Result<(), ScanError> {
-        let members = members(self.body, at)?;
+        let members = self.body.members(at)?;
         if let Some(id) = members.iter().find(|member| member.key.is(self.body, "id")) {
             self.change_id(id)?;
         }
@@ -257,7 +257,7 @@ impl History<'_> {
 
     /// Replaces arguments that are not valid JSON.
     fn mend_arguments(&mut self, function: Span) -> Result<(), ScanError> {
-        let members = members(self.body, function.start)?;
+        let members = self.body.members(function.start)?;
         let Some(arguments) = members.iter().find(|member| member.key.is(self.body, "arguments")) else { return Ok(()) };
         let text: Option<String> = serde_json::from_str(arguments.value.text(self.body)).ok();
         if text.is_none_or(|text| serde_json::from_str::<IgnoredAny>(&text).is_err())
@@ -277,7 +277,7 @@ impl History<'_> {
         let id = Cursor::resume(self.body, member.value.start).string()?.decode(self.body);
         let is_taken = match self.quirks.call_ids {
             CallIds::Any => true,
-            CallIds::AtMostForty => id.chars().count() <= 40,
+            CallIds::AtMostForty => id.len() <= 40 || id.chars().count() <= 40,
             // Chat completions always need an id, so it is kept.
             CallIds::None => true,
             CallIds::ExactlyNine => id.len() == 9 && id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
@@ -289,7 +289,8 @@ impl History<'_> {
     }
 
     fn refused(&self, members: &[Member]) -> Removed {
-        members.iter().map(|member| self.refuses(&member.key.decode(self.body))).collect()
+        let refused = &self.quirks.message_rejects;
+        members.iter().map(|member| refused.iter().any(|name| member.key.is(self.body, name))).collect()
     }
 
     fn refuses(&self, name: &str) -> bool {

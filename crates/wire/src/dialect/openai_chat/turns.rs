@@ -1,19 +1,19 @@
 //! Conversations in which the user and the model alternate, for vendors that refuse all others.
 
 use crate::{
-    call::{ChatCall, is_empty, members, objects},
-    scan::{Cursor, ScanError, Span},
+    call::{ChatCall, is_empty},
+    scan::{ScanError, Span},
     splice::Edits,
 };
 
 /// Joins successive messages of the user, or of the model, into one. System messages after the first turn become messages of the user; returns
 /// whether there were any.
 pub(super) fn take_turns(call: &ChatCall, edits: &mut Edits) -> Result<bool, ScanError> {
-    let body: &[u8] = call.body();
+    let body = call.outlined();
     let mut turns: Vec<Turn<'_>> = Vec::new();
     let mut late_system = false;
-    for start in objects(body, call.messages().span.start)? {
-        let message = members(body, start)?;
+    for start in body.objects(call.messages().span.start)? {
+        let message = body.members(start)?;
         let value = |name: &str| message.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
         let begins = turns.iter().all(|turn| turn.speaker == Speaker::System);
         let role = value("role").unwrap_or_default();
@@ -25,7 +25,7 @@ pub(super) fn take_turns(call: &ChatCall, edits: &mut Edits) -> Result<bool, Sca
         };
         let is_late = speaker == Speaker::User && role != "\"user\"";
         late_system |= is_late;
-        let span = Cursor::resume(body, start).skip()?;
+        let span = body.span(start)?;
         let content = value("content").unwrap_or("null");
         match turns.last_mut() {
             Some(turn) if turn.speaker == speaker && matches!(speaker, Speaker::User | Speaker::Model) => {

@@ -1,6 +1,5 @@
 //! Writes the body of `POST /responses`.
 
-use bytes::BytesMut;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use smallvec::{SmallVec, smallvec};
@@ -28,7 +27,7 @@ const SCHEMA_NAME: &str = "answer";
 /// Translates the caller's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let request = Request::parse(call)?;
-    let mut body = BytesMut::with_capacity(call.body().len() + 512);
+    let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder { request: &request, target, parameters: Parameters::new(target, request.thinking()?) };
     encoder.write(&mut Json::new(&mut body))?;
     let (dropped, changed) = encoder.parameters.into_notes();
