@@ -8,12 +8,15 @@ mod address;
 mod body;
 mod connect;
 mod http1;
+mod http2;
 mod origin;
 mod outgoing;
 mod pool;
+mod segments;
 
-pub(crate) use body::{ResponseBody, SegmentBody};
+pub(crate) use body::ResponseBody;
 pub(crate) use http1::Broken;
 pub(crate) use origin::Origin;
 pub(crate) use outgoing::Outgoing;
 pub(crate) use pool::{Pool, SendError};
+pub(crate) use segments::SegmentBody;

@@ -4,16 +4,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use socket2::{SockRef, TcpKeepalive};
 use thiserror::Error;
 use tidegate_runtime::Tasks;
 use tokio::net::TcpStream;
 
 use super::address::is_public;
-use super::body::SegmentBody;
 use super::http1::{self, Socket};
+use super::http2::{self, PING, PING_TIMEOUT};
 use super::origin::Origin;
 use crate::config::UpstreamHttp;
 use crate::net::tls_stream::TlsStream;
@@ -21,7 +19,7 @@ use crate::net::tls_stream::TlsStream;
 /// A fresh connection, ready for its first request.
 pub(super) enum Connected {
     Http1(http1::Connection),
-    Http2(http2::SendRequest<SegmentBody>),
+    Http2(http2::Connection),
 }
 
 /// How far a connection came before it failed.
@@ -51,7 +49,7 @@ pub(super) async fn connect(origin: &Origin, tasks: &Tasks) -> Result<Connected,
         let tcp = tcp(origin).await?;
         let Some((config, name)) = &origin.tls else {
             return match origin.http {
-                UpstreamHttp::Http2 => http2(tcp, tasks).await,
+                UpstreamHttp::Http2 => http2::Connection::open(tcp, tasks).await.map(Connected::Http2),
                 UpstreamHttp::Auto | UpstreamHttp::Http1 => return Ok(http1(Socket::Plain(tcp))),
             }
             .map_err(|error| fail(ConnectStage::Http, error.to_string()));
@@ -62,7 +60,7 @@ pub(super) async fn connect(origin: &Origin, tasks: &Tasks) -> Result<Connected,
         if !speaks_h2 {
             return Ok(http1(Socket::Tls(Box::new(tls))));
         }
-        http2(tls, tasks).await.map_err(|error| fail(ConnectStage::Http, error.to_string()))
+        http2::Connection::open(tls, tasks).await.map(Connected::Http2).map_err(|error| fail(ConnectStage::Http, error.to_string()))
     };
     match tokio::time::timeout(origin.connect_timeout, work).await {
         Ok(result) => result,
@@ -82,8 +80,7 @@ async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {
                 }
                 // A stream may be silent for minutes; TCP keep-alive tells a host that is gone from one that is thinking. If it cannot be set,
                 // such a stream only ends later.
-                let _ =
-                    SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(HTTP2_PING).with_interval(HTTP2_PING_TIMEOUT));
+                let _ = SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(PING).with_interval(PING_TIMEOUT));
                 return Ok(stream);
             }
             Ok(Err(error)) => last = Some(format!("{address}: {error}")),
@@ -126,31 +123,8 @@ fn http1(socket: Socket) -> Connected {
     Connected::Http1(http1::Connection::new(socket))
 }
 
-async fn http2<S>(stream: S, tasks: &Tasks) -> Result<Connected, hyper::Error>
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-{
-    let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .adaptive_window(true)
-        .keep_alive_interval(HTTP2_PING)
-        .keep_alive_timeout(HTTP2_PING_TIMEOUT)
-        .handshake::<_, SegmentBody>(TokioIo::new(stream))
-        .await?;
-    // Ends when the provider closes, or when every sender and response body is gone.
-    tasks.spawn("upstream-http2", async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "upstream connection ended");
-        }
-    });
-    Ok(Connected::Http2(sender))
-}
-
 /// Time for one of several addresses of a name, so that a dead one leaves time for the next.
 const PER_ADDRESS: Duration = Duration::from_secs(3);
-/// HTTP/2 connections are long-lived; a ping finds a dead one before a request does.
-const HTTP2_PING: Duration = Duration::from_secs(20);
-const HTTP2_PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests;

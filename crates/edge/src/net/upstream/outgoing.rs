@@ -4,9 +4,9 @@ use http::uri::{PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, Request, Uri, Version};
 use smallvec::SmallVec;
 
-use super::body::SegmentBody;
 use super::http1::Message;
 use super::origin::Origin;
+use super::segments::SegmentBody;
 
 /// A request to a provider, without its host.
 pub(crate) struct Outgoing {

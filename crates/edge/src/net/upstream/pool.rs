@@ -1,18 +1,20 @@
-//! Idle connections of one worker thread, by origin.
+//! The connections of one worker thread that can take a request, by origin.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hyper::client::conn::http2;
+use http::Response;
+use hyper::body::Incoming;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tidegate_http::{AnswerHead, Fields};
 use tidegate_runtime::Tasks;
 
-use super::body::{ResponseBody, SegmentBody};
+use super::body::ResponseBody;
 use super::connect::{ConnectError, Connected, connect};
 use super::http1::{self, Broken, Unanswered};
+use super::http2;
 use super::origin::Origin;
 use super::outgoing::Outgoing;
 
@@ -38,7 +40,15 @@ pub(crate) struct Pool {
 struct Connections {
     /// Most recently used last: the busy ones stay warm, the others expire.
     http1: Vec<Idle>,
-    http2: Option<http2::SendRequest<SegmentBody>>,
+    /// Busy and idle ones. A request takes the first that has room, so that the last ones expire.
+    http2: Vec<Multiplexed>,
+}
+
+struct Multiplexed {
+    connection: http2::Connection,
+    /// When it was last seen with a request.
+    used: Instant,
+    origin: Arc<Origin>,
 }
 
 struct Idle {
@@ -68,13 +78,13 @@ impl Pool {
     pub(crate) async fn send(self: &Arc<Self>, origin: &Arc<Origin>, outgoing: &Outgoing) -> Result<(AnswerHead, ResponseBody), SendError> {
         loop {
             match self.take(origin) {
-                Some(Taken::Http2(mut sender)) => {
-                    if sender.ready().await.is_err() {
-                        self.forget_http2(origin);
-                        continue;
-                    }
-                    return http2_answer(sender, origin, outgoing).await;
-                }
+                // Boxed: its state is larger than that of HTTP/1.1, and every request's future would carry it.
+                Some(Taken::Http2(mut stream)) => match Box::pin(stream.send(outgoing.http2(origin))).await {
+                    Ok(answer) => return Ok(http2_answer(answer, stream)),
+                    // The provider has retired this connection, which is closed now and is not taken again. Nothing was sent.
+                    Err(error) if error.message().is_some() => {}
+                    Err(error) => return Err(Broken::from(error.into_error()).into()),
+                },
                 Some(Taken::Http1(connection)) => {
                     let sent = Instant::now();
                     match connection.send(outgoing.http1(origin)).await {
@@ -94,9 +104,12 @@ impl Pool {
                 Ok(answer) => Ok(self.at_home(origin, answer)),
                 Err(Unanswered { error, .. }) => Err(error.into()),
             },
-            Connected::Http2(sender) => {
-                self.remember_http2(origin, sender.clone());
-                http2_answer(sender, origin, outgoing).await
+            Connected::Http2(connection) => {
+                let mut stream = connection.stream();
+                let multiplexed = Multiplexed { connection, used: Instant::now(), origin: Arc::clone(origin) };
+                self.origins.lock().entry(origin.id).or_default().http2.push(multiplexed);
+                let answer = Box::pin(stream.send(outgoing.http2(origin))).await.map_err(|error| Broken::from(error.into_error()))?;
+                Ok(http2_answer(answer, stream))
             }
         }
     }
@@ -107,16 +120,26 @@ impl Pool {
             connections
                 .http1
                 .retain_mut(|idle| now.saturating_duration_since(idle.since) < idle.expires_after && idle.connection.is_alive());
-            if connections.http2.as_ref().is_some_and(http2::SendRequest::is_closed) {
-                connections.http2 = None;
-            }
-            !connections.http1.is_empty() || connections.http2.is_some()
+            let mut idle = 0;
+            connections.http2.retain_mut(|Multiplexed { connection, used, origin }| {
+                if connection.is_closed() {
+                    return false;
+                }
+                if !connection.is_idle() {
+                    *used = now;
+                    return true;
+                }
+                idle += 1;
+                idle <= origin.idle_connections && now.saturating_duration_since(*used) < origin.idle_timeout
+            });
+            !connections.http1.is_empty() || !connections.http2.is_empty()
         });
     }
 
-    /// Number of idle HTTP/1.1 connections.
+    /// Number of idle connections.
     pub(crate) fn idle(&self) -> usize {
-        self.origins.lock().values().map(|connections| connections.http1.len()).sum()
+        let idle = |of: &Connections| of.http1.len() + of.http2.iter().filter(|one| one.connection.is_idle()).count();
+        self.origins.lock().values().map(idle).sum()
     }
 
     fn at_home(self: &Arc<Self>, origin: &Arc<Origin>, (head, body): (AnswerHead, http1::Body)) -> (AnswerHead, ResponseBody) {
@@ -126,11 +149,9 @@ impl Pool {
     fn take(&self, origin: &Origin) -> Option<Taken> {
         let mut origins = self.origins.lock();
         let connections = origins.get_mut(&origin.id)?;
-        if let Some(sender) = &connections.http2 {
-            if !sender.is_closed() {
-                return Some(Taken::Http2(sender.clone()));
-            }
-            connections.http2 = None;
+        if let Some(one) = connections.http2.iter_mut().find(|one| one.connection.has_room()) {
+            one.used = Instant::now();
+            return Some(Taken::Http2(one.connection.stream()));
         }
         while let Some(mut idle) = connections.http1.pop() {
             if idle.connection.is_alive() {
@@ -139,31 +160,17 @@ impl Pool {
         }
         None
     }
-
-    fn remember_http2(&self, origin: &Origin, sender: http2::SendRequest<SegmentBody>) {
-        self.origins.lock().entry(origin.id).or_default().http2 = Some(sender);
-    }
-
-    fn forget_http2(&self, origin: &Origin) {
-        if let Some(connections) = self.origins.lock().get_mut(&origin.id) {
-            connections.http2 = None;
-        }
-    }
 }
 
 enum Taken {
     Http1(http1::Connection),
-    Http2(http2::SendRequest<SegmentBody>),
+    Http2(http2::Stream),
 }
 
-async fn http2_answer(
-    mut sender: http2::SendRequest<SegmentBody>,
-    origin: &Origin,
-    outgoing: &Outgoing,
-) -> Result<(AnswerHead, ResponseBody), SendError> {
-    let (parts, body) = sender.send_request(outgoing.http2(origin)).await.map_err(Broken::from)?.into_parts();
+fn http2_answer(answer: Response<Incoming>, stream: http2::Stream) -> (AnswerHead, ResponseBody) {
+    let (parts, body) = answer.into_parts();
     let fields = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-    Ok((AnswerHead { status: parts.status, fields: Box::new(Fields::of(fields)) }, ResponseBody::http2(body)))
+    (AnswerHead { status: parts.status, fields: Box::new(Fields::of(fields)) }, ResponseBody::http2(body, stream))
 }
 
 impl PoolReturn {
@@ -180,3 +187,6 @@ impl PoolReturn {
 
 /// When the provider has closed a kept-alive connection, the request fails at once; a later break is a failure of the request itself.
 const STALE_WITHIN: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+//! The pool against a server of HTTP/2 whose answers do not end, as those to agents do not for minutes.
+
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http::{Method, Request, Response};
+use http_body::{Body, Frame};
+use hyper::body::Incoming;
+use hyper::server::conn::http2::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tidegate_wire::{Dialect, ProviderInfo};
+use tokio::net::TcpListener;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::*;
+use crate::config::{ProviderConfig, UpstreamHttp};
+use crate::net::upstream::SegmentBody;
+
+const PIECE: &[u8] = &[b'x'; 100];
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// So many pieces, and then silence.
+struct Pieces(usize);
+
+impl Body for Pieces {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let Some(left) = self.0.checked_sub(1) else { return Poll::Pending };
+        self.0 = left;
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_static(PIECE)))))
+    }
+}
+
+struct Provider {
+    pool: Arc<Pool>,
+    origin: Arc<Origin>,
+    accepted: Arc<AtomicUsize>,
+    /// Makes one connection take no further request (GOAWAY).
+    retire: Arc<Notify>,
+}
+
+impl Provider {
+    async fn allowing(streams: u32) -> Self {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let config = ProviderConfig {
+            info: ProviderInfo::new("p", "P", format!("http://{}", listener.local_addr().unwrap()), Dialect::OpenaiChat),
+            credentials: Vec::new(),
+            extra_roots: Vec::new(),
+            only_extra_roots: false,
+            allow_plain_http: true,
+            allow_private_addresses: true,
+            http: UpstreamHttp::Http2,
+            connect_timeout: PATIENCE,
+            idle_connections: 2,
+            idle_timeout: Duration::from_secs(90),
+            propagate_trace: false,
+        };
+        let (tasks, origin) = (Tasks::new(), Origin::of(&config, None).unwrap());
+        let provider = Self { pool: Pool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };
+        let (accepted, retire) = (Arc::clone(&provider.accepted), Arc::clone(&provider.retire));
+        tasks.clone().spawn("provider", async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                accepted.fetch_add(1, Ordering::Relaxed);
+                let retire = Arc::clone(&retire);
+                tasks.spawn("connection", async move {
+                    let answer = service_fn(|request: Request<Incoming>| async move {
+                        request.uri().path()[1..].parse().map(|pieces| Response::new(Pieces(pieces)))
+                    });
+                    let serving =
+                        Builder::new(TokioExecutor::new()).max_concurrent_streams(streams).serve_connection(TokioIo::new(socket), answer);
+                    let mut serving = pin!(serving);
+                    tokio::select! {
+                        _ = &mut serving => return,
+                        () = retire.notified() => serving.as_mut().graceful_shutdown(),
+                    }
+                    let _ = serving.await;
+                });
+            }
+        });
+        provider
+    }
+
+    async fn ask(&self, pieces: usize) -> ResponseBody {
+        let (uri, body) = (format!("/{pieces}").parse().unwrap(), SegmentBody::new(Default::default()));
+        let outgoing = Outgoing { method: Method::POST, uri, body, headers: Vec::new() };
+        timeout(PATIENCE, self.pool.send(&self.origin, &outgoing)).await.expect("the request waits for no other").unwrap().1
+    }
+
+    async fn open(&self, streams: usize) -> Vec<ResponseBody> {
+        let mut open = Vec::new();
+        for _ in 0..streams {
+            open.push(self.ask(1).await);
+        }
+        open
+    }
+
+    fn accepted(&self) -> usize {
+        self.accepted.load(Ordering::Relaxed)
+    }
+}
+
+async fn read(answer: &mut ResponseBody, pieces: usize) {
+    let mut left = pieces * PIECE.len();
+    while left > 0 {
+        left -= timeout(PATIENCE, answer.data()).await.expect("the answer goes on").unwrap().unwrap().len();
+    }
+}
+
+#[tokio::test]
+async fn streams_beyond_the_providers_limit_get_further_connections_which_are_used_again() {
+    for (allowed, connections) in [(1, 7), (3, 3), (100, 1)] {
+        let provider = Provider::allowing(allowed).await;
+        for _ in 0..2 {
+            let _open = provider.open(7).await;
+            assert_eq!(provider.accepted(), connections);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_answer_that_nobody_reads_holds_back_no_other() {
+    // Twice the window of a stream.
+    const PIECES: usize = 20_000;
+    let provider = Provider::allowing(100).await;
+    let mut unread = provider.ask(PIECES).await;
+    read(&mut provider.ask(PIECES).await, PIECES).await;
+    read(&mut unread, PIECES).await;
+    assert_eq!(provider.accepted(), 1);
+}
+
+#[tokio::test]
+async fn a_connection_that_the_provider_retires_fails_no_request() {
+    // More than the window of a stream: the last of them are sent after the GOAWAY.
+    const PIECES: usize = 20_000;
+    let provider = Provider::allowing(100).await;
+    let mut running = provider.ask(PIECES).await;
+    provider.retire.notify_one();
+    read(&mut running, PIECES).await;
+    read(&mut provider.ask(1).await, 1).await;
+    assert_eq!(provider.accepted(), 2);
+}
+
+#[tokio::test]
+async fn idle_connections_are_kept_within_their_limits_and_busy_ones_stay() {
+    let provider = Provider::allowing(1).await;
+    let mut open = provider.open(5).await;
+    open.truncate(1);
+    provider.pool.sweep(Instant::now());
+    assert_eq!(provider.pool.idle(), provider.origin.idle_connections);
+    provider.pool.sweep(Instant::now() + provider.origin.idle_timeout);
+    assert_eq!(provider.pool.idle(), 0);
+    drop(open);
+    assert_eq!(provider.pool.idle(), 1);
+}
