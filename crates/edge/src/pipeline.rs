@@ -30,7 +30,7 @@ use crate::hints::Hints;
 use crate::net::deadline::before;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
-use crate::net::stages::next_stage;
+use crate::net::stages::next_stage_with;
 use crate::pipeline::admission::{Admitted, read_body};
 use crate::pipeline::attempt::{Answer, AttemptInput, Committed};
 use crate::pipeline::authentication::authenticate_for_models;
@@ -50,6 +50,7 @@ use crate::worker::Worker;
 struct AdmittedRequest {
     attempts: Attempts,
     streamed: bool,
+    body_bytes: usize,
     id: Arc<str>,
     /// Headers about the caller's limits, if the caller asked for them.
     limit_headers: Option<Box<LimitHeaders>>,
@@ -74,8 +75,9 @@ pub(crate) async fn call(
     // Boxed, because it nearly always ends without waiting: the next request then gets the same memory, which is still in the core's cache.
     // Memory of the connection's own would be cold each time.
     let (api, framing) = (arrived.api, arrived.path.framing);
-    let AdmittedRequest { attempts, streamed, id, limit_headers, unknown } = Box::pin(begin(worker, connection, arrived, request)).await?;
-    next_stage().await;
+    let AdmittedRequest { attempts, streamed, body_bytes, id, limit_headers, unknown } =
+        Box::pin(begin(worker, connection, arrived, request)).await?;
+    next_stage_with(body_bytes).await;
     let mut reply = if streamed { stream_answer(attempts, worker, api, framing).await } else { whole_answer(attempts.await) };
     if let Some(limit_headers) = limit_headers {
         reply.headers.extend(*limit_headers);
@@ -167,7 +169,7 @@ async fn begin(
         arrived,
         hints,
     };
-    let streamed = context.streamed;
+    let (streamed, body_bytes) = (context.streamed, call.as_sent().len());
     let captured = (shared.content.is_on() && context.caller.stores_content()).then(|| Box::new(Captured::of(call.body().clone())));
     let user = call.user().map(|user| context.caller.hashed_user(user));
     let ask = Box::new(AttemptInput { user, anthropic_beta, call, without_thoughts: AtomicBool::new(false) });
@@ -183,7 +185,7 @@ async fn begin(
     };
     let generation = Generation::begin(Arc::clone(worker), context, plan, Times::of(received, complete), admission);
     // Boxed once: the state of this future is several times that of the rest, and every connection would carry it from its first request on.
-    Ok(AdmittedRequest { attempts: Box::pin(attempts(generation, ask)), streamed, id, limit_headers, unknown })
+    Ok(AdmittedRequest { attempts: Box::pin(attempts(generation, ask)), streamed, body_bytes, id, limit_headers, unknown })
 }
 
 /// The loop: plans an attempt, makes it, and retries elsewhere, until there is an answer for the caller or nothing is left to try.

@@ -65,6 +65,7 @@ where
                 return;
             }
         };
+        next_stage().await;
         let upload = match &request.body {
             RequestBody::Coming(upload) => Some(Arc::clone(upload)),
             _ => None,
@@ -163,7 +164,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 return Poll::Ready(Ok(Some(self.begin(request, options))));
             }
             let read = scratch::with(|scratch| {
-                let received = match poll_read(&mut self.stream, context, scratch) {
+                let received = match poll_read(&mut self.stream, context, &mut scratch[..FIRST_READ]) {
                     Poll::Ready(Ok(0)) => return Poll::Ready(Ok(None)),
                     Poll::Ready(Ok(read)) => &scratch[..read],
                     Poll::Ready(Err(error)) => {
@@ -408,5 +409,7 @@ fn poll_read<S: AsyncRead + Unpin>(stream: &mut S, context: &mut Context<'_>, in
 
 /// A body or piece up to this size, bytes, is copied behind what goes before it: cheaper than a write in parts.
 const COPIED: usize = 2 * 1024;
+/// Bytes that are read together with a head. What they have of a long body is copied twice; the rest of it is read straight into its buffer.
+const FIRST_READ: usize = 32 * 1024;
 /// Time for a caller who is still sending to read its answer.
 const LINGER: Duration = Duration::from_secs(2);

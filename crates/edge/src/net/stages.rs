@@ -24,27 +24,38 @@ pub(crate) async fn next_stage() {
     .await;
 }
 
+/// [`next_stage`] for a request whose body of so many bytes is still to be sent. A large one goes on at once: the bodies of the others would push it
+/// out of the cache, which costs more than fetching the code again.
+pub(crate) async fn next_stage_with(body: usize) {
+    if body < LARGE_BODY {
+        next_stage().await;
+    }
+}
+
+/// Eight of these fill the second cache of a core.
+const LARGE_BODY: usize = 64 * 1024;
+
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, Mutex};
 
     use tidegate_runtime::Tasks;
 
-    use super::next_stage;
+    use super::*;
 
     #[tokio::test]
-    async fn requests_pass_through_each_stage_together() {
+    async fn requests_pass_through_each_stage_together_and_a_large_one_goes_ahead() {
         let (passed, tasks) = (Arc::new(Mutex::new(Vec::new())), Tasks::new());
-        for request in ["a", "b", "c"] {
+        for (request, body) in [("a", 0), ("b", LARGE_BODY - 1), ("L", LARGE_BODY), ("c", 0)] {
             let passed = Arc::clone(&passed);
             tasks.spawn("request", async move {
                 for stage in 1..=3 {
                     passed.lock().unwrap().push(format!("{request}{stage}"));
-                    next_stage().await;
+                    next_stage_with(body).await;
                 }
             });
         }
         tasks.wait().await;
-        assert_eq!(passed.lock().unwrap().join(" "), "a1 b1 c1 a2 b2 c2 a3 b3 c3");
+        assert_eq!(passed.lock().unwrap().join(" "), "a1 b1 L1 L2 L3 c1 a2 b2 c2 a3 b3 c3");
     }
 }

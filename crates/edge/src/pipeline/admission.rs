@@ -121,7 +121,8 @@ impl<'a> Pace<'a> {
 
     fn poll_too_slow(&mut self, context: &mut std::task::Context<'_>, read: usize) -> Poll<Unreadable> {
         let begun = *self.begun.get_or_insert_with(Instant::now);
-        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(CHECK_EVERY)));
+        // Not before there is something to judge: a timer that is earlier than all others costs the runtime a system call.
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.limits.body_grace.max(CHECK_EVERY))));
         while timer.as_mut().poll(context).is_ready() {
             let elapsed = begun.elapsed();
             let judged = elapsed.saturating_sub(self.limits.body_grace);

@@ -26,7 +26,7 @@ use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::health::tool_calls::is_sampled;
 use crate::net::deadline::before;
-use crate::net::stages::next_stage;
+use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
 use crate::pipeline::generation::Generation;
 use crate::pipeline::hedge;
@@ -218,7 +218,7 @@ pub(crate) async fn exchange(worker: &Worker, ask: &AttemptInput, prepared: &Pre
     let Prepared { outgoing, attempt, .. } = prepared;
     let target = prepared.target();
     let origin = &target.provider.origin;
-    next_stage().await;
+    next_stage_with(ask.call.as_sent().len()).await;
     let (head, body) = match pool.send(origin, outgoing).await {
         Ok(answer) => answer,
         Err(SendError::Connect(error)) => {
