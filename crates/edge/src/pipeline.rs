@@ -4,6 +4,7 @@ pub(crate) mod access_line;
 pub(crate) mod admission;
 pub(crate) mod attempt;
 pub(crate) mod authentication;
+mod burst;
 pub(crate) mod explain;
 pub(crate) mod generation;
 mod hedge;

@@ -42,10 +42,17 @@ impl Worker {
     fn run(self: &Arc<Self>, runtime: &Handle, arrival: Arrival) {
         let worker = Arc::clone(self);
         // Ends with the connection: closed by either side, by a timeout, or by draining.
-        self.connections.spawn_on(runtime, "connection", async move {
-            let _count = OpenCount(&worker.open);
-            connection::serve(&worker, arrival).await;
-        });
+        // Two kinds of task, so that each is one block of memory and no larger than it needs to be.
+        match arrival.listener.tls.clone() {
+            None => self.connections.spawn_on(runtime, "connection", async move {
+                let _count = OpenCount(&worker.open);
+                connection::serve_plain(&worker, arrival).await;
+            }),
+            Some(tls) => self.connections.spawn_on(runtime, "connection", async move {
+                let _count = OpenCount(&worker.open);
+                connection::serve_tls(&worker, arrival, tls).await;
+            }),
+        }
     }
 }
 

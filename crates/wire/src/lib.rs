@@ -21,6 +21,7 @@ mod field;
 mod headers;
 mod json;
 mod lessons;
+mod prefetch;
 mod provider;
 mod quirks;
 mod rate_limit;
@@ -45,6 +46,7 @@ pub use failure::{Failure, FailureKind, classify, retry_after};
 pub use headers::Headers;
 pub use json::is_plain;
 pub use lessons::{Lesson, Lessons, refused_field};
+pub use prefetch::prefetch;
 pub use provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers};
 pub use quirks::{
     Asked, BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,

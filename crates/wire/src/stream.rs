@@ -13,6 +13,7 @@ use crate::{
     facts::{Closing, Facts, FinishReason, Stamp},
     failure::{Failure, FailureKind},
     json,
+    prefetch::prefetch,
     sse::{Event, SseParser, TooLong},
     target::AnswerForm,
     tools::ToolCalls,
@@ -84,6 +85,16 @@ impl StreamReader {
     /// The calls so far, if they are collected.
     pub fn take_calls(&mut self) -> Option<Box<ToolCalls>> {
         self.writer.calls.take()
+    }
+
+    /// A chunk is about to come: see [`prefetch`].
+    pub fn prefetch(&self) {
+        match &self.decoder {
+            Decoder::OpenaiChat(decoder) => decoder.prefetch(),
+            Decoder::OpenaiResponses(decoder) => prefetch(&**decoder),
+            Decoder::AnthropicMessages(decoder) => prefetch(&**decoder),
+            Decoder::Gemini(decoder) => prefetch(&**decoder),
+        }
     }
 
     /// Reads a chunk and appends to `out` the events for the caller that it completes. A part of an event is kept for the next chunk, up to 1 MiB.

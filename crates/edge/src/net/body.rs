@@ -11,6 +11,9 @@ use crate::net::stall::Awaits;
 
 /// A body that comes piece by piece.
 pub(crate) trait Pieces: Send {
+    /// A piece may be about to come: see [`tidegate_wire::prefetch`].
+    fn prefetch(&mut self);
+
     /// The next bytes for the caller; `None` at the end.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
@@ -50,7 +53,10 @@ impl Body for EdgeBody {
         let frame = match &mut self.kind {
             Kind::Full(bytes) if bytes.is_empty() => Poll::Ready(None),
             Kind::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Kind::Pieces(pieces) => pieces.poll_next(context).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes)))),
+            Kind::Pieces(pieces) => {
+                pieces.prefetch();
+                pieces.poll_next(context).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes))))
+            }
         };
         if frame.is_pending() { Awaits::Provider } else { Awaits::Caller }.tell();
         frame

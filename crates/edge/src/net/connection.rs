@@ -18,30 +18,28 @@ use tokio::net::TcpStream;
 
 use crate::net::http1;
 use crate::net::io::GuardedIo;
-use crate::net::open_connections::{Arrival, ListenerMeta};
+use crate::net::open_connections::Arrival;
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
 use crate::net::service::Service;
 use crate::net::stall::{Awaits, WatchedStreams};
 use crate::net::tls_stream::TlsStream;
 use crate::net::unreadable::Unreadable;
 
-/// Serves until the peer leaves, a limit is hit, or the edge drains and the connection is idle.
-pub(crate) async fn serve(service: &Arc<impl Service>, arrival: Arrival) {
-    let Arrival { stream, peer, listener, permit: _permit } = arrival;
+/// Serves without TLS until the peer leaves, a limit is hit, or the edge drains and the connection is idle.
+pub(crate) async fn serve_plain(service: &Arc<impl Service>, arrival: Arrival) {
+    let Arrival { stream, peer, permit: _permit, .. } = arrival;
     let Ok(stream) = TcpStream::from_std(stream) else { return };
-    if let Some(tls) = &listener.tls {
-        // Boxed, as is HTTP/2: a task is as large as its largest branch, and where there are many connections, most are plain HTTP/1.1 behind a
-        // proxy.
-        return Box::pin(serve_tls(service, stream, peer, &listener, tls)).await;
-    }
     // A drain does not wait for a caller who has not sent anything yet; nothing has been taken from the socket then.
     let Some(version) = service.draining().or(pin!(spoken(&stream, service.limits().idle))).await else { return };
     speak(service, stream, peer, version).await;
 }
 
-async fn serve_tls(service: &Arc<impl Service>, stream: TcpStream, peer: SocketAddr, listener: &ListenerMeta, tls: &Arc<ServerConfig>) {
+/// Like [`serve_plain`], after a handshake.
+pub(crate) async fn serve_tls(service: &Arc<impl Service>, arrival: Arrival, tls: Arc<ServerConfig>) {
+    let Arrival { stream, peer, listener, permit: _permit } = arrival;
+    let Ok(stream) = TcpStream::from_std(stream) else { return };
     let limits = service.limits();
-    let accept = TlsStream::accept(Arc::clone(tls), stream);
+    let accept = TlsStream::accept(tls, stream);
     let stream = match tokio::time::timeout(limits.tls_handshake, accept).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
@@ -80,6 +78,7 @@ where
     let info = ConnectionInfo { peer };
     match version {
         Version::Http1 => http1::serve(service, stream, &info).await,
+        // Boxed: a task is as large as its largest branch, and where there are many connections, most speak HTTP/1.1.
         Version::Http2 => Box::pin(serve_http2(service, stream, info)).await,
     }
 }

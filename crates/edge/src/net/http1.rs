@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_http::{Bounds, ConnectionOptions, may_end, read_request};
+use tidegate_wire::prefetch;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
@@ -274,7 +275,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             Kind::Full(body) if body.len() <= COPIED => self.out.extend_from_slice(&body),
             Kind::Full(body) => self.large = body,
             Kind::Pieces(mut pieces) => {
-                let mut relayed = Relayed { written: Written::Some, due: false };
+                let mut relayed = Relayed { written: Written::Some, due: false, waits: false };
                 return poll_fn(|context| self.poll_relay(context, &mut *pieces, frame, &mut relayed)).await;
             }
         }
@@ -318,6 +319,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         frame: Frame,
         relayed: &mut Relayed,
     ) -> Poll<io::Result<()>> {
+        if std::mem::take(&mut relayed.waits) {
+            prefetch(pieces);
+            prefetch(self.out.spare_capacity_mut());
+            // Asked this early because it also fetches what the write will need: the socket's state and the TLS session.
+            if self.has_left(context) {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
+            pieces.prefetch();
+        }
         loop {
             // The next piece is asked for only after this one has been sent (backpressure): a caller who reads slowly slows the provider down.
             if relayed.due {
@@ -352,7 +362,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 // The caller has everything, and may leave.
                 Poll::Pending if relayed.written == Written::All => return Poll::Pending,
                 Poll::Pending if self.has_left(context) => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
-                Poll::Pending => return Poll::Pending,
+                Poll::Pending => {
+                    relayed.waits = true;
+                    return Poll::Pending;
+                }
             }
             relayed.due = true;
         }
@@ -378,6 +391,8 @@ struct Relayed {
     written: Written,
     /// What is written has to be sent before anything else.
     due: bool,
+    /// All so far has been sent, and the next piece has not come.
+    waits: bool,
 }
 
 /// How much of a stream has been written.

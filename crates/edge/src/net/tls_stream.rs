@@ -22,6 +22,7 @@ use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 use rustls::{ClientConfig, CommonState, ProtocolVersion, ServerConfig};
 use rustls_pki_types::ServerName;
+use tidegate_wire::prefetch;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -166,6 +167,7 @@ impl<S: Session> TlsStream<S> {
 
     /// Takes what the socket has, 0 bytes at its end. The text in it goes to `into`, as far as there is room.
     fn poll_receive(&mut self, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
+        prefetch(&*self.session);
         RECORDS.with_borrow_mut(|records| {
             let begun = self.begun.len();
             // No more than `into` has room for: the text is always shorter than its records.

@@ -147,6 +147,12 @@ impl Generation {
         now
     }
 
+    /// Fetches what each piece of a stream needs of the context.
+    pub(crate) fn prefetch_context(&self) {
+        tidegate_wire::prefetch(&self.context.live);
+        tidegate_wire::prefetch(&self.context.state);
+    }
+
     /// Notes how much of the answer went to the caller.
     pub(crate) fn delivered(&mut self, facts: &Facts, bytes: &[u8]) {
         self.context.live.delivered(facts);

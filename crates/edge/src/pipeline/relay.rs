@@ -5,16 +5,16 @@
 //! network read goes out in one write.
 
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, RateHint, Timestamp};
-use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader};
-use tokio::task::yield_now;
+use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::declared::auth::AuthFailure;
@@ -27,6 +27,7 @@ use crate::net::body::Pieces;
 use crate::net::reply::CHANGED;
 use crate::net::upstream::ResponseBody;
 use crate::pipeline::attempt::{Answer, Committed, OpenStream};
+use crate::pipeline::burst::Burst;
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
 use crate::records::finished::End;
@@ -44,10 +45,11 @@ pub(crate) struct Relay {
 /// The attempts that have not committed yet.
 pub(crate) type Attempts = Pin<Box<dyn Future<Output = Result<Committed, (Box<Generation>, EdgeError)>> + Send>>;
 
+#[expect(clippy::large_enum_variant, reason = "a relay is boxed, and a second box is a further wait for memory with each piece")]
 enum Phase {
     /// The caller has the head already, because the first token takes long; failing over is still possible.
     Waiting(Attempts),
-    Relaying(Box<Relaying>),
+    Relaying(Relaying),
     /// The caller has everything; the upstream's last bytes are read so that its connection can be used again.
     Lingering(ResponseBody),
     Done,
@@ -68,8 +70,7 @@ struct Relaying {
     last: Timestamp,
     /// Shared by all streams of the endpoint.
     pulse: Arc<Pulse>,
-    /// How often in a row this batch was held back to wait for more data; 0 when it is not held back.
-    held: u8,
+    burst: Burst,
     /// See [`crate::declared::auth::Cuts::includes`].
     cuts_seen: u64,
 }
@@ -78,7 +79,7 @@ impl Relay {
     /// Relays a stream whose first token is here.
     pub(crate) fn of(generation: Box<Generation>, stream: OpenStream, keep_alive: Duration) -> Self {
         let api = generation.context.arrived.api;
-        Self { phase: Phase::Relaying(Box::new(Relaying::new(generation, stream))), timer: None, keep_alive, api }
+        Self { phase: Phase::Relaying(Relaying::new(generation, stream)), timer: None, keep_alive, api }
     }
 
     /// Sends keep-alives to the caller until the attempts have ended.
@@ -88,6 +89,19 @@ impl Relay {
 }
 
 impl Pieces for Relay {
+    fn prefetch(&mut self) {
+        let Phase::Relaying(Relaying { generation, body: Some(body), reader, out, .. }) = &mut self.phase else { return };
+        body.prefetch();
+        prefetch(&**generation);
+        prefetch(out.spare_capacity_mut());
+        if let Some(timer) = &self.timer {
+            prefetch(&**timer);
+        }
+        // These have to wait for memory themselves, so they come last.
+        reader.prefetch();
+        generation.prefetch_context();
+    }
+
     fn is_done(&self) -> bool {
         matches!(self.phase, Phase::Done)
     }
@@ -136,11 +150,6 @@ impl Pieces for Relay {
                         self.phase = Phase::Done;
                         return Poll::Ready(Some(bytes));
                     }
-                    Poll::Ready(Step::Yield) => {
-                        // Polled once and dropped: this poll already asks the runtime to wake the task after it has checked the sockets.
-                        let _ = pin!(yield_now()).poll(context);
-                        return Poll::Pending;
-                    }
                     Poll::Pending => match self.poll_silence(context) {
                         Poll::Ready(Some(bytes)) => return Poll::Ready(Some(bytes)),
                         Poll::Ready(None) => {}
@@ -162,7 +171,7 @@ impl Relay {
                 if let Some(changed) = changed.as_ref().and_then(|changed| changed.to_str().ok()) {
                     self.api.write_note(generation.context.arrived.path.framing, CHANGED.as_str(), changed, &mut note);
                 }
-                self.phase = Phase::Relaying(Box::new(Relaying::new(generation, *stream)));
+                self.phase = Phase::Relaying(Relaying::new(generation, *stream));
                 (!note.is_empty()).then(|| note.freeze())
             }
             Ok(Committed { .. }) => {
@@ -223,8 +232,6 @@ impl Relay {
 
 enum Step {
     More(Bytes),
-    /// The runtime checks the sockets first: more data may have come that can go out in the same write.
-    Yield,
     /// The last bytes; the upstream may have a few more that nobody needs.
     Last(Bytes),
     /// The last bytes, after which the upstream connection is closed.
@@ -244,11 +251,11 @@ impl Relaying {
             echoes if echoes.is_empty() => first,
             echoes => with_echoes(&generation, &echoes, &first),
         };
-        Self { generation, body: Some(body), reader, out, idle_timeout, rate, finished, last, pulse, held: 0, cuts_seen: 0 }
+        Self { generation, body: Some(body), reader, out, idle_timeout, rate, finished, last, pulse, burst: Burst::default(), cuts_seen: 0 }
     }
 
     fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step> {
-        if self.generation.worker.shared.cuts.includes(&self.generation.context.caller.public_id, &mut self.cuts_seen) {
+        if self.generation.worker.shared.cuts.includes(|| &self.generation.context.caller.public_id, &mut self.cuts_seen) {
             // Nobody's fault, so it does not count for health.
             let details = self.details();
             self.generation.end_attempt(AttemptEnd::Cancelled, details);
@@ -257,21 +264,19 @@ impl Relaying {
         if self.finished {
             return Poll::Ready(self.finish());
         }
-        // What came with the first token goes out at once, as does the first piece after a pause.
-        if !self.out.is_empty() && self.held == 0 {
+        // What came with the first token goes out at once.
+        if !self.out.is_empty() {
             return Poll::Ready(Step::More(self.take_out()));
         }
+        ready!(self.burst.poll_pause(context));
         let mut now = None;
-        let mut burst = self.held > 0;
         loop {
             let Some(body) = &mut self.body else { return Poll::Ready(Step::Broken(self.take_out())) };
             let data = match body.poll_data(context) {
                 Poll::Pending if self.out.is_empty() => return Poll::Pending,
                 Poll::Pending => {
-                    // A read hands over what has come so far. In a burst the sockets are looked at again for as long as they have more, so
-                    // that one write carries many events.
-                    let waiting = burst && self.held < HELD_IN_VAIN;
-                    return Poll::Ready(if waiting { self.hold() } else { Step::More(self.take_out()) });
+                    self.burst.caught_up(|| self.generation.worker.shared.in_flight.load(Ordering::Relaxed));
+                    return Poll::Ready(Step::More(self.take_out()));
                 }
                 Poll::Ready(Some(Ok(data))) => data,
                 Poll::Ready(Some(Err(error))) => {
@@ -294,7 +299,7 @@ impl Relaying {
                 let at = self.generation.now();
                 now = Some(at);
                 let gap = at - std::mem::replace(&mut self.last, at);
-                burst |= gap < BURST_GAP;
+                self.burst.note_data(gap);
                 if let Some(target) = self.generation.target() {
                     target.metrics.inter_chunk(gap);
                 }
@@ -303,26 +308,20 @@ impl Relaying {
                     return Poll::Ready(Step::Broken(self.out_of_time()));
                 }
             }
-            // The bytes that were held back have been reported as delivered already.
-            let held = self.out.len();
+            // The bytes of earlier reads have been reported as delivered already.
+            let earlier = self.out.len();
             let pushed = self.reader.push(data, &mut self.out);
-            self.generation.delivered(self.reader.facts(), self.out.get(held..).unwrap_or_default());
+            self.generation.delivered(self.reader.facts(), self.out.get(earlier..).unwrap_or_default());
             match pushed {
                 Ok(progress) if progress.finished => return Poll::Ready(self.finish()),
                 Ok(_) if self.out.len() >= BATCH => return Poll::Ready(Step::More(self.take_out())),
-                Ok(_) => self.held = u8::from(burst && !self.out.is_empty()),
+                Ok(_) => {}
                 Err(failure) => return Poll::Ready(Step::Broken(self.fail(failure, AttemptEnd::Cut))),
             }
         }
     }
 
-    fn hold(&mut self) -> Step {
-        self.held += 1;
-        Step::Yield
-    }
-
     fn take_out(&mut self) -> Bytes {
-        self.held = 0;
         let bytes = self.out.split().freeze();
         self.generation.worker.shared.metrics.response_bytes.inc_by(bytes.len() as u64);
         bytes
@@ -433,11 +432,6 @@ fn error_event(generation: &mut Generation, error: &EdgeError) -> Bytes {
     out.freeze()
 }
 
-/// Pieces that come faster than this are a burst. Models write a token in milliseconds, so a paced stream never looks like a burst.
-const BURST_GAP: Duration = Duration::from_micros(250);
-/// How often a batch is polled without new data before it goes out: hyper polls twice in one turn of the caller's connection, so that the third
-/// poll comes after the runtime has checked the sockets.
-const HELD_IN_VAIN: u8 = 3;
 /// Bytes that go out without looking for more: what a caller's socket takes in one write.
 const BATCH: usize = 16 * 1024;
 /// Time for the last bytes of a finished upstream to come in; after it the connection is closed instead of used again.

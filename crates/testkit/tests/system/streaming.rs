@@ -279,6 +279,34 @@ async fn every_chunk_arrives_before_the_next_one_is_made() {
 }
 
 #[tokio::test]
+async fn all_of_a_burst_arrives_on_a_busy_edge_though_nothing_follows_it() {
+    let upstream = RawUpstream::bind().await;
+    let mesh = over_raw(&upstream, |_| {}).await;
+    let request = stream("m", "hello");
+    let callers = [mesh.caller(), mesh.caller().over_http2()];
+    let mut open = Vec::new();
+    for caller in callers.iter().cycle().take(12) {
+        open.push(tokio::join!(caller.stream("/v1/chat/completions", &request), async {
+            let mut exchange = upstream.accept().await;
+            exchange.begin_stream().await;
+            exchange.text("0").await;
+            exchange
+        }));
+    }
+    for (mut stream, mut exchange) in open {
+        for number in 1..200 {
+            exchange.text(&number.to_string()).await;
+        }
+        for number in 0..200 {
+            assert_eq!(first_data(&mut stream).await["choices"][0]["delta"]["content"], number.to_string());
+        }
+        exchange.send(stream_end()).await;
+        assert_eq!(stream.collect().await.last(), Some(&Event::Done));
+    }
+    mesh.edge.shutdown().await;
+}
+
+#[tokio::test]
 async fn events_may_come_together_and_in_parts() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;

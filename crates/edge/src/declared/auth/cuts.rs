@@ -39,14 +39,15 @@ impl Cuts {
         self.added.fetch_add(1, Ordering::Release);
     }
 
-    /// Whether a stream of this key is to end. `seen` is what the stream remembers between calls, 0 at first.
-    pub(crate) fn includes(&self, public_id: &str, seen: &mut u64) -> bool {
+    /// Whether a stream of this key is to end. `seen` is what the stream remembers between calls, 0 at first. The key is looked up only
+    /// when one was added since.
+    pub(crate) fn includes<'a>(&self, public_id: impl FnOnce() -> &'a str, seen: &mut u64) -> bool {
         let added = self.added.load(Ordering::Acquire);
         if added == *seen {
             return false;
         }
         *seen = added;
-        self.newest.lock().ids.contains(public_id)
+        self.newest.lock().ids.contains(public_id())
     }
 }
 
@@ -61,10 +62,10 @@ mod tests {
     fn a_stream_notices_once_and_others_do_not() {
         let cuts = Cuts::default();
         let (mut one, mut other) = (0, 0);
-        assert!(!cuts.includes("k1", &mut one));
+        assert!(!cuts.includes(|| "k1", &mut one));
         cuts.add(vec!["k1".to_owned()]);
-        assert!(cuts.includes("k1", &mut one));
-        assert!(!cuts.includes("k2", &mut other));
+        assert!(cuts.includes(|| "k1", &mut one));
+        assert!(!cuts.includes(|| "k2", &mut other));
         assert_eq!(other, 1, "nothing to look up until the next cut");
     }
 
@@ -73,7 +74,7 @@ mod tests {
         let cuts = Cuts::default();
         cuts.add((0..REMEMBERED + 5).map(|number| number.to_string()).collect());
         assert_eq!(cuts.newest.lock().ids.len(), REMEMBERED);
-        assert!(!cuts.includes("0", &mut 0));
-        assert!(cuts.includes("9999", &mut 0));
+        assert!(!cuts.includes(|| "0", &mut 0));
+        assert!(cuts.includes(|| "9999", &mut 0));
     }
 }

@@ -32,6 +32,13 @@ impl ResponseBody {
         Self(Kind::Http2 { incoming, _stream: stream })
     }
 
+    /// A piece may be about to come: see [`tidegate_wire::prefetch`].
+    pub(crate) fn prefetch(&self) {
+        if let Kind::Http1 { body, .. } = &self.0 {
+            body.prefetch();
+        }
+    }
+
     /// The next piece as the provider sent it; `None` at the end. Trailers are dropped.
     pub(crate) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         let data = match &mut self.0 {

@@ -190,6 +190,13 @@ fn understand(bytes: &mut [u8]) -> Result<Option<(ReadAnswer, Bytes)>, Broken> {
 }
 
 impl Body {
+    /// Fetches what a read needs first.
+    pub(super) fn prefetch(&self) {
+        if let Socket::Tls(stream) = &self.connection.socket {
+            tidegate_wire::prefetch(&**stream);
+        }
+    }
+
     /// The next piece, at most one read long; `None` at the end.
     pub(super) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         if !self.first.is_empty() {

@@ -16,6 +16,7 @@ use crate::{
     api::chat,
     canonical::Position,
     failure::{self, Failure, FailureKind},
+    prefetch::prefetch,
     scan,
     sse::Event,
     usage::RawUsage,
@@ -70,6 +71,16 @@ impl StreamDecoder {
             return Ok(());
         }
         self.push_other(event, at)
+    }
+
+    /// Fetches what a plain chunk needs.
+    pub(crate) fn prefetch(&self) {
+        prefetch(self);
+        if let Some(Form { before, behind, template }) = &self.form {
+            for bytes in [before, behind, &template.bytes] {
+                prefetch(bytes.as_slice());
+            }
+        }
     }
 
     /// Whether `[DONE]` was seen.
