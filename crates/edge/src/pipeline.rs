@@ -10,6 +10,7 @@ pub(crate) mod generation;
 mod hedge;
 pub(crate) mod intent;
 mod relay;
+mod steady;
 pub(crate) mod trace;
 
 use std::sync::Arc;

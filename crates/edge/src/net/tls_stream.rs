@@ -150,6 +150,12 @@ impl<S: Session> TlsStream<S> {
         self.session.common()
     }
 
+    /// The socket, for its options.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn socket(&self) -> &TcpStream {
+        &self.socket
+    }
+
     fn poll_handshake(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             let done = !self.session().is_handshaking();

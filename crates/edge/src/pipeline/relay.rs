@@ -30,6 +30,7 @@ use crate::pipeline::attempt::{Answer, Committed, OpenStream};
 use crate::pipeline::burst::Burst;
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
+use crate::pipeline::steady::Steady;
 use crate::records::finished::End;
 use crate::spend::money::CostText;
 
@@ -71,6 +72,7 @@ struct Relaying {
     /// Shared by all streams of the endpoint.
     pulse: Arc<Pulse>,
     burst: Burst,
+    steady: Steady,
     /// See [`crate::declared::auth::Cuts::includes`].
     cuts_seen: u64,
 }
@@ -251,7 +253,20 @@ impl Relaying {
             echoes if echoes.is_empty() => first,
             echoes => with_echoes(&generation, &echoes, &first),
         };
-        Self { generation, body: Some(body), reader, out, idle_timeout, rate, finished, last, pulse, burst: Burst::default(), cuts_seen: 0 }
+        Self {
+            generation,
+            body: Some(body),
+            reader,
+            out,
+            idle_timeout,
+            rate,
+            finished,
+            last,
+            pulse,
+            burst: Burst::default(),
+            steady: Steady::default(),
+            cuts_seen: 0,
+        }
     }
 
     fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step> {
@@ -298,12 +313,7 @@ impl Relaying {
             if now.is_none() {
                 let at = self.generation.now();
                 now = Some(at);
-                let gap = at - std::mem::replace(&mut self.last, at);
-                self.burst.note_data(gap);
-                if let Some(target) = self.generation.target() {
-                    target.metrics.inter_chunk(gap);
-                }
-                self.pulse.note_data(at);
+                self.note_data(at);
                 if at >= self.generation.deadline() {
                     return Poll::Ready(Step::Broken(self.out_of_time()));
                 }
@@ -318,6 +328,21 @@ impl Relaying {
                 Ok(_) => {}
                 Err(failure) => return Poll::Ready(Step::Broken(self.fail(failure, AttemptEnd::Cut))),
             }
+        }
+    }
+
+    /// The provider has sent something.
+    fn note_data(&mut self, now: Timestamp) {
+        let gap = now - std::mem::replace(&mut self.last, now);
+        self.pulse.note_data(now);
+        self.burst.note_data(gap);
+        if self.steady.begins(gap)
+            && let Some(body) = &mut self.body
+        {
+            body.delay_acks();
+        }
+        if let Some(target) = self.generation.target() {
+            target.metrics.inter_chunk(gap);
         }
     }
 

@@ -307,6 +307,30 @@ async fn all_of_a_burst_arrives_on_a_busy_edge_though_nothing_follows_it() {
 }
 
 #[tokio::test]
+async fn every_byte_and_gap_is_counted_though_the_caller_leaves() {
+    let upstream = RawUpstream::bind().await;
+    let mesh = over_raw(&upstream, |_| {}).await;
+    let request = stream("m", "hello");
+    let (mut stream, mut exchange) = tokio::join!(mesh.stream("/v1/chat/completions", &request), async {
+        let mut exchange = upstream.accept().await;
+        exchange.begin_stream().await;
+        exchange.text("first").await;
+        exchange
+    });
+    let mut bytes = stream.bytes().await.expect("the first piece").len();
+    for _ in 0..20 {
+        exchange.text("more").await;
+        bytes += stream.bytes().await.expect("a piece").len();
+    }
+    assert!(mesh.metric("tidegate_edge_response_bytes_total", &[]) > 0.0, "an open stream counts too");
+    drop(stream);
+    exchange.closed().await;
+    assert_eq!(mesh.metric("tidegate_edge_response_bytes_total", &[]), bytes as f64);
+    assert_eq!(mesh.metric("tidegate_edge_inter_chunk_seconds", &[]), 20.0);
+    mesh.edge.shutdown().await;
+}
+
+#[tokio::test]
 async fn events_may_come_together_and_in_parts() {
     let upstream = RawUpstream::bind().await;
     let mesh = over_raw(&upstream, |_| {}).await;

@@ -39,6 +39,13 @@ impl ResponseBody {
         }
     }
 
+    /// Lets the kernel delay its acknowledgements for the rest of this answer, if it has a connection to itself.
+    pub(crate) fn delay_acks(&mut self) {
+        if let Kind::Http1 { body, .. } = &mut self.0 {
+            body.delay_acks();
+        }
+    }
+
     /// The next piece as the provider sent it; `None` at the end. Trailers are dropped.
     pub(crate) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         let data = match &mut self.0 {

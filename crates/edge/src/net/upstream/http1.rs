@@ -64,6 +64,7 @@ pub(super) struct Body {
     /// The part that came together with the head.
     first: Bytes,
     keep_alive: bool,
+    delays_acks: bool,
     /// The provider began to answer before it had everything.
     unsent: Option<Box<Message>>,
 }
@@ -129,7 +130,7 @@ impl Connection {
         match outcome {
             Ok((ReadAnswer { head, framing, keep_alive, .. }, first)) => {
                 let keep_alive = keep_alive && broken.is_none();
-                Ok((head, Body { connection: self, framing, first, keep_alive, unsent: unsent.map(Box::new) }))
+                Ok((head, Body { connection: self, framing, first, keep_alive, delays_acks: false, unsent: unsent.map(Box::new) }))
             }
             Err(error) => {
                 let heard = !begun.is_empty() || matches!(error, Broken::Malformed(_));
@@ -197,6 +198,12 @@ impl Body {
         }
     }
 
+    /// Lets the kernel delay its acknowledgements for the rest of this answer.
+    pub(super) fn delay_acks(&mut self) {
+        self.delays_acks = true;
+        self.connection.socket.set_quick_acks(false);
+    }
+
     /// The next piece, at most one read long; `None` at the end.
     pub(super) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         if !self.first.is_empty() {
@@ -234,6 +241,10 @@ impl Body {
 
     /// The connection, when it can take another request.
     pub(super) fn into_connection(self) -> Option<Connection> {
+        // The first token of the next answer must not wait for an acknowledgement.
+        if self.delays_acks {
+            self.connection.socket.set_quick_acks(true);
+        }
         let clean = self.framing.is_done() && self.framing.is_exact() && self.unsent.is_none();
         (clean && self.keep_alive).then_some(self.connection)
     }

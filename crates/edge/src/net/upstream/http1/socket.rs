@@ -18,6 +18,20 @@ pub(in super::super) enum Socket {
 }
 
 impl Socket {
+    /// Whether the kernel acknowledges each segment at once (`TCP_QUICKACK`).
+    #[cfg(target_os = "linux")]
+    pub(super) fn set_quick_acks(&self, quick: bool) {
+        let socket = match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream.socket(),
+        };
+        // Only a hint: the connection works either way.
+        let _ = socket.set_quickack(quick);
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(super) fn set_quick_acks(&self, _quick: bool) {}
+
     /// Number of bytes read; 0 at the end.
     pub(super) fn poll_read(&mut self, context: &mut Context<'_>, into: &mut [u8]) -> Poll<io::Result<usize>> {
         let mut buffer = ReadBuf::new(into);

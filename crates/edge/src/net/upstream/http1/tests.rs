@@ -157,3 +157,20 @@ async fn an_answer_that_comes_before_the_request_is_sent_is_read() {
     assert_eq!((bytes.as_slice(), again.is_some()), (&b"done"[..], true));
     provider.await.unwrap();
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn acknowledgements_are_delayed_for_one_answer_only() {
+    let is_quick = |connection: &Connection| matches!(&connection.socket, Socket::Plain(socket) if socket.quickack().unwrap());
+    let (connection, mut far) = pair().await;
+    let (answer, ()) = tokio::join!(connection.send(message(&[])), async {
+        hear(&mut far, 0).await;
+        far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
+    });
+    let (_, mut body) = answer.unwrap();
+    assert!(is_quick(&body.connection));
+    body.delay_acks();
+    assert!(!is_quick(&body.connection));
+    let (_, again) = read(body).await.unwrap();
+    assert!(is_quick(&again.expect("it stays open")));
+}
