@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 use crate::api::alarms::AlarmGauges;
 use crate::api::gauges::ScrapedGauges;
-use crate::api::{openapi, since, status};
+use crate::api::{since, status};
 use crate::config::{EdgeConfig, ListenerConfig, MeshConfig, StoreConfig};
 use crate::declared::auth::{Cuts, FailureLimiter, Freshness, Keys};
 use crate::declared::management::Management;
@@ -256,7 +256,6 @@ impl Edge {
             memory: MemoryWatch::start(config.limits.memory_share, &background),
             region,
             share_link: ShareLink::default(),
-            openapi: openapi::document().to_string().into(),
             keys: ArcSwap::from_pointee(keys),
             limits_changed: Notify::new(),
             file: ArcSwap::default(),

@@ -82,8 +82,6 @@ pub(crate) struct Shared {
     pub(crate) share_link: ShareLink,
     /// The configured region, as every record refers to it.
     pub(crate) region: Arc<str>,
-    /// The OpenAPI document, rendered once.
-    pub(crate) openapi: bytes::Bytes,
 }
 
 impl Shared {

@@ -191,7 +191,6 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         memory: MemoryWatch::start(0.0, &Tasks::new()),
         region,
         share_link: ShareLink::default(),
-        openapi: bytes::Bytes::new(),
         keys: ArcSwap::from_pointee(Keys::empty(None)),
         limits_changed: Notify::new(),
         file: ArcSwap::default(),

@@ -251,7 +251,7 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
     }
     let shared = &worker.shared;
     let Some(below) = below else {
-        let reply = root(shared, &request.head)?;
+        let reply = root(&request.head)?;
         account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
         return Ok(reply);
     };
@@ -325,12 +325,12 @@ fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16,
 }
 
 /// Paths outside the versioned prefixes: a sign of life without a key, the OpenAPI document, and the page about errors.
-fn root(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
+fn root(head: &Head) -> Result<Reply, EdgeError> {
     let (method, path) = (&head.method, head.path());
     let reading = matches!(*method, Method::GET | Method::HEAD);
     match path {
         "/" if reading => Ok(Reply::json(r#"{"service":"tidegate","openapi":"/openapi.json"}"#)),
-        "/openapi.json" if reading => Ok(Reply::json(shared.openapi.clone()).public()),
+        "/openapi.json" if reading => Ok(Reply::json(openapi::text()).public()),
         ERRORS_PATH if reading => Ok(Reply::whole(StatusCode::OK, Content::Markdown, ERRORS).public()),
         "/" | "/openapi.json" if *method == Method::OPTIONS => Ok(preflight("GET, HEAD, OPTIONS", &head.fields)),
         "/" | "/openapi.json" => Err(EdgeError::MethodNotAllowed { allowed: "GET, HEAD, OPTIONS" }),

@@ -2,6 +2,8 @@
 //!
 //! Every row of [`crate::api::handler::ROUTES`] names its [`Operation`], so a route without a description does not compile.
 
+use std::sync::LazyLock;
+
 use http::Method;
 use serde_json::{Map, Value, json};
 
@@ -441,6 +443,12 @@ fn schemas() -> Value {
 /// What can come in paths, queries and headers, each name with one meaning.
 fn parameters() -> Vec<Value> {
     serde_json::from_str(include_str!("openapi/parameters.json")).expect("a part of this program, read by its tests")
+}
+
+/// [`document`] as JSON. It is made when it is first asked for: that takes milliseconds and 3 MB, and most edges are never asked.
+pub(crate) fn text() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| document().to_string());
+    &TEXT
 }
 
 /// The whole document, OpenAPI 3.1.
