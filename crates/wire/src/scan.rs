@@ -35,6 +35,11 @@ pub struct Span {
 }
 
 impl Span {
+    /// What stands between the quotes, if this is the span of a string.
+    pub(crate) fn unquoted(self) -> Self {
+        Self { start: self.start + 1, end: self.end - 1 }
+    }
+
     /// The bytes in this span; empty if it does not lie within `bytes`.
     #[inline]
     pub fn of(self, bytes: &[u8]) -> &[u8] {

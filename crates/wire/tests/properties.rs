@@ -64,7 +64,51 @@ fn events(out: &[u8]) -> Vec<Value> {
     text.lines().filter(|line| !line.is_empty()).map(|line| serde_json::from_str(line.strip_prefix("data: ").unwrap()).unwrap()).collect()
 }
 
+/// Chunks that differ only in their text, which stands for `$`, and in their padding, which stands for `%`.
+fn chunks_of_one_form() -> impl Strategy<Value = Vec<String>> {
+    let deltas = [
+        r#""content":"$""#,
+        r#""reasoning_content":"$""#,
+        r#""tool_calls":[{"index":0,"function":{"arguments":"$"}}]"#,
+        r#""tool_calls":[{"index":3,"id":"","type":"function","function":{"name":null,"arguments":"$"}}]"#,
+        r#""tool_calls":[{"function":{"arguments":"$"}}]"#,
+        r#""tool_calls":[{"index":0,"id":"a","function":{"arguments":"$"}}]"#,
+        r#""tool_calls":[{"index":0,"function":{"name":"read","arguments":"$"}}]"#,
+        r#""tool_calls":[{"index":0,"function":{"arguments":["$"]}}]"#,
+        r#""tool_calls":[{"index":1,"id":"b","function":{"name":"edit"}},{"index":0,"function":{"arguments":"$"}}]"#,
+        r#""content":"and","tool_calls":[{"index":0,"function":{"arguments":"$"}}]"#,
+    ];
+    let ends = [
+        "",
+        r#","created":5"#,
+        r#","created":5,"obfuscation":"%""#,
+        r#","created":5,"obfuscation":"%" "#,
+        r#","created":5,"obfuscation":"%","model":"up""#,
+        r#","obfuscation":"%""#,
+    ];
+    let padding = prop_oneof![8 => "[a-zA-Z0-9]{0,3}", 1 => r#"é|\\n|","model":"up|""#];
+    let texts = prop::collection::vec((r#"(a|é|\\"|\\\\|\\n){0,4}"#, padding), 1..5);
+    (prop::sample::select(deltas.to_vec()), prop::sample::select(ends.to_vec()), texts).prop_map(|(delta, end, texts)| {
+        let form = format!(r#"{{"choices":[{{"index":0,"delta":{{{delta}}}}}]{end}}}"#);
+        texts.iter().map(|(text, padding)| form.replace('$', text).replace('%', padding)).collect()
+    })
+}
+
 proptest! {
+    #[test]
+    fn a_chunk_of_a_known_form_gives_the_same_as_a_parsed_one(chunks in prop::collection::vec(chunks_of_one_form(), 1..8), gathers: bool) {
+        // An event with a name is always parsed.
+        let [known, parsed] = ["", "event: chunk\n"].map(|name| {
+            let (mut reader, mut out) = (StreamReader::new(Dialect::OpenaiChat, stamp(), false), BytesMut::new());
+            if gathers {
+                reader.gather_calls();
+            }
+            let failed = chunks.iter().flatten().position(|chunk| reader.push(format!("{name}data: {chunk}\n\n").into(), &mut out).is_err());
+            (out, failed, format!("{:?}", reader.take_calls()), reader.facts().clone())
+        });
+        prop_assert_eq!(known, parsed);
+    }
+
     #[test]
     fn every_chunk_arrives_once_and_changed_only_where_named(
         chunks in prop::collection::vec(chunk(), 1..20),

@@ -4,6 +4,7 @@ mod answer;
 mod calls;
 mod choices;
 mod completion;
+mod form;
 mod history;
 mod parts;
 mod pieces;

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use super::choices::{self, Choices, Reading, Replacement};
 use crate::{
     facts::Facts,
-    scan::{Cursor, Kind, ScanError, Span, StringToken},
+    scan::{Cursor, Kind, ScanError, Span},
     usage::{self, VendorMembers},
 };
 
@@ -25,6 +25,8 @@ pub(super) struct Answer<'a> {
     pub(super) error: Option<Span>,
     /// Whether there is a `system_fingerprint`.
     pub(super) fingerprint: bool,
+    /// What stands between the quotes of `obfuscation`.
+    pub(super) padding: Option<Span>,
     /// Number of unknown members.
     pub(super) unknown: usize,
     /// Whether there is a `choices`.
@@ -42,6 +44,7 @@ impl<'a> Answer<'a> {
             usage: None,
             error: None,
             fingerprint: false,
+            padding: None,
             unknown: 0,
             has_choices: false,
         };
@@ -91,7 +94,7 @@ impl<'a> Answer<'a> {
                 }
                 b"x_groq" if kind == Kind::Object && facts.usage.is_none() => read_groq_usage(value.of(bytes), facts)?,
                 b"system_fingerprint" => answer.fingerprint = true,
-                b"obfuscation" => {}
+                b"obfuscation" => answer.padding = (kind == Kind::String).then(|| value.unquoted()),
                 _ => answer.unknown += 1,
             }
             answer.kept.push(Span { start, end: value.end });
@@ -103,7 +106,7 @@ impl<'a> Answer<'a> {
         Ok(answer)
     }
 
-    /// Whether the next answer of the same form can differ only in the text of its one choice.
+    /// Whether the next answer of the same form can differ only in the text of its one choice, and in its padding.
     pub(super) fn is_plain(&self) -> bool {
         !self.choices.special && self.choices.text.is_some() && self.usage.is_none() && self.error.is_none()
     }
@@ -159,8 +162,8 @@ impl Template {
     }
 
     /// Copies `span`, with a hole instead of `text`.
-    fn copy(&mut self, bytes: &[u8], span: Span, text: Option<StringToken>) {
-        match text.map(|token| token.inner) {
+    fn copy(&mut self, bytes: &[u8], span: Span, text: Option<Span>) {
+        match text {
             Some(hole) if span.start <= hole.start && hole.end <= span.end => {
                 self.own(Span { start: span.start, end: hole.start }.of(bytes));
                 self.holes.push(self.bytes.len());

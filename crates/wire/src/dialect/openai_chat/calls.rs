@@ -55,7 +55,8 @@ struct Piece {
 }
 
 impl Begun {
-    /// Consumes the array at the cursor, and corrects what callers could not use.
+    /// Consumes the array at the cursor, and corrects what callers could not use. Returns the text of the arguments, if the array only
+    /// continues those of one call.
     pub(super) fn read(
         &mut self,
         cursor: &mut Cursor<'_>,
@@ -64,9 +65,10 @@ impl Begun {
         stamp: &Stamp,
         facts: &mut Facts,
         edits: &mut Edits,
-    ) -> Result<(), ScanError> {
+    ) -> Result<Option<Span>, ScanError> {
         let bytes = cursor.bytes();
         let before = self.0.len();
+        let (mut count, mut continued) = (0, None);
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
             if cursor.kind()? != Kind::Object {
@@ -129,8 +131,10 @@ impl Begun {
                 edits.push(replace(Span { start: piece.start, end: piece.start }, missing));
             }
             piece.correct_arguments(pieces, bytes, edits);
+            count += 1;
+            continued = piece.arguments.filter(|(_, kind)| *kind == Kind::String && id.is_empty() && name.is_empty());
         }
-        Ok(())
+        Ok(continued.filter(|_| count == 1).map(|(arguments, _)| arguments.unquoted()))
     }
 
     /// The call that the delta continues, if any. Calls from index `before` on began in the same array.

@@ -60,9 +60,9 @@ pub(super) struct Choices {
     thoughts: Thoughts,
     pub(super) count: usize,
     pub(super) edits: Edits,
-    /// The generated text, if there is exactly one piece of it and nothing else was generated.
-    pub(super) text: Option<StringToken>,
-    /// Whether there is something that the next chunk will not repeat: an end, a tool call, usage.
+    /// The generated text without its quotes, if there is exactly one piece of it and nothing else was generated.
+    pub(super) text: Option<Span>,
+    /// Whether there is something that the next chunk will not repeat: an end, the beginning of a tool call, usage.
     pub(super) special: bool,
     /// A usage object inside a choice, as Moonshot sends it.
     pub(super) usage: Option<(Span, VendorMembers)>,
@@ -212,9 +212,11 @@ impl Choices {
                     self.special = true;
                 }
                 (b"tool_calls", Kind::Array) => {
-                    self.special = true;
                     let start = cursor.position();
-                    begun.read(cursor, choice, *pieces, stamp, facts, &mut self.edits)?;
+                    match begun.read(cursor, choice, *pieces, stamp, facts, &mut self.edits)? {
+                        Some(arguments) => self.note_text(arguments),
+                        None => self.special = true,
+                    }
                     self.calls = Some(Span { start, end: cursor.position() });
                 }
                 (b"function_call" | b"audio", Kind::Object) => {
@@ -311,8 +313,11 @@ impl Choices {
         }
         facts.content_seen = true;
         facts.output_bytes += token.inner.len() as u64;
-        self.special |= self.text.is_some();
-        self.text = Some(token);
+        self.note_text(token.inner);
+    }
+
+    fn note_text(&mut self, text: Span) {
+        self.special |= self.text.replace(text).is_some();
     }
 }
 

@@ -1,15 +1,14 @@
 //! A streamed answer, chunk by chunk.
 //!
-//! Almost every chunk of a stream is the chunk before it with another text in the same place. So the reader remembers the bytes before and after
-//! the text, and what was written for that chunk. A chunk that matches both needs two comparisons, one search for the end of the string, and one
-//! copy. Any other chunk is read in full, which costs a few hundred nanoseconds.
+//! A chunk that has the [`Form`] of the one before is not parsed. Any other is read in full.
 
 use bytes::{Bytes, BytesMut};
 
 use super::{
-    answer::{Answer, Template},
+    answer::Answer,
     calls::{Begun, Pieces},
     choices::Reading,
+    form::Form,
     pieces,
 };
 use crate::{
@@ -17,7 +16,6 @@ use crate::{
     canonical::Position,
     failure::{self, Failure, FailureKind},
     prefetch::prefetch,
-    scan,
     sse::Event,
     usage::RawUsage,
 };
@@ -30,19 +28,8 @@ pub(crate) struct StreamDecoder {
     created: Option<u64>,
     /// `data: {` and the members that say who answers.
     preamble: Vec<u8>,
-    form: Option<Form>,
+    form: Form,
     usage: Option<RawUsage>,
-}
-
-/// The form of the last plain chunk.
-#[derive(Debug)]
-struct Form {
-    /// The bytes before the text, including its opening quote.
-    before: Vec<u8>,
-    /// The bytes after the text, beginning with its closing quote.
-    behind: Vec<u8>,
-    /// The output for that chunk.
-    template: Template,
 }
 
 impl StreamDecoder {
@@ -61,13 +48,7 @@ impl StreamDecoder {
         if self.done {
             return Ok(());
         }
-        if event.name.is_empty()
-            && let Some(form) = &self.form
-            && let Some(text) = form.text(event.data)
-        {
-            at.facts.content_seen = true;
-            at.facts.output_bytes += text.len() as u64;
-            form.template.fill(text, at.out);
+        if event.name.is_empty() && self.form.try_write(event.data, at.facts, at.out) {
             return Ok(());
         }
         self.push_other(event, at)
@@ -76,11 +57,7 @@ impl StreamDecoder {
     /// Fetches what a plain chunk needs.
     pub(crate) fn prefetch(&self) {
         prefetch(self);
-        if let Some(Form { before, behind, template }) = &self.form {
-            for bytes in [before, behind, &template.bytes] {
-                prefetch(bytes.as_slice());
-            }
-        }
+        self.form.prefetch();
     }
 
     /// Whether `[DONE]` was seen.
@@ -111,7 +88,7 @@ impl StreamDecoder {
             return Err(failure::reported_in_body(data));
         }
         let Position { stamp, facts, writer, out, .. } = at;
-        let was_finished = facts.finish_reason.is_some();
+        let (was_finished, counted_before) = (facts.finish_reason.is_some(), facts.output_bytes);
         let mut reading = Reading { pieces: Pieces::Streamed, stamp, thoughts: writer.thoughts, facts, begun: &mut self.begun };
         let mut chunk = Answer::read(data, &mut reading).map_err(|error| {
             Failure::seen(FailureKind::Malformed, format!("the upstream's stream holds a chunk that is not valid: {error}"))
@@ -120,10 +97,11 @@ impl StreamDecoder {
             return Err(failure::reported_in_body(error.of(data)));
         }
         self.created = self.created.or(chunk.created.filter(|created| *created > 0));
+        let mut plain = chunk.is_plain();
         if let (Some(calls), Some(pieces)) = (&mut writer.calls, chunk.choices.calls) {
             calls.read(pieces.of(data));
+            plain = false;
         }
-        let plain = chunk.is_plain();
         let reports_usage = chunk.usage.is_some();
         if let Some((raw, theirs)) = chunk.take_usage() {
             self.usage = Some(RawUsage::new(Bytes::copy_from_slice(raw), theirs));
@@ -141,20 +119,14 @@ impl StreamDecoder {
             self.preamble.extend_from_slice(b"data: {");
             chat::preamble(stamp, chat::CHUNK, &mut self.preamble);
         }
-        let text = chunk.choices.text.map(|token| token.inner);
-        let mut template = match self.form.take() {
-            // Reuse the memory of the last form.
-            Some(Form { template: Template { mut bytes, mut holes }, .. }) => {
-                bytes.clear();
-                holes.clear();
-                Template { bytes, holes }
-            }
-            None => Template::default(),
-        };
+        let text = chunk.choices.text;
+        let template = self.form.reset();
         let created = chunk.created.is_none().then_some(self.created.unwrap_or(stamp.created));
+        // A `created` of our own would stand behind the padding.
+        let padding = chunk.padding.filter(|_| created.is_none());
         template.own(&self.preamble);
         let has_choices = chunk.has_choices;
-        chunk.write(&mut template);
+        chunk.write(template);
         if !has_choices {
             template.own(b",\"choices\":");
             template.own(chat::NO_CHOICE);
@@ -165,27 +137,47 @@ impl StreamDecoder {
         }
         template.own(b"}\n\n");
         template.fill(text.map(|span| span.of(data)).unwrap_or_default(), *out);
-        let behind = text.and_then(|span| data.get(span.end..)).unwrap_or_default().to_vec();
-        let before = text.and_then(|span| data.get(..span.start)).unwrap_or_default();
-        // If there is no text to match, the form is kept only to reuse its memory; an empty `before` matches nothing.
-        let before = if plain { before.to_vec() } else { Vec::new() };
-        self.form = Some(Form { before, behind, template });
+        if plain && let Some(text) = text {
+            self.form.remember(data, text, padding, facts.output_bytes - counted_before);
+        }
         Ok(())
     }
 }
 
-impl Form {
-    /// The text of the chunk, if the chunk has this form.
-    fn text<'a>(&self, data: &'a [u8]) -> Option<&'a [u8]> {
-        if self.before.is_empty() {
-            return None;
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Dialect,
+        api::Wanted,
+        canonical::DeltaWriter,
+        facts::{Facts, Stamp},
+    };
+
+    /// Whether the second of two chunks needs no parsing. They differ where `chunk` has a `$`.
+    fn is_recognised(chunk: &str) -> bool {
+        let stamp = Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "P".into(), created: 7 };
+        let writer = &mut DeltaWriter::new(&Wanted::default(), Dialect::OpenaiChat);
+        let at = &mut Position { choice: 0, stamp: &stamp, facts: &mut Facts::default(), writer, out: &mut BytesMut::new() };
+        let mut decoder = StreamDecoder::default();
+        decoder
+            .push_event(Event { name: b"", id: Default::default(), several_lines: false, data: chunk.replace('$', "ebb").as_bytes() }, at)
+            .unwrap();
+        decoder.form.try_write(chunk.replace('$', "flood").as_bytes(), at.facts, at.out)
+    }
+
+    #[test]
+    fn text_and_arguments_are_not_parsed_again_with_or_without_padding() {
+        for (delta, recognised) in [
+            (r#""content":"$""#, true),
+            (r#""reasoning_content":"$""#, true),
+            (r#""tool_calls":[{"index":0,"function":{"arguments":"$"}}]"#, true),
+            (r#""tool_calls":[{"index":0,"function":{"name":"read","arguments":"$"}}]"#, false),
+        ] {
+            for padding in ["", r#","obfuscation":"$""#] {
+                let chunk = format!(r#"{{"created":5,"choices":[{{"index":0,"delta":{{{delta}}}}}]{padding}}}"#);
+                assert_eq!(is_recognised(&chunk), recognised, "{chunk}");
+            }
         }
-        let rest = data.strip_prefix(self.before.as_slice())?;
-        let text = rest.strip_suffix(self.behind.as_slice())?;
-        // The first quote that ends the string must be the one that `behind` starts with.
-        let (end, _) = scan::string_end(rest, 0).ok()?;
-        let whole = end == text.len() && !text.is_empty();
-        let clean = !text.iter().fold(false, |found, &byte| found | (byte < 0x20));
-        (whole && clean && std::str::from_utf8(text).is_ok()).then_some(text)
     }
 }
