@@ -38,7 +38,7 @@ use profile::Counts;
     tidegate-loadtest instructions --count scale --cache                      the same with what they miss in a cache of 1 MiB")]
 pub(crate) struct Arguments {
     /// Tidegate's binary; built with `cargo build --profile dist -p tidegate` when not given. Line tables make the profiles readable:
-    /// `CARGO_PROFILE_DIST_DEBUG=line-tables-only CARGO_PROFILE_DIST_STRIP=none`.
+    /// `CARGO_PROFILE_DIST_DEBUG=line-tables-only RUSTFLAGS=-Cstrip=none`.
     #[arg(long)]
     tidegate: Option<PathBuf>,
     /// Cases to count, separated by commas; all when not given.
