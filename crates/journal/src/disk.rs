@@ -150,10 +150,18 @@ impl Disk {
         self.failing_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
+    /// Time until the interval or the size is reached; `None` when nothing waits for a sync.
+    pub fn until_sync(&self, config: &JournalConfig) -> Option<Duration> {
+        match self.unsafe_bytes {
+            0 => None,
+            bytes if bytes >= config.fsync_bytes => Some(Duration::ZERO),
+            _ => Some(config.fsync_every.saturating_sub(self.synced.elapsed())),
+        }
+    }
+
     /// Asks for a sync when the interval or the size is reached.
     pub fn sync_when_due(&mut self, config: &JournalConfig) {
-        let due = self.unsafe_bytes >= config.fsync_bytes || self.synced.elapsed() >= config.fsync_every;
-        if self.unsafe_bytes == 0 || !due {
+        if self.until_sync(config) != Some(Duration::ZERO) {
             return;
         }
         let Ok(file) = self.file.try_clone() else { return };

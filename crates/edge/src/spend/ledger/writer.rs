@@ -177,9 +177,12 @@ impl Writer {
         self.finish();
     }
 
-    /// How long to sleep when requests leave nothing: open streams are looked at now and then.
+    /// How long to sleep when requests leave nothing: until the next checkpoint or sync is due.
     fn patience(&self) -> Duration {
-        if self.open.is_empty() && self.buffer.is_empty() { IDLE } else { self.config.checkpoint.min(IDLE) }
+        let has_work = !self.open.is_empty() || !self.buffer.is_empty();
+        let checkpoint = has_work.then(|| self.config.checkpoint.saturating_sub(self.checked.elapsed()));
+        let sync = self.disk.as_ref().and_then(|disk| disk.until_sync(&self.config.journal));
+        checkpoint.into_iter().chain(sync).fold(IDLE, Duration::min).max(NAP)
     }
 
     /// Takes what every thread has left; false when there was nothing.
@@ -465,3 +468,6 @@ const SETTLE_ANYWAY: Duration = Duration::from_secs(1);
 const SETTLED_WITHIN: Duration = Duration::from_secs(60);
 /// How often the sums are written. A start reads at most this much time of the journal again.
 const SUMS_EVERY: Duration = Duration::from_secs(10);
+
+#[cfg(test)]
+mod tests;
