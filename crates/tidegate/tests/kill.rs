@@ -280,6 +280,19 @@ fn counted_in_memory() {
 }
 
 #[test]
+fn only_open_streams_count_as_noted() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let _entered = runtime.enter();
+    let sim = Sim::start(SimSpec::default()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("tidegate.yaml");
+    std::fs::write(&path, config(directory.path(), &sim, None, "")).unwrap();
+    let edge = Edge::start(&path);
+    drop(stalled(&edge, &sim, 30));
+    wait_for(|| (edge.metric("tidegate_ledger_noted_bytes") == 0.0).then_some(()));
+}
+
+#[test]
 fn a_rate_that_was_used_up_is_used_up_after_a_kill() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let _entered = runtime.enter();

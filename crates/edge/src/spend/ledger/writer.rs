@@ -44,6 +44,8 @@ pub(super) struct Writer {
     disk: Option<Disk>,
     /// Requests that have begun and not ended. Those that end before their batch is fetched are never here, and their beginning needs no entry.
     open: HashMap<Key, Open, foldhash::fast::RandomState>,
+    /// Bytes that these have delivered, as noted so far. Kept as a sum, because a round must not cost more with every open stream.
+    noted: u64,
     /// Records of requests that ended a moment ago, whose reservations may not be settled with the store yet.
     unsettled: VecDeque<(Instant, GenerationRecord)>,
     /// Entries that are not written yet, and how many.
@@ -60,6 +62,12 @@ pub(super) struct Writer {
 struct Open {
     begun: OpenRequest,
     seen: Option<Seen>,
+}
+
+impl Open {
+    fn noted(&self) -> u64 {
+        self.seen.map_or(0, |seen| seen.output_bytes)
+    }
 }
 
 /// What becomes of the notes, for the rest of the edge to read.
@@ -90,6 +98,7 @@ impl Writer {
             progress,
             disk: None,
             open: HashMap::default(),
+            noted: 0,
             unsettled: VecDeque::new(),
             buffer: Vec::new(),
             buffered: 0,
@@ -211,7 +220,10 @@ impl Writer {
             open.begun.holding.push(holding.clone());
             self.entry(Entry::Holding(holding));
         }
-        batch.returned.extend(batch.ended.drain(..).filter_map(|key| self.open.remove(&key)).map(|open| open.begun));
+        for open in batch.ended.drain(..).filter_map(|key| self.open.remove(&key)) {
+            self.noted -= open.noted();
+            batch.returned.push(open.begun);
+        }
         let records = batch.records();
         if records > 0 {
             self.changed = true;
@@ -276,8 +288,7 @@ impl Writer {
         self.metrics.open.set(i64::try_from(self.open.len()).unwrap_or(i64::MAX));
         self.write();
         if self.buffer.is_empty() {
-            let noted: u64 = self.open.values().filter_map(|open| open.seen.as_ref()).map(|seen| seen.output_bytes).sum();
-            self.metrics.noted.set(i64::try_from(noted).unwrap_or(i64::MAX));
+            self.metrics.noted.set(i64::try_from(self.noted).unwrap_or(i64::MAX));
         }
         if self.changed && self.summed.elapsed() >= SUMS_EVERY {
             self.write_sums();
@@ -295,7 +306,9 @@ impl Writer {
             if seen.is_none() || seen == open.seen {
                 continue;
             }
+            self.noted -= open.noted();
             open.seen = seen;
+            self.noted += open.noted();
             if let Some(entry) = delivered(open, hhmm) {
                 frame::append(&mut self.buffer, &JournalEntry { entry: Some(Entry::Delivered(entry)) });
                 self.buffered += 1;
