@@ -225,11 +225,11 @@ fn known_everywhere(near: &[&str], far: &[&str], verdict: &str, rule: &str) {
             });
         }
         println!("{}", mesh.command("us", &mesh.admin(2), &["health"]));
-        assert_eq!(
-            far.iter().map(|edge| up(edge)).collect::<Vec<_>>(),
-            vec![Some(1.0); far.len()],
-            "one region's word is no verdict elsewhere"
-        );
+        for edge in far {
+            // Unknown if the few requests of that region have all gone to the other provider.
+            let seen = up(edge);
+            assert!(matches!(seen, None | Some(1.0)), "one region's word is no verdict elsewhere: {seen:?} at {edge}");
+        }
 
         sim.set_fault(None);
         let (mended, before) = (Instant::now(), sim.stats().requests);
