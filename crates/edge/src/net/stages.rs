@@ -4,14 +4,31 @@
 //! of the code with which the one before it ended. So a request steps back between two stages, and the others that are ready pass through the
 //! same code while it is still in the cache (Larus and Parkes, "Using Cohort Scheduling to Enhance Server Performance", 2002). With 64
 //! connections a request takes a tenth less CPU; alone on its thread it goes on at once.
+//!
+//! It also goes on at once on a thread that relays more pieces of streams than it serves stages. What is ready there is mostly pieces, which need
+//! other code, and the request would wait for all of them at each of its stages.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::task::Poll;
 
-/// Lets every other task that is ready on this thread go first, once.
+thread_local! {
+    /// How many more pieces than stages this thread has served, up to 255, so that old pieces soon do not count.
+    static PIECES_AHEAD: Cell<u8> = const { Cell::new(0) };
+}
+
+/// Notes that this thread relays a piece of a stream.
+pub(crate) fn note_piece() {
+    PIECES_AHEAD.set(PIECES_AHEAD.get().saturating_add(1));
+}
+
+/// Lets every other task that is ready on this thread go first, once, unless these are mostly pieces.
 ///
 /// Unlike [`tokio::task::yield_now`] it does not make the runtime check the sockets in between, which is a system call.
 pub(crate) async fn next_stage() {
+    if let Some(ahead) = PIECES_AHEAD.get().checked_sub(1) {
+        return PIECES_AHEAD.set(ahead);
+    }
     let mut stepped_back = false;
     poll_fn(|context| {
         if stepped_back {
@@ -43,10 +60,10 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn requests_pass_through_each_stage_together_and_a_large_one_goes_ahead() {
+    /// The order in which requests with bodies of these sizes pass through three stages.
+    async fn order(requests: &[(&'static str, usize)]) -> String {
         let (passed, tasks) = (Arc::new(Mutex::new(Vec::new())), Tasks::new());
-        for (request, body) in [("a", 0), ("b", LARGE_BODY - 1), ("L", LARGE_BODY), ("c", 0)] {
+        for &(request, body) in requests {
             let passed = Arc::clone(&passed);
             tasks.spawn("request", async move {
                 for stage in 1..=3 {
@@ -56,6 +73,19 @@ mod tests {
             });
         }
         tasks.wait().await;
-        assert_eq!(passed.lock().unwrap().join(" "), "a1 b1 L1 L2 L3 c1 a2 b2 c2 a3 b3 c3");
+        passed.lock().unwrap().join(" ")
+    }
+
+    #[tokio::test]
+    async fn requests_pass_through_each_stage_together_and_a_large_one_goes_ahead() {
+        let requests = [("a", 0), ("b", LARGE_BODY - 1), ("L", LARGE_BODY), ("c", 0)];
+        assert_eq!(order(&requests).await, "a1 b1 L1 L2 L3 c1 a2 b2 c2 a3 b3 c3");
+    }
+
+    #[tokio::test]
+    async fn among_pieces_a_request_goes_on_at_once_until_stages_are_the_most_again() {
+        (0..6).for_each(|_| note_piece());
+        assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 a2 a3 b1 b2 b3");
+        assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 b1 a2 b2 a3 b3");
     }
 }

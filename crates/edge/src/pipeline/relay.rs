@@ -25,6 +25,7 @@ use crate::health::failure::seen;
 use crate::health::tool_calls::AnswerToolCalls;
 use crate::net::body::Pieces;
 use crate::net::reply::CHANGED;
+use crate::net::stages::note_piece;
 use crate::net::upstream::ResponseBody;
 use crate::pipeline::attempt::{Answer, Committed, OpenStream};
 use crate::pipeline::burst::Burst;
@@ -336,6 +337,7 @@ impl Relaying {
         let gap = now - std::mem::replace(&mut self.last, now);
         self.pulse.note_data(now);
         self.burst.note_data(gap);
+        note_piece();
         if self.steady.begins(gap)
             && let Some(body) = &mut self.body
         {
