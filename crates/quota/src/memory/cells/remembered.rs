@@ -3,26 +3,33 @@
 //! At thousands of requests per second these ids are by far the largest part of a store. They are forgotten a whole table at a time, so that the lock
 //! is never held while each of them is checked.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use ulid::Ulid;
 
-use super::Map;
 use crate::clock::Micros;
 
 /// Ids, and until when each is remembered.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
-    recent: Map<Ulid, Micros>,
-    older: Map<Ulid, Micros>,
+    recent: NewestFirst,
+    older: NewestFirst,
     turned_at: Micros,
 }
 
+/// Ids sort by time, and nearly all that are looked up are new. So only the first few nodes of the tree are read, and these stay in the cache. A hash
+/// table would be read all over, and would hold the lock for as long as it takes to grow.
+type NewestFirst = BTreeMap<Reverse<Ulid>, Micros>;
+
 impl Remembered {
     pub(super) fn has(&self, id: Ulid, now: Micros) -> bool {
+        let id = Reverse(id);
         self.recent.get(&id).or_else(|| self.older.get(&id)).is_some_and(|until| *until > now)
     }
 
     pub(super) fn insert(&mut self, id: Ulid, until: Micros) {
-        self.recent.insert(id, until);
+        self.recent.insert(Reverse(id), until);
     }
 
     /// Drops the older table, at most once per `longest`. All its ids have expired by then, because no id may be inserted for longer than `longest`.
