@@ -2,6 +2,9 @@
 //! would copy every name in them.
 //!
 //! Numbers of fields stand here a second time; tests read what is written by the generated code.
+//!
+//! Only the check whether a field is empty is inlined. A record has some fifty fields, and a core waits longer for fifty copies of the code that
+//! writes one than it needs to call it.
 
 use smallvec::SmallVec;
 use tidegate_ledger::{Addend, ApiType, Charge, Money, Usage};
@@ -166,7 +169,7 @@ fn charge(out: &mut Vec<u8>, charge: &Charge) {
     amount(out, 5, charge.cache_discount);
 }
 
-/// Writes the number of a field and its wire type, which are constants where this is inlined.
+/// Writes the number of a field and its wire type.
 #[inline(always)]
 fn tag(out: &mut Vec<u8>, field: u8, wire: u8) {
     if field < 16 {
@@ -205,13 +208,19 @@ fn varint(out: &mut Vec<u8>, mut value: u64) {
 #[inline(always)]
 fn number(out: &mut Vec<u8>, field: u8, value: u64) {
     if value != 0 {
-        some_number(out, field, Some(value));
+        any_number(out, field, value);
     }
 }
 
 #[inline(always)]
 fn some_number(out: &mut Vec<u8>, field: u8, value: Option<u64>) {
-    let Some(value) = value else { return };
+    if let Some(value) = value {
+        any_number(out, field, value);
+    }
+}
+
+#[inline(never)]
+fn any_number(out: &mut Vec<u8>, field: u8, value: u64) {
     tag(out, field, NUMBER);
     if value < u64::from(MORE) { out.push(value as u8) } else { varint(out, value) }
 }
@@ -240,7 +249,7 @@ fn bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     }
 }
 
-#[inline(always)]
+#[inline(never)]
 fn some_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     if bytes.len() < usize::from(MORE) {
         let length = bytes.len() as u8;
@@ -257,6 +266,7 @@ fn some_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
 }
 
 /// Writes an amount as `v1::Amount` has it: whole dollars, and the pico-dollars beyond them.
+#[inline(never)]
 fn amount(out: &mut Vec<u8>, field: u8, amount: Money) {
     let small = i64::try_from(amount.picodollars()).ok().filter(|small| small.unsigned_abs() < DOLLAR);
     match small {

@@ -52,7 +52,8 @@ pub(crate) fn parse_scaled(text: &str, places: u32) -> Result<i128, MoneyError> 
 /// A multiple of 10^-`places` as a plain decimal: no exponent, no trailing zeros. At most 19 places.
 ///
 /// It is written from its end into its own buffer, because several amounts are written per request, and the standard formatting would cost ten
-/// times as much.
+/// times as much. It is not inlined, so that these amounts share one copy of it.
+#[inline(never)]
 pub(crate) fn text_of(value: i128, places: usize) -> DecimalText {
     let magnitude = value.unsigned_abs();
     let places = places.min(MOST_PLACES);

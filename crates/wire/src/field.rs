@@ -21,8 +21,14 @@ macro_rules! fields {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Field { $($variant,)* }
 
-        /// Sorted by length and then by name, for the binary search.
         const TABLE: &[(Field, &str, Treatment)] = &[$((Field::$variant, $name, Treatment::$treatment),)*];
+
+        impl Field {
+            pub(crate) fn from_name(name: &[u8]) -> Option<Self> {
+                $(if name == $name.as_bytes() { return Some(Self::$variant); })*
+                None
+            }
+        }
     };
 }
 
@@ -88,13 +94,6 @@ fields! {
 }
 
 impl Field {
-    pub(crate) fn from_name(name: &[u8]) -> Option<Self> {
-        TABLE
-            .binary_search_by(|(_, known, _)| known.len().cmp(&name.len()).then_with(|| known.as_bytes().cmp(name)))
-            .ok()
-            .map(|index| TABLE[index].0)
-    }
-
     /// Every name.
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         TABLE.iter().map(|(_, name, _)| *name)
@@ -114,8 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_sorted_for_its_search() {
-        assert!(TABLE.is_sorted_by_key(|(_, name, _)| (name.len(), *name)));
+    fn every_field_is_found_by_its_name() {
         for (index, &(field, name, _)) in TABLE.iter().enumerate() {
             assert_eq!(field as usize, index);
             assert_eq!(Field::from_name(name.as_bytes()), Some(field));

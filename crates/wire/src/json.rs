@@ -1,9 +1,10 @@
 //! Writing JSON by hand: strings with escapes, integers, members with their commas, and all of it on one line.
 //!
 //! The answers of this crate consist mostly of other people's bytes with a few of our own members between them. So there is no tree of values to
-//! serialise; these few functions are used instead.
+//! serialise; these few functions are used instead. They are not inlined: an answer calls them dozens of times, and one copy stays in the cache.
 
 /// Writes `text` as a JSON string with its quotes.
+#[inline(never)]
 pub(crate) fn write_string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     let bytes = text.as_bytes();
@@ -66,9 +67,11 @@ pub(crate) fn on_one_line(text: &[u8]) -> Vec<u8> {
 pub fn is_plain(bytes: &[u8]) -> bool {
     let (words, rest) = bytes.as_chunks();
     let special = words.iter().fold(0, |special, word| special | special_in(*word));
-    let mut last = [b' '; 8];
-    last[..rest.len()].copy_from_slice(rest);
-    special | special_in(last) == 0
+    match bytes.last_chunk() {
+        // The last eight bytes include the rest.
+        Some(last) => special | special_in(*last) == 0,
+        None => !rest.iter().any(|byte| matches!(byte, 0..0x20 | b'"' | b'\\')),
+    }
 }
 
 /// Not zero if any of the bytes is a quote, a backslash or a control character; see "Determine if a word has a byte less than n" of Anderson, "Bit
@@ -82,6 +85,7 @@ fn special_in(word: [u8; 8]) -> u64 {
 }
 
 /// Writes a decimal integer.
+#[inline(never)]
 pub(crate) fn write_integer(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
@@ -104,6 +108,7 @@ impl<'a> Members<'a> {
     }
 
     /// Writes the comma, the key and the colon; the caller writes the value.
+    #[inline(never)]
     pub(crate) fn key(&mut self, name: &str) -> &mut Vec<u8> {
         self.comma();
         write_string(self.out, name);
@@ -112,6 +117,7 @@ impl<'a> Members<'a> {
     }
 
     /// A member whose key (with its quotes) and value are JSON already.
+    #[inline(never)]
     pub(crate) fn copy(&mut self, key: &[u8], value: &[u8]) {
         self.comma();
         self.out.extend_from_slice(key);

@@ -8,6 +8,9 @@
 //! token boundaries is valid UTF-8.
 //!
 //! The first reader of a long request leaves an outline of it, along which later readers jump.
+//!
+//! The larger steps of a [`Cursor`] are not inlined. Request, answer and usage each have readers of their own, which then share code that is in the
+//! cache already. Only the loop that skips a whole container has its own copy.
 
 mod checked;
 mod outline;
@@ -225,7 +228,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads the next key and stops before its value; `None` at the end of the object, which is then left.
-    #[inline]
+    #[inline(never)]
     pub fn next_key(&mut self, members: &mut Members) -> Result<Option<StringToken>, ScanError> {
         let mut next = self.next_byte();
         if next == Some(b'}') {
@@ -278,7 +281,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes one string.
-    #[inline]
+    #[inline(never)]
     pub fn string(&mut self) -> Result<StringToken, ScanError> {
         if self.next_byte() != Some(b'"') {
             return Err(self.error("expected a string"));
@@ -317,7 +320,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes one value of any kind, and checks all of it.
-    #[inline]
+    #[inline(never)]
     pub fn skip(&mut self) -> Result<Span, ScanError> {
         let next = self.next_byte();
         let start = self.at;
@@ -360,7 +363,7 @@ impl<'a> Cursor<'a> {
         self.bytes.get(self.at).copied()
     }
 
-    #[inline]
+    #[inline(never)]
     fn enter(&mut self, opening: u8, reason: &'static str) -> Result<(), ScanError> {
         if self.next_byte() != Some(opening) {
             return Err(self.error(reason));

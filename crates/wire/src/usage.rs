@@ -222,7 +222,8 @@ fn details(
 /// Usual number of members that OpenAI has and we do not.
 const USUAL: usize = 4;
 
-/// Reads a count; some vendors write integers as floats, such as `12.0`.
+/// Reads a count; some vendors write integers as floats, such as `12.0`. Not inlined, so that all counts share one copy.
+#[inline(never)]
 fn number(text: &[u8]) -> Option<u64> {
     if !text.first()?.is_ascii_digit() {
         return None;

@@ -87,6 +87,8 @@ pub(crate) fn plain(
 }
 
 /// Members of a JSON object, written straight into the buffer. Names are made by [`key!`].
+///
+/// Its methods are not inlined: one copy of each stays in the cache for the whole line, and twenty copies would each have to be fetched.
 struct Fields<'a> {
     line: &'a mut Vec<u8>,
     first: bool,
@@ -103,12 +105,14 @@ impl<'a> Fields<'a> {
         self.line.extend_from_slice(name.as_bytes().get(comma..).unwrap_or_default());
     }
 
+    #[inline(never)]
     fn number(&mut self, name: &'static str, value: u64) {
         self.name(name);
         self.line.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
     }
 
     /// Milliseconds with three decimals.
+    #[inline(never)]
     fn micros(&mut self, name: &'static str, value: Duration) {
         self.name(name);
         let micros = u64::try_from(value.as_micros()).unwrap_or(u64::MAX);
@@ -124,12 +128,14 @@ impl<'a> Fields<'a> {
     }
 
     /// A value that is JSON already.
+    #[inline(never)]
     fn raw(&mut self, name: &'static str, value: &[u8]) {
         self.name(name);
         self.line.extend_from_slice(value);
     }
 
     /// A string without anything to escape.
+    #[inline(never)]
     fn plain(&mut self, name: &'static str, value: &[u8]) {
         self.name(name);
         self.line.push(b'"');
@@ -137,6 +143,7 @@ impl<'a> Fields<'a> {
         self.line.push(b'"');
     }
 
+    #[inline(never)]
     fn text(&mut self, name: &'static str, value: &str) {
         // Nearly every value has nothing to escape; checking that first is cheaper than looking at each byte while writing it.
         if tidegate_wire::is_plain(value.as_bytes()) {
