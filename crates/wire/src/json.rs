@@ -1,7 +1,7 @@
 //! Writing JSON by hand: strings with escapes, integers, members with their commas, and all of it on one line.
 //!
 //! The answers of this crate consist mostly of other people's bytes with a few of our own members between them. So there is no tree of values to
-//! serialise; these few functions are used instead. They are not inlined: an answer calls them dozens of times, and one copy stays in the cache.
+//! serialise; these few functions are used instead. Those that an answer calls dozens of times are not inlined, so one copy stays in the cache.
 
 /// Writes `text` as a JSON string with its quotes.
 #[inline(never)]

@@ -88,7 +88,7 @@ pub(crate) fn plain(
 
 /// Members of a JSON object, written straight into the buffer. Names are made by [`key!`].
 ///
-/// Its methods are not inlined: one copy of each stays in the cache for the whole line, and twenty copies would each have to be fetched.
+/// Its larger methods are not inlined: one copy of each stays in the cache for the whole line, and twenty copies would each have to be fetched.
 struct Fields<'a> {
     line: &'a mut Vec<u8>,
     first: bool,

@@ -19,7 +19,7 @@ pub(super) struct Remembered {
 }
 
 /// Ids sort by time, and nearly all that are looked up are new. So only the first few nodes of the tree are read, and these stay in the cache. A hash
-/// table would be read all over, and would hold the lock for as long as it takes to grow.
+/// table would be read all over, and would hold the lock for as long as it takes to grow. Dropping a tree holds it too, but much less long.
 type NewestFirst = BTreeMap<Reverse<Ulid>, Micros>;
 
 impl Remembered {
