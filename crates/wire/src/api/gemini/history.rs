@@ -46,6 +46,13 @@ fn starts(body: &Body, list: &Member) -> Result<SmallVec<[usize; 8]>, ScanError>
     if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
 }
 
+/// The members of the object at `at` that are not null. To Google, a member that is null is one that is not there.
+fn given(body: &Body, at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+    let mut members = body.members(at)?;
+    members.retain(|member| member.kind != Kind::Null);
+    Ok(members)
+}
+
 /// One of the contents.
 struct Content {
     at: usize,
@@ -58,7 +65,7 @@ struct Content {
 impl Content {
     fn read(body: &Body, at: usize) -> Result<Self, ScanError> {
         let mut content = Self { at, of_model: false, begins_turn: false, parts: SmallVec::new() };
-        for member in body.members(at)? {
+        for member in given(body, at)? {
             if member.key.is(body, "role") {
                 content.of_model = member.value.of(body) == b"\"model\"";
             } else if member.key.is(body, "parts") {
@@ -67,7 +74,7 @@ impl Content {
         }
         for part in content.parts.iter().filter(|_| !content.of_model) {
             let is_result = |name: &str| name == "functionResponse";
-            content.begins_turn |= !body.members(*part)?.iter().any(|member| is_result(&camel(member.key.decode(body))));
+            content.begins_turn |= !given(body, *part)?.iter().any(|member| is_result(&camel(member.key.decode(body))));
         }
         Ok(content)
     }
@@ -106,7 +113,7 @@ impl Content {
 fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
     let mut kept = SmallVec::<[_; 4]>::new();
     let (mut is_changed, mut says, mut is_call, mut is_signed) = (false, false, false, false);
-    for member in body.members(at)? {
+    for member in given(body, at)? {
         let (key, value) = (member.key.outer().of(body), member.value.of(body));
         match &*camel(member.key.decode(body)) {
             "thoughtSignature" if signature::is_marked(member.value.text(body)) => {
