@@ -74,6 +74,24 @@ fn own(api: Api) -> (Dialect, &'static str, &'static str) {
     }
 }
 
+/// The body that `model` gets at the provider whose API the caller speaks.
+fn forwarded(api: Api, model: &str, request: &Value) -> Value {
+    let (dialect, provider, _) = own(api);
+    let provider = ProviderCatalog::shipped().get(provider).unwrap();
+    let target = Target {
+        dialect,
+        model,
+        provider,
+        quirks: &provider.quirks_of(ModelName { slug: model, upstream: model }),
+        supports: &|_| true,
+        context_length: None,
+        max_output: None,
+        user: None,
+        stream: false,
+    };
+    serde_json::from_slice(&encode(&read(api, request), &target).unwrap().contiguous_body()).unwrap()
+}
+
 #[test]
 fn requests_are_read_as_expected() {
     let mut missing = 0;
@@ -125,27 +143,41 @@ fn requests_are_read_as_expected() {
     assert_eq!(missing, 0, "so many expectations were missing and are written now: read them");
 }
 
+/// The contents are read a second time only when the first reader saw a reason; each reason must be enough by itself.
+#[test]
+fn google_gets_a_history_without_what_its_model_refuses() {
+    let call = json!({ "name": "tide", "args": {} });
+    let (signed, unsigned) = (json!({ "functionCall": call, "thoughtSignature": "c2ln" }), json!({ "functionCall": call }));
+    let marked = json!({ "functionCall": call, "thoughtSignature": "skip_thought_signature_validator" });
+    let with_id = json!({ "functionCall": { "id": "call_1", "name": "tide", "args": {} }, "thoughtSignature": "c2ln" });
+    let sealed = json!({ "text": "Look.", "thoughtSignature": "dGlkZWdhdGUxfGV8eHx5fHo=" });
+    for (model, said, sent) in [
+        ("gemini-3-flash", json!([signed, unsigned]), json!([signed, unsigned])),
+        ("gemini-3-flash", json!([unsigned, signed]), json!([marked, signed])),
+        ("gemini-3-flash", json!([sealed, signed]), json!([{ "text": "Look." }, signed])),
+        ("gemini-3-flash", json!([with_id]), json!([with_id])),
+        ("gemini-2.5-flash", json!([with_id]), json!([signed])),
+        ("gemini-2.5-flash", json!([unsigned]), json!([unsigned])),
+    ] {
+        let contents = json!([
+            { "role": "user", "parts": [{ "text": "When is high tide?" }] },
+            { "role": "model", "parts": said },
+            { "role": "user", "parts": [{ "functionResponse": { "name": "tide", "response": { "output": "14:10" } } }] },
+        ]);
+        let body = forwarded(Api::Gemini, model, &json!({ "model": model, "contents": contents }));
+        assert_eq!(body["contents"][1]["parts"], sent, "{model}: {said}");
+    }
+}
+
 /// Callers may name several models instead of one, and the provider has to hear which of them it is.
 #[test]
 fn providers_are_always_told_the_model() {
     for (api, said) in [(Api::Responses, "input"), (Api::Messages, "messages")] {
-        let (dialect, provider, model) = own(api);
-        let provider = ProviderCatalog::shipped().get(provider).unwrap();
+        let (.., model) = own(api);
         for given in [json!({ "models": ["a", "b"] }), json!({ "model": null, "models": ["a"] })] {
             let mut request = given.clone();
             request[said] = json!([{ "role": "user", "content": "x" }]);
-            let target = Target {
-                dialect,
-                model,
-                provider,
-                quirks: &provider.quirks_of(ModelName { slug: model, upstream: model }),
-                supports: &|_| true,
-                context_length: None,
-                max_output: None,
-                user: None,
-                stream: false,
-            };
-            let sent: Value = serde_json::from_slice(&encode(&read(api, &request), &target).unwrap().contiguous_body()).unwrap();
+            let sent = forwarded(api, model, &request);
             assert_eq!((&sent["model"], sent.get("models")), (&json!(model), None), "{api:?} {given}");
         }
     }

@@ -26,6 +26,7 @@ pub(crate) use self::{
     error::{error, write_stream_error},
     forward::{Forwarder, encode, read_completion},
     frames::{KEEP_ALIVE, write_note},
+    history::History,
     request::{prompt, read},
     stream::StreamWriter,
     usage::write_closing,

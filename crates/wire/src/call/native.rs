@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::{Body, ChatCall, Member, ReadLimits, not_json, refuse_duplicates};
 use crate::{
-    api::{Api, Context, Framing},
+    api::{Api, Context, Framing, gemini::History},
     error::{ErrorType, RequestError},
     field::Field,
     scan::{Checked, Cursor, Kind},
@@ -28,6 +28,7 @@ pub(crate) struct Native {
     pub(crate) lost: Untranslatable,
     pub(crate) context: Arc<Context>,
     framing: Framing,
+    history: History,
 }
 
 /// The parts of a request that only an upstream of the request's own API receives.
@@ -116,7 +117,11 @@ impl Source {
 impl Native {
     /// For a request that is no conversation.
     pub(super) fn of_texts(api: Api, source: Source) -> Self {
-        Self { api, source, changed: false, lost: Untranslatable::default(), context: Arc::default(), framing: Framing::default() }
+        Self::new(api, source, Untranslatable::default(), Context::default())
+    }
+
+    fn new(api: Api, source: Source, lost: Untranslatable, context: Context) -> Self {
+        Self { api, source, changed: false, lost, context: Arc::new(context), framing: Framing::default(), history: History::default() }
     }
 }
 
@@ -132,7 +137,7 @@ impl ChatCall {
     ) -> Result<Self, RequestError> {
         // The length of the original request was already checked.
         let mut call = Self::read(chat, &ReadLimits { max_body: usize::MAX, max_depth: crate::scan::MAX_DEPTH, ..*limits })?;
-        call.native = Some(Box::new(Native { api, source, changed: false, lost, context: Arc::new(context), framing: Framing::default() }));
+        call.native = Some(Box::new(Native::new(api, source, lost, context)));
         Ok(call)
     }
 
@@ -158,6 +163,19 @@ impl ChatCall {
     /// What separates the chunks of a stream.
     pub(crate) fn framing(&self) -> Framing {
         self.native.as_ref().map(|native| native.framing).unwrap_or_default()
+    }
+
+    /// Keeps what the reader saw in the contents of a request to Google's API.
+    pub(crate) fn with_history(mut self, history: History) -> Self {
+        if let Some(native) = &mut self.native {
+            native.history = history;
+        }
+        self
+    }
+
+    /// See [`ChatCall::with_history`].
+    pub(crate) fn history(&self) -> History {
+        self.native.as_ref().map(|native| native.history).unwrap_or_default()
     }
 
     /// Hides thoughts, because the caller did not ask for them and this API shows them only on request.

@@ -3,8 +3,11 @@
 //! Clients keep a streamed answer as one content for each chunk, so contents of the model that follow one another are joined into one message.
 //! Calls may come without ids; a result then belongs to a call by its name and order.
 
+use smallvec::SmallVec;
+
 use super::{
     calls::{self, Call},
+    history::History,
     media,
     object::{elements, members, string},
     signature,
@@ -57,18 +60,18 @@ struct Thought<'a> {
 }
 
 /// Writes the messages into the array that is open in `json`.
-pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<History, RequestError> {
     let top = At::Top("contents");
     let mut contents = elements(raw, &top)?.peekable();
     if contents.peek().is_none() {
         return Err(top.invalid("must not be empty"));
     }
-    let mut messages = Messages { json, lost, turn: Turn::default(), calls: Vec::new() };
+    let mut messages = Messages { json, lost, turn: Turn::default(), calls: Vec::new(), history: History::default() };
     for (index, content) in contents.enumerate() {
         messages.content(content, index, &At::Element(&top, index))?;
     }
     messages.end_turn();
-    Ok(())
+    Ok(messages.history)
 }
 
 /// Writes the system message, if it has any text.
@@ -102,11 +105,12 @@ struct Messages<'w, 'b, 'a> {
     turn: Turn<'a>,
     /// The calls of the latest turn that had any.
     calls: Vec<Call<'a>>,
+    history: History,
 }
 
 impl<'a> Messages<'_, '_, 'a> {
     fn content(&mut self, raw: Checked<'a>, index: usize, at: &At<'_>) -> Result<(), RequestError> {
-        let (mut of_model, mut parts) = (false, Vec::new());
+        let (mut of_model, mut parts) = (false, SmallVec::<[Part<'a>; 2]>::new());
         for (name, value) in members(raw, at)? {
             let at = At::Member(at, &name);
             match &*name {
@@ -125,6 +129,11 @@ impl<'a> Messages<'_, '_, 'a> {
                 }
                 _ => self.lost.note("contents"),
             }
+        }
+        self.history.has_foreign_seal |= parts.iter().filter_map(|part| part.signature).any(|seal| signature::is_marked(seal.inner()));
+        if let Some(first) = parts.iter().find(|part| matches!(part.data, Data::Call(_))) {
+            self.history.has_call = true;
+            self.history.has_unsigned_call |= first.signature.is_none();
         }
         let at = At::Member(at, "parts");
         if of_model { self.model(&parts, index, &at) } else { self.user(&parts, &at) }

@@ -42,7 +42,9 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
-            "contents" if is_kept => history::fit(writer.body, member, target.quirks, &mut writer.edits).map_err(unread)?,
+            "contents" if is_kept && call.history().may_be_refused(target.quirks) => {
+                history::fit(writer.body, member, target.quirks, &mut writer.edits).map_err(unread)?;
+            }
             "generationConfig" if member.kind == Kind::Object => writer.config(member.value).map_err(unread)??,
             _ => {}
         }

@@ -5,7 +5,6 @@
 
 use std::borrow::Cow;
 
-use memchr::memmem;
 use smallvec::{SmallVec, smallvec};
 
 use super::{object::camel, signature};
@@ -18,13 +17,24 @@ use crate::{
     splice::Edits,
 };
 
+/// What the reader of a request saw in its contents. Most conversations have nothing that Google refuses, and are not read again.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct History {
+    pub(super) has_foreign_seal: bool,
+    /// The first call of some content has no signature.
+    pub(super) has_unsigned_call: bool,
+    pub(super) has_call: bool,
+}
+
+impl History {
+    /// Whether [`fit`] may have something to change.
+    pub(super) fn may_be_refused(self, quirks: &Quirks) -> bool {
+        self.has_foreign_seal || (self.has_unsigned_call && quirks.signs_calls) || (self.has_call && quirks.call_ids == CallIds::None)
+    }
+}
+
 /// Changes `contents`, a member of `body`, so that Google accepts it.
 pub(super) fn fit(body: &Body, contents: &Member, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
-    let has = |word: &str| memmem::find(contents.value.of(body), word.as_bytes()).is_some();
-    let calls = quirks.signs_calls || quirks.call_ids == CallIds::None;
-    if !has(signature::ENCODED_MARK) && !(calls && (has("\"functionCall\"") || has("\"function_call\""))) {
-        return Ok(());
-    }
     let found = starts(body, contents)?.into_iter().map(|at| Content::read(body, at)).collect::<Result<Vec<_>, _>>()?;
     // Where the current turn begins; Google demands no signatures before it.
     let current = found.iter().rposition(|content| content.begins_turn).unwrap_or(0);

@@ -48,7 +48,8 @@ pub(super) fn number(raw: &str) -> &str {
 
 /// The name in `camelCase`.
 pub(super) fn camel(name: Cow<'_, str>) -> Cow<'_, str> {
-    if !name.contains('_') {
+    // Names are too short for a search with vectors.
+    if !name.bytes().any(|byte| byte == b'_') {
         return name;
     }
     let mut camel = String::with_capacity(name.len());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{
-    MEMBERS, content,
+    History, MEMBERS, content,
     object::{camel, elements, members, number, string},
     schema, tools,
 };
@@ -25,11 +25,11 @@ pub(crate) fn read(body: Bytes, path: &InPath, limits: &ReadLimits) -> Result<Ch
     for (name, _, value) in source.given() {
         writer.member(&name, value)?;
     }
-    writer.write(path)?;
+    let history = writer.write(path)?;
     writer.json.close_object();
     let Writer { lost, shows_thoughts, .. } = writer;
     let call = ChatCall::made_of(source, Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
-    let call = call.framed(path.framing);
+    let call = call.framed(path.framing).with_history(history);
     // Only callers who ask for the model's thoughts get them.
     Ok(if shows_thoughts { call } else { call.hiding_thoughts() })
 }
@@ -110,7 +110,7 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    fn write(&mut self, path: &InPath) -> Result<(), RequestError> {
+    fn write(&mut self, path: &InPath) -> Result<History, RequestError> {
         let Given { model, contents, system, tools, tool_config, config } = self.given;
         let in_body = model.map(|model| string(model, &At::Top("model"))).transpose()?.map(|model| model.decode());
         let model = if path.model.is_empty() { in_body.as_deref().unwrap_or_default() } else { &path.model };
@@ -131,9 +131,9 @@ impl<'a> Writer<'_, 'a> {
         if let Some(system) = system {
             content::write_system(system, &mut self.json, &mut self.lost)?;
         }
-        content::write(contents, &mut self.json, &mut self.lost)?;
+        let history = content::write(contents, &mut self.json, &mut self.lost)?;
         self.json.close_array();
-        Ok(())
+        Ok(history)
     }
 
     /// `generationConfig`.
