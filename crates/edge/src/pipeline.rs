@@ -9,6 +9,7 @@ pub(crate) mod explain;
 pub(crate) mod generation;
 mod hedge;
 pub(crate) mod intent;
+mod prefetching;
 mod relay;
 mod steady;
 pub(crate) mod trace;
@@ -20,7 +21,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, ModelIndex, Next, Plan, Timestamp};
-use tidegate_wire::{Api, ChatCall, Closing, Completion, Facts, Framing, InPath};
+use tidegate_wire::{Api, ChatCall, Closing, Completion, Facts, Framing, InPath, prefetch};
 use tokio::time::Instant;
 
 use crate::context::{Arrived, Live, RequestContext};
@@ -38,6 +39,7 @@ use crate::pipeline::attempt::{Answer, AttemptInput, Committed};
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::intent::Circumstances;
+use crate::pipeline::prefetching::prefetching;
 use crate::pipeline::relay::{Attempts, Relay};
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
@@ -80,7 +82,11 @@ pub(crate) async fn call(
     let AdmittedRequest { attempts, streamed, body_bytes, id, limit_headers, unknown } =
         Box::pin(begin(worker, connection, arrived, request)).await?;
     next_stage_with(body_bytes).await;
-    let mut reply = if streamed { stream_answer(attempts, worker, api, framing).await } else { whole_answer(attempts.await) };
+    let mut reply = if streamed {
+        stream_answer(attempts, worker, api, framing).await
+    } else {
+        whole_answer(prefetching(attempts, |attempts| prefetch(&**attempts)).await)
+    };
     if let Some(limit_headers) = limit_headers {
         reply.headers.extend(*limit_headers);
     }

@@ -16,7 +16,7 @@ use tidegate_http::{AnswerHead, Fields};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Endpoint, ParameterSet, RateHint, Timestamp};
 use tidegate_wire::{
     AnswerForm, ChatCall, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, Stamp, StreamReader, UpstreamRequest,
-    classify, encode, rate_limits, read_completion,
+    classify, encode, prefetch, rate_limits, read_completion,
 };
 use tokio::time::Instant;
 
@@ -30,6 +30,7 @@ use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
 use crate::pipeline::generation::Generation;
 use crate::pipeline::hedge;
+use crate::pipeline::prefetching::prefetching;
 use crate::shared::Shared;
 use crate::worker::Worker;
 
@@ -114,7 +115,13 @@ pub(crate) async fn run(
     let exchange = pin!(exchange(&worker, ask, &prepared));
     let waiting = before(Instant::now() + attempt.first_token_timeout, exchange);
     let outcome = match generation.hedge_after(&attempt) {
-        None => waiting.await.unwrap_or_else(|| Err(timed_out(&attempt))),
+        None => {
+            let fetch = |_: &_| {
+                generation.prefetch();
+                prefetch(ask);
+            };
+            prefetching(waiting, fetch).await.unwrap_or_else(|| Err(timed_out(&attempt)))
+        }
         // Boxed: hedging is rare, and every request's future would carry its state.
         Some(after) => return Box::pin(hedge::race(generation, ask, attempt, waiting, after, failures)).await,
     };

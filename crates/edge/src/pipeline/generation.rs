@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_routing::{Decision, Plan, Timestamp};
-use tidegate_wire::{ChatCall, Facts, Stamp};
+use tidegate_wire::{ChatCall, Facts, Stamp, prefetch};
 
 use crate::context::RequestContext;
 use crate::declared::state::Target;
@@ -147,10 +147,19 @@ impl Generation {
         now
     }
 
+    /// Fetches what the end of an attempt needs.
+    pub(crate) fn prefetch(&self) {
+        prefetch(self);
+        prefetch(&*self.context);
+        if let Some(plan) = &self.plan {
+            prefetch(&**plan);
+        }
+    }
+
     /// Fetches what each piece of a stream needs of the context.
     pub(crate) fn prefetch_context(&self) {
-        tidegate_wire::prefetch(&self.context.live);
-        tidegate_wire::prefetch(&self.context.state);
+        prefetch(&self.context.live);
+        prefetch(&self.context.state);
     }
 
     /// Notes how much of the answer went to the caller.
