@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
+use tidegate_config::file::LogFormatName;
 
 use crate::commands::ask::AskArgs;
 use crate::commands::certs::CertsCommand;
@@ -15,7 +16,6 @@ use crate::commands::kek::KekCommand;
 use crate::commands::keys::KeysCommand;
 use crate::commands::kubernetes::KubernetesCommand;
 use crate::commands::version;
-use crate::config::file::LogFormatName;
 use crate::key::KeyEnvName;
 
 /// One API and one key in front of many models and many providers.

@@ -26,8 +26,8 @@ pub(crate) mod version;
 use std::process::ExitCode;
 
 use crate::cli::{CatalogCommand, Cli, Command, KeyCommand, QuotaCommand};
-use crate::config::Report;
 use crate::output::Output;
+use tidegate_config::Report;
 
 /// Exit status when a configuration is not good. Clap uses the same one for wrong arguments.
 const BAD_CONFIG: u8 = 2;

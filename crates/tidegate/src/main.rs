@@ -6,10 +6,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin_client;
-mod catalog;
 mod cli;
 mod commands;
-mod config;
 mod key;
 mod output;
 mod price_jump;

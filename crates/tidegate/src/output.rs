@@ -2,11 +2,11 @@
 //!
 //! A reader that goes away (`| head`) is not an error of ours, so failed writes end the output and nothing else.
 
-use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 use annotate_snippets::renderer::{AnsiColor, Style};
+use tidegate_config::visible;
 
 /// Standard output and standard error of one command.
 pub(crate) struct Output {
@@ -94,15 +94,6 @@ pub(crate) fn table(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> S
     out
 }
 
-/// A text that others chose, as it can be shown: control characters, which could move a terminal's cursor or end a line, as escapes.
-pub(crate) fn visible(text: &str) -> Cow<'_, str> {
-    if !text.contains(char::is_control) {
-        return Cow::Borrowed(text);
-    }
-    let escaped = text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() });
-    Cow::Owned(escaped.collect())
-}
-
 /// A moment of Unix time, as in RFC 3339, UTC.
 pub(crate) fn moment(unix_seconds: u64) -> String {
     let (days, seconds) = (unix_seconds / 86_400, unix_seconds % 86_400);
@@ -141,12 +132,6 @@ mod tests {
         ] {
             assert_eq!(moment(seconds), text);
         }
-    }
-
-    #[test]
-    fn control_characters_are_seen_and_letters_stay() {
-        assert_eq!(visible("a\u{1b}[31m\r\n\u{7f}\u{9b}b"), "a\\u{1b}[31m\\r\\n\\u{7f}\\u{9b}b");
-        assert!(matches!(visible("Köln, 東京"), Cow::Borrowed(_)));
     }
 
     #[test]

@@ -4,11 +4,12 @@ use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
+use tidegate_catalog::SHIPPED;
+use tidegate_catalog::import::write::{Origin, document};
+use tidegate_catalog::import::{Selection, litellm, models_dev, openrouter};
+use tidegate_config::catalog::validate;
 use tidegate_runtime::text_file;
 
-use crate::catalog::SHIPPED;
-use crate::catalog::import::write::{Origin, document};
-use crate::catalog::import::{Selection, litellm, models_dev, openrouter};
 use crate::cli::{ImportArgs, ImportSource};
 use crate::output::Output;
 
@@ -16,10 +17,10 @@ pub(super) fn import(args: &ImportArgs, output: &mut Output) -> anyhow::Result<E
     let text = text_file::read(&args.file).with_context(|| format!("read {}", args.file.display()))?;
     let selection = Selection { providers: args.providers.clone(), models: args.models.clone() };
     let (imported, source, licence) = match args.from {
-        ImportSource::ModelsDev => (models_dev::read(&text, &selection), "models.dev", "MIT"),
-        ImportSource::Litellm => (litellm::read(&text, &selection), "LiteLLM's model price list", "MIT"),
+        ImportSource::ModelsDev => (models_dev::read(&text, &selection, validate), "models.dev", "MIT"),
+        ImportSource::Litellm => (litellm::read(&text, &selection, validate), "LiteLLM's model price list", "MIT"),
         ImportSource::Openrouter => {
-            (openrouter::read(&text, &selection), "the OpenRouter API", "none stated; for your own use, not for redistribution")
+            (openrouter::read(&text, &selection, validate), "the OpenRouter API", "none stated; for your own use, not for redistribution")
         }
     };
     let imported = imported.with_context(|| format!("import {}", args.file.display()))?;

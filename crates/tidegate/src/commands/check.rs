@@ -3,21 +3,21 @@
 use std::process::ExitCode;
 
 use serde::Serialize;
+use tidegate_config::problem::Finding;
+use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::EndpointConfig;
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
 use crate::cli::CheckArgs;
-use crate::config::problem::Finding;
-use crate::config::{self, Config, Environment, Report, Secrets};
 use crate::output::Output;
 
 pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let secrets = if args.strict { Secrets::Required } else { Secrets::Optional };
-    if config::is_control(&args.file) {
+    if tidegate_config::is_control(&args.file) {
         return control(args, secrets, output);
     }
-    let (config, report) = config::load(&args.file, &Environment::of_process(), secrets);
+    let (config, report) = tidegate_config::load(&args.file, &Environment::of_process(), secrets);
     if args.json {
         output.line(serde_json::to_string_pretty(&Answer::of(config.as_ref(), &report))?);
     } else {
@@ -41,7 +41,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 
 /// The file of a control node.
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (control, report) = config::load_control(&args.file, &Environment::of_process(), secrets);
+    let (control, report) = tidegate_config::load_control(&args.file, &Environment::of_process(), secrets);
     if args.json {
         let mut answer = Answer::of(None, &report);
         answer.good = control.is_some();

@@ -13,6 +13,8 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
+use tidegate_config::lower::{Agreed, ControlNode, agreed, key_policy, shared_limits};
+use tidegate_config::{Environment, Secrets};
 use tidegate_control::{Node, NodeServices};
 use tidegate_proto::Problem;
 use tidegate_proto::v1::Resource;
@@ -24,8 +26,6 @@ use super::kubernetes::stops_for_good;
 use super::{BAD_CONFIG, edge, show_problems};
 use crate::admin_client::{ControlPlane, Reason};
 use crate::cli::Global;
-use crate::config::lower::{Agreed, ControlNode, agreed, key_policy, shared_limits};
-use crate::config::{self, Environment, Secrets};
 use crate::output::Output;
 
 /// `tidegate control`.
@@ -167,7 +167,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
         return cluster::run(command, output);
     }
     let Some(path) = &args.config else { bail!("give a configuration: `tidegate control --config control.yaml`") };
-    let (control, report) = config::load_control(path, &Environment::of_process(), Secrets::Required);
+    let (control, report) = tidegate_config::load_control(path, &Environment::of_process(), Secrets::Required);
     show_problems(&report, output);
     let Some(control) = control else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let _log = logging::init(&edge::log_config(&control.log, global)).context("start logging")?;

@@ -11,13 +11,14 @@ use clap::{Args, ValueHint};
 use http::Method;
 use secrecy::ExposeSecret;
 use serde_json::{Value, json};
+use tidegate_config::Environment;
+use tidegate_config::resources::{self, Declared};
+use tidegate_config::visible;
 use tidegate_runtime::Clock;
 
 use super::{BAD_CONFIG, show_problems};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
-use crate::config::Environment;
-use crate::config::resources::{self, Declared};
-use crate::output::{Output, moment, table, visible};
+use crate::output::{Output, moment, table};
 
 /// `tidegate apply`.
 #[derive(Debug, Args)]

@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
+use tidegate_config::file::LogFormatName;
 use tidegate_edge::config::{
     AccessLogConfig, CertificateFiles, Defaults, EdgeConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls, MeshConfig,
     QuotaConfig, RuntimeModel, WorkerConfig,
@@ -35,7 +36,6 @@ use tidegate_runtime::logging::{self, LogConfig, LogFormat};
 use tidegate_runtime::signals::StopSignals;
 
 use crate::cli::Global;
-use crate::config::file::LogFormatName;
 use crate::key;
 use crate::output::Output;
 use fleet::Simulated;

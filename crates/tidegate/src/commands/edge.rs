@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use tidegate_config::file::LogFormatName;
+use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::MeshConfig;
 use tidegate_edge::control_link::nothing;
 use tidegate_edge::{Edge, FileDifference, Services};
@@ -23,8 +25,6 @@ use tidegate_runtime::{Clock, Shutdown, Tasks};
 
 use super::{BAD_CONFIG, show_problems};
 use crate::cli::{EdgeArgs, Global};
-use crate::config::file::LogFormatName;
-use crate::config::{self, Config, Environment, Report, Secrets};
 use crate::output::Output;
 use changes::Changes;
 use outline::Outline;
@@ -44,7 +44,7 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
     }
     // The watch begins before the file is read, so that a change in between is noticed.
     let mut watch = Watch::new(&args.config);
-    let (config, report) = config::load(&args.config, &environment, Secrets::Required);
+    let (config, report) = tidegate_config::load(&args.config, &environment, Secrets::Required);
     show_problems(&report, output);
     let Some(config) = config else { return Ok(ExitCode::from(BAD_CONFIG)) };
     watch.follow(&report.files);
@@ -159,7 +159,7 @@ impl Reloader {
 
     /// Reads the files again. What is wrong is logged, and the old configuration goes on.
     fn reload(&mut self, edge: &Edge) {
-        let (config, report) = config::load(self.watch.config(), &self.environment, Secrets::Required);
+        let (config, report) = tidegate_config::load(self.watch.config(), &self.environment, Secrets::Required);
         // Also the files of a refused configuration: a secret that is missing now may appear.
         self.watch.follow(&report.files);
         log_problems(&report);
@@ -235,8 +235,8 @@ impl Reloader {
 fn log_problems(report: &Report) {
     for (problem, line) in report.problems.iter().zip(report.lines()) {
         match problem.severity {
-            config::problem::Severity::Error => tracing::error!(problem = %line, "configuration"),
-            config::problem::Severity::Warning => tracing::warn!(problem = %line, "configuration"),
+            tidegate_config::problem::Severity::Error => tracing::error!(problem = %line, "configuration"),
+            tidegate_config::problem::Severity::Warning => tracing::warn!(problem = %line, "configuration"),
         }
     }
 }

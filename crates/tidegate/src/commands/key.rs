@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use secrecy::SecretString;
+use tidegate_config::Environment;
 use tidegate_runtime::api_key::{ApiKey, format_digest};
 
 use crate::cli::{KeyNewArgs, PepperArgs};
-use crate::config::Environment;
 use crate::key;
 use crate::output::Output;
 

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use serde_json::{Value, json};
+use tidegate_config::{Environment, Secrets};
 use tidegate_quota::{Bound, Dimension, Funding, StoreDown, Topology};
 
 use super::{BAD_CONFIG, operations, show_problems};
 use crate::cli::QuotaExplainArgs;
-use crate::config::{self, Environment, Secrets};
 use crate::output::Output;
 
 /// Every limit of a key: how it counts, and how far off it can be in each failure.
@@ -19,7 +19,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
         let now = now.context("give a configuration, or the operations port of an edge: `--operations http://127.0.0.1:9090`")?;
         return explain_now(&now, args, output);
     };
-    let (config, report) = config::load(path, &Environment::of_process(), Secrets::Optional);
+    let (config, report) = tidegate_config::load(path, &Environment::of_process(), Secrets::Optional);
     let Some(config) = config else {
         show_problems(&report, output);
         return Ok(ExitCode::from(BAD_CONFIG));

@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
+use tidegate_config::file::File;
+use tidegate_config::file::control_node::ControlFile;
 
 use crate::cli::SchemaOf;
-use crate::config::file::File;
-use crate::config::file::control_node::ControlFile;
 use crate::output::Output;
 
 pub(super) fn run(of: SchemaOf, output: &mut Output) -> anyhow::Result<ExitCode> {

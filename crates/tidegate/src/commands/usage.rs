@@ -7,12 +7,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use clap::ValueEnum;
 use serde_json::{Map, Value};
+use tidegate_config::lower::unix_seconds;
+use tidegate_config::visible;
 use tidegate_ledger::Money;
 
 use super::operations;
 use crate::cli::{UsageArgs, UsagePeriod};
-use crate::config::lower::unix_seconds;
-use crate::output::{Output, visible};
+use crate::output::Output;
 
 pub(super) fn run(args: &UsageArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock stands before 1970")?.as_secs();

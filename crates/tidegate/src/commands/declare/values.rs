@@ -1,9 +1,9 @@
 //! The single values that a change touches, and which prices jump.
 
 use serde_json::Value;
+use tidegate_config::visible;
 use tidegate_ledger::Money;
 
-use crate::output::visible;
 use crate::price_jump::PriceJump;
 
 /// A value that differs before and after a change. `None` where there is no value.

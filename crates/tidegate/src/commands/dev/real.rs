@@ -3,9 +3,8 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use tidegate_config::catalog;
 use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, UpstreamHttp};
-
-use crate::catalog;
 
 /// What the environment switches on.
 #[derive(Default)]

@@ -130,7 +130,7 @@ fn differ<T: Debug>(old: &T, new: &T) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Environment, Secrets, parse};
+    use tidegate_config::{Environment, Secrets, parse};
 
     fn outline(text: &str, secret: &str) -> Outline {
         let variables = [("KEY".to_owned(), secret.to_owned())];

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use prost::Message;
 use secrecy::SecretString;
+use tidegate_config::lower::{Agreed, ControlFiles, agreed, key_policy};
 use tidegate_edge::Services;
 use tidegate_edge::config::KeyPolicy;
 use tidegate_edge::control_link::{Compile, ControlServices, ReadPolicy};
@@ -14,8 +15,6 @@ use tidegate_proto::{Kind, Problem, ResourceMap};
 use tidegate_runtime::mesh::{Dial, Identity, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer};
 use tidegate_runtime::sealing::{Binding, KekStore, Sealed};
 use tidegate_runtime::{Clock, Tasks};
-
-use crate::config::lower::{Agreed, ControlFiles, agreed, key_policy};
 
 /// What an edge needs to follow the control plane.
 pub(super) struct Followed {

@@ -4,7 +4,7 @@
 //! `may_remove` in the file to confirm it.
 
 use super::outline::MeshOutline;
-use crate::config::file::Removable;
+use tidegate_config::file::Removable;
 
 /// The reason why `new` must not replace `old`, if there is one.
 pub(super) fn objection(old: &MeshOutline, new: &MeshOutline, allowed: &[Removable]) -> Option<String> {
@@ -35,7 +35,7 @@ fn lost_keys(old: &MeshOutline, new: &MeshOutline) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Environment, Secrets, parse};
+    use tidegate_config::{Environment, Secrets, parse};
 
     fn mesh(text: &str) -> MeshOutline {
         let variables = [("PEPPER".to_owned(), "p".to_owned())];

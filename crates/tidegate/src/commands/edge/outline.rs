@@ -7,11 +7,10 @@ use std::fmt::{self, Debug};
 
 use blake3::{Hash, Hasher};
 use secrecy::ExposeSecret;
+use tidegate_config::Config;
+use tidegate_config::lower::ProcessConfig;
 use tidegate_edge::config::{EdgeConfig, MeshConfig, ProviderConfig};
 use tidegate_ledger::Rate;
-
-use crate::config::Config;
-use crate::config::lower::ProcessConfig;
 
 /// The parts of a configuration that are compared with the next one.
 pub(super) struct Outline {

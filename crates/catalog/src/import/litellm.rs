@@ -1,0 +1,207 @@
+//! LiteLLM's `model_prices_and_context_window.json`: a flat mapping from ids to facts, prices in USD per token.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::{ImportError, Imported, Number, Offer, Override, Prices, Selection, Skipped, Unit, Validate, names, without};
+
+/// One entry, as far as we use it. Everything is optional in the list.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Entry {
+    litellm_provider: Option<String>,
+    mode: Option<String>,
+    max_input_tokens: Option<Number>,
+    max_output_tokens: Option<Number>,
+    max_tokens: Option<Number>,
+    deprecation_date: Option<String>,
+    supported_endpoints: Option<Vec<String>>,
+    input_cost_per_token: Option<Number>,
+    output_cost_per_token: Option<Number>,
+    cache_read_input_token_cost: Option<Number>,
+    cache_creation_input_token_cost: Option<Number>,
+    cache_creation_input_token_cost_above_1hr: Option<Number>,
+    output_cost_per_reasoning_token: Option<Number>,
+    input_cost_per_audio_token: Option<Number>,
+    input_cost_per_image: Option<Number>,
+    input_cost_per_request: Option<Number>,
+    tiered_pricing: Option<Box<RawValue>>,
+    off_peak_pricing: Option<Box<RawValue>>,
+    supports_function_calling: bool,
+    supports_tool_choice: bool,
+    supports_parallel_function_calling: bool,
+    supports_response_schema: bool,
+    supports_reasoning: bool,
+    supports_sampling_params: Option<bool>,
+    supports_vision: bool,
+    supports_pdf_input: bool,
+    supports_audio_input: bool,
+    supports_video_input: bool,
+}
+
+/// Reads the list.
+pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imported, ImportError> {
+    let json = |source| ImportError::Json { source_name: "LiteLLM's price list", source };
+    let entries: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).map_err(json)?;
+    let mut imported = Imported::default();
+    for (id, raw) in entries.iter().filter(|(id, _)| *id != "sample_spec") {
+        let entry: Entry = match serde_json::from_str(raw.get()) {
+            Ok(entry) => entry,
+            Err(error) => {
+                imported.skipped.push(Skipped { id: id.clone(), reason: format!("not readable: {error}") });
+                continue;
+            }
+        };
+        let theirs = entry.litellm_provider.as_deref().unwrap_or_default();
+        let ours = names::provider(theirs);
+        if !selection.wants_provider(ours.unwrap_or_default(), theirs) {
+            continue;
+        }
+        let upstream = id.strip_prefix(theirs).and_then(|rest| rest.strip_prefix('/')).unwrap_or(id);
+        let slug = names::model(upstream);
+        if !slug.as_deref().is_none_or(|slug| selection.wants_model(slug)) {
+            continue;
+        }
+        match offer(upstream, ours, slug, &entry, raw) {
+            Ok(offer) => imported.offers.push(offer),
+            Err(reason) => imported.skipped.push(Skipped { id: id.clone(), reason }),
+        }
+    }
+    imported.tidy(validate);
+    Ok(imported)
+}
+
+fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &Entry, raw: &RawValue) -> Result<Offer, String> {
+    match entry.mode.as_deref() {
+        Some("chat" | "responses") => {}
+        Some(mode) => return Err(format!("not a chat model ({mode})")),
+        None => return Err("the list does not say what kind of model it is".to_owned()),
+    }
+    if entry.supported_endpoints.as_ref().is_some_and(|paths| !paths.iter().any(|path| path == "/v1/chat/completions")) {
+        return Err("not served as chat completions".to_owned());
+    }
+    let provider =
+        provider.ok_or_else(|| format!("no provider `{}` ships with Tidegate", entry.litellm_provider.as_deref().unwrap_or("(none)")))?;
+    if upstream.split_once('/').is_some_and(|(zone, _)| is_zone(zone)) {
+        return Err("a price of one region; give the endpoint a `region` and its price by hand".to_owned());
+    }
+    let model = slug.ok_or("the author of the model cannot be told from its name")?;
+    if entry.input_cost_per_token.is_none() || entry.output_cost_per_token.is_none() {
+        return Err("no token price".to_owned());
+    }
+    if entry.tiered_pricing.is_some() {
+        return Err("tiered prices of a form that cannot be expressed".to_owned());
+    }
+    let context = entry.max_input_tokens.as_ref().or(entry.max_tokens.as_ref()).and_then(Number::whole);
+    let context_length = context.filter(|tokens| *tokens > 0).ok_or("no context length")?;
+
+    let (mut prices, mut remarks) = (Prices::default(), Vec::new());
+    prices.add("prompt", entry.input_cost_per_token.as_ref(), Unit::One)?;
+    prices.add("completion", entry.output_cost_per_token.as_ref(), Unit::One)?;
+    for (name, value) in [
+        ("cache_read", &entry.cache_read_input_token_cost),
+        ("cache_write", &entry.cache_creation_input_token_cost),
+        ("cache_write_1h", &entry.cache_creation_input_token_cost_above_1hr),
+    ] {
+        prices.add_or_remark(name, value.as_ref(), Unit::One, &mut remarks);
+    }
+    prices.add("reasoning", entry.output_cost_per_reasoning_token.as_ref(), Unit::One)?;
+    prices.add("audio", entry.input_cost_per_audio_token.as_ref(), Unit::One)?;
+    prices.add("image", entry.input_cost_per_image.as_ref(), Unit::One)?;
+    prices.add("request", entry.input_cost_per_request.as_ref(), Unit::One)?;
+    prices.drop_if_equal("reasoning", "completion");
+    prices.drop_if_equal("audio", "prompt");
+    let overrides = overrides(raw, &mut remarks)?;
+
+    if let Some(date) = &entry.deprecation_date {
+        remarks.push(format!("the provider announced its end for {date}"));
+    }
+    if entry.off_peak_pricing.is_some() {
+        remarks.push("cheaper at some hours; write them as `overrides` if they matter".to_owned());
+    }
+    Ok(Offer {
+        provider: provider.to_owned(),
+        tag: provider.to_owned(),
+        model,
+        upstream_model: upstream.to_owned(),
+        prices,
+        overrides,
+        context_length,
+        max_output: entry.max_output_tokens.as_ref().and_then(Number::whole).filter(|max| (1..=context_length).contains(max)),
+        parameters: parameters(entry),
+        inputs: inputs(entry),
+        remarks,
+        ..Offer::default()
+    })
+}
+
+/// The list puts regions and data zones where other names have the author: `eu-west-1/…`, `us/…`, `global/…`.
+fn is_zone(name: &str) -> bool {
+    let region = name.matches('-').count() >= 2 && name.ends_with(|c: char| c.is_ascii_digit());
+    region || matches!(name, "us" | "eu" | "apac" | "us-gov" | "global" | "global-standard")
+}
+
+/// Prices for long prompts. The list has a field for each price and step, such as `input_cost_per_token_above_272k_tokens`, and new steps come
+/// without notice, so fields are found by the pattern of their names. Thresholds are exclusive, like ours.
+fn overrides(raw: &RawValue, remarks: &mut Vec<String>) -> Result<Vec<Override>, String> {
+    let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(raw.get()).map_err(|error| format!("not readable: {error}"))?;
+    let mut steps: BTreeMap<u64, Prices> = BTreeMap::new();
+    for (field, value) in fields {
+        // Prices of batches and of other service tiers have one more word at the end.
+        let Some((price, step)) = field.strip_suffix("_tokens").and_then(|rest| rest.rsplit_once("_above_")) else { continue };
+        let number: Option<Number> = serde_json::from_str(value.get()).map_err(|error| format!("price `{field}`: {error}"))?;
+        let Some(number) = number else { continue };
+        let threshold = tokens(step).ok_or_else(|| format!("price `{field}`: `{step}` is not a number of tokens"))?;
+        match STEP_PRICES.iter().find(|(theirs, _)| *theirs == price) {
+            Some((_, ours)) => steps.entry(threshold).or_default().add(ours, Some(&number), Unit::One)?,
+            None => remarks.push(format!("left out: `{field}`, which has no counterpart here")),
+        }
+    }
+    Ok(steps.into_iter().map(|(threshold, prices)| Override { min_prompt_tokens: Some(threshold), hours: None, prices }).collect())
+}
+
+/// `272k`, `1m` or `200000`.
+fn tokens(text: &str) -> Option<u64> {
+    let (digits, factor) = match text.strip_suffix('k') {
+        Some(digits) => (digits, 1_000),
+        None => text.strip_suffix('m').map_or((text, 1), |digits| (digits, 1_000_000)),
+    };
+    digits.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+/// Prices that can depend on the length of the prompt, as the list names them and as we do.
+const STEP_PRICES: [(&str, &str); 8] = [
+    ("input_cost_per_token", "prompt"),
+    ("output_cost_per_token", "completion"),
+    ("cache_read_input_token_cost", "cache_read"),
+    ("cache_creation_input_token_cost", "cache_write"),
+    ("cache_creation_input_token_cost_above_1hr", "cache_write_1h"),
+    ("output_cost_per_reasoning_token", "reasoning"),
+    ("input_cost_per_audio_token", "audio"),
+    ("input_cost_per_image", "image"),
+];
+
+fn parameters(entry: &Entry) -> Option<Vec<&'static str>> {
+    without(&[
+        (entry.supports_sampling_params.unwrap_or(true), &["temperature", "top_p"]),
+        (entry.supports_function_calling, &["tools", "functions", "function_call"]),
+        (entry.supports_tool_choice, &["tool_choice"]),
+        (entry.supports_parallel_function_calling, &["parallel_tool_calls"]),
+        (entry.supports_response_schema, &["response_format", "structured_outputs"]),
+        (entry.supports_reasoning, &["reasoning"]),
+    ])
+}
+
+fn inputs(entry: &Entry) -> Vec<&'static str> {
+    [
+        (entry.supports_vision, "image"),
+        (entry.supports_pdf_input, "file"),
+        (entry.supports_audio_input, "audio"),
+        (entry.supports_video_input, "video"),
+    ]
+    .into_iter()
+    .filter_map(|(supported, name)| supported.then_some(name))
+    .collect()
+}

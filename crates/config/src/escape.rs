@@ -1,0 +1,23 @@
+//! Makes untrusted text safe to print on a terminal.
+
+use std::borrow::Cow;
+
+/// Escapes control characters, which could move the cursor or end a line.
+pub fn visible(text: &str) -> Cow<'_, str> {
+    if !text.contains(char::is_control) {
+        return Cow::Borrowed(text);
+    }
+    let escaped = text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() });
+    Cow::Owned(escaped.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_seen_and_letters_stay() {
+        assert_eq!(visible("a\u{1b}[31m\r\n\u{7f}\u{9b}b"), "a\\u{1b}[31m\\r\\n\\u{7f}\\u{9b}b");
+        assert!(matches!(visible("Köln, 東京"), Cow::Borrowed(_)));
+    }
+}
