@@ -1,10 +1,10 @@
-# The catalogue that ships with Tidegate: what well-known providers serve, and their list prices.
+# The catalog that ships with Tidegate: what well-known providers serve, and their list prices.
 #
 # Facts from the public price list of LiteLLM 1.113.5 (MIT licence), taken on 2026-12-20 and written in Tidegate's own form; prices are
 # USD per million tokens. Vendors change prices without notice: what they bill is what counts. `trains: false` is what a vendor commonly
 # offers for paid API use; confirm it in your contract. Retention is assumed everywhere, because it is a matter of contract.
 # OpenRouter has no entries here: it is taken to serve every model at the lowest price below (`tidegate catalog import --from openrouter`
-# reads its own list). Other aggregators are not in the catalogue.
+# reads its own list). Other aggregators are not in the catalog.
 
 models:
   anthropic/claude-fable-5.1: {name: Claude Fable 5.1}

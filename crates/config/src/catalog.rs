@@ -10,29 +10,29 @@ use crate::problem::Severity;
 
 /// Models and the endpoints that serve them.
 #[derive(Debug, Clone, Default)]
-pub struct Catalogue {
+pub struct Catalog {
     pub models: Vec<ModelConfig>,
     pub endpoints: Vec<EndpointConfig>,
 }
 
-/// The catalogue that ships with this version. Providers are in `tidegate_wire::ProviderCatalog::shipped()`.
-pub fn shipped() -> &'static Catalogue {
-    static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
-        let mut catalogue = lower::catalogue("catalog.yaml", SHIPPED).expect("the file is part of the build and a test reads it");
-        catalogue.add_openrouter();
-        catalogue
+/// The catalog that ships with this version. Providers are in `tidegate_wire::ProviderCatalog::shipped()`.
+pub fn shipped() -> &'static Catalog {
+    static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {
+        let mut catalog = lower::catalog("catalog.yaml", SHIPPED).expect("the file is part of the build and a test reads it");
+        catalog.add_openrouter();
+        catalog
     });
-    &CATALOGUE
+    &CATALOG
 }
 
 /// Validates a document of models and endpoints. Returns the message of the first error.
 pub fn validate(yaml: &str) -> Result<(), String> {
-    let Err(report) = lower::catalogue("the entry", yaml) else { return Ok(()) };
+    let Err(report) = lower::catalog("the entry", yaml) else { return Ok(()) };
     report.problems.into_iter().find(|problem| problem.severity == Severity::Error).map_or(Ok(()), |problem| Err(problem.message))
 }
 
-impl Catalogue {
-    /// OpenRouter uses the catalogue's names of models and passes list prices on. So each model that answers with text gets an endpoint there, at the
+impl Catalog {
+    /// OpenRouter uses the catalog's names of models and passes list prices on. So each model that answers with text gets an endpoint there, at the
     /// model's lowest list price. What a request really cost is in its generation record.
     fn add_openrouter(&mut self) {
         let price = |endpoint: &&EndpointConfig| endpoint.prices.prompt.picodollars() + endpoint.prices.completion.picodollars();
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_shipped_file_obeys_the_rules() {
-        let report = match lower::catalogue("catalog.yaml", SHIPPED) {
+        let report = match lower::catalog("catalog.yaml", SHIPPED) {
             Ok(_) => return,
             Err(report) => report,
         };
@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn covers_the_well_known_providers() {
-        let catalogue = shipped();
-        assert!(catalogue.endpoints.len() >= 40, "{} endpoints", catalogue.endpoints.len());
+        let catalog = shipped();
+        assert!(catalog.endpoints.len() >= 40, "{} endpoints", catalog.endpoints.len());
         for provider in [
             "openai",
             "anthropic",
@@ -101,10 +101,10 @@ mod tests {
             "cerebras",
             "openrouter",
         ] {
-            assert!(catalogue.endpoints.iter().any(|endpoint| endpoint.provider == provider), "{provider} has no endpoint");
+            assert!(catalog.endpoints.iter().any(|endpoint| endpoint.provider == provider), "{provider} has no endpoint");
         }
-        for model in &catalogue.models {
-            assert!(catalogue.endpoints.iter().any(|endpoint| endpoint.model == model.slug), "{} is not served", model.slug);
+        for model in &catalog.models {
+            assert!(catalog.endpoints.iter().any(|endpoint| endpoint.model == model.slug), "{} is not served", model.slug);
         }
     }
 }

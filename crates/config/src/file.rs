@@ -65,7 +65,7 @@ pub struct File {
     pub(crate) quota: Quota,
     /// Records of generations and sums over them. Fixed until a restart.
     pub(crate) ledger: Ledger,
-    /// Adds the catalogue that ships with this version: current models, endpoints and list prices of every provider whose key
+    /// Adds the catalog that ships with this version: current models, endpoints and list prices of every provider whose key
     /// variable is set. Entries of this file win over shipped ones of the same name.
     pub(crate) catalog: Option<CatalogChoice>,
     /// Vendors and our accounts there, by slug. A slug that ships with Tidegate (`openai`, `anthropic`, `google-ai-studio`, `groq`, …) needs
@@ -98,7 +98,7 @@ pub struct File {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CatalogChoice {
-    /// The catalogue inside the binary.
+    /// The catalog inside the binary.
     Shipped,
 }
 

@@ -3,7 +3,6 @@
 //! No check stops at the first problem. A value that cannot be used is reported and left out, and what refers to it is not reported
 //! again. When everything holds, the edge itself is asked to build its state, because it has the last word.
 
-mod agreed;
 mod control;
 mod control_node;
 pub(crate) mod credential;
@@ -17,6 +16,7 @@ mod price;
 mod process;
 mod provider;
 mod quota;
+mod replicated;
 mod time;
 
 use std::collections::{HashMap, HashSet};
@@ -31,14 +31,14 @@ use super::read::{Environment, Reading};
 use super::scalar::Named;
 use super::suggest;
 use super::tree::Node;
-use crate::catalog::Catalogue;
-pub(crate) use agreed::section_of;
-pub use agreed::{Agreed, agreed, key_policy, shared_limits};
+use crate::catalog::Catalog;
 pub use control::ControlFiles;
 pub use control_node::ControlNode;
 pub(crate) use control_node::control_node;
 use place::Place;
 pub use process::ProcessConfig;
+pub(crate) use replicated::section_of;
+pub use replicated::{CompileOptions, compile_resources, key_policy, shared_limits};
 pub use time::unix_seconds;
 
 /// How seriously missing secrets and files are taken.
@@ -108,8 +108,8 @@ fn lower_as(reading: Reading, environment: &Environment, secrets: Secrets, is_pa
     (config, report)
 }
 
-/// Reads a file of models and endpoints of shipped providers, as the catalogue is one.
-pub fn catalogue(name: &str, text: impl Into<String>) -> Result<Catalogue, Report> {
+/// Reads a file of models and endpoints of shipped providers, as the catalog is one.
+pub fn catalog(name: &str, text: impl Into<String>) -> Result<Catalog, Report> {
     let environment = Environment::default();
     let Reading { report, file, mut tree, whole } = super::read::read::<File>(name, text.into(), &environment)?;
     let endpoints = tree.take_items("endpoints");
@@ -122,7 +122,7 @@ pub fn catalogue(name: &str, text: impl Into<String>) -> Result<Catalogue, Repor
     lowering.models_are_consistent(&file.models, &names, root.get("models"));
     let mut report = lowering.report;
     report.tidy();
-    if report.has_errors() { Err(report) } else { Ok(Catalogue { models, endpoints }) }
+    if report.has_errors() { Err(report) } else { Ok(Catalog { models, endpoints }) }
 }
 
 /// The state of one lowering.
@@ -196,11 +196,11 @@ impl Lowering<'_> {
         }
     }
 
-    /// Adds the shipped catalogue's providers and models, and returns its endpoints.
+    /// Adds the shipped catalog's providers and models, and returns its endpoints.
     fn shipped(&mut self, providers: &mut Vec<ProviderConfig>, models: &mut Vec<ModelConfig>) -> Vec<EndpointConfig> {
-        let catalogue = crate::catalog::shipped();
+        let catalog = crate::catalog::shipped();
         let mut endpoints = Vec::new();
-        for endpoint in &catalogue.endpoints {
+        for endpoint in &catalog.endpoints {
             if !providers.iter().any(|provider| provider.info.slug == endpoint.provider) {
                 match provider::from_environment(&endpoint.provider, self.environment) {
                     Some(provider) => providers.push(provider),
@@ -209,13 +209,13 @@ impl Lowering<'_> {
             }
             endpoints.push(endpoint.clone());
         }
-        for model in &catalogue.models {
+        for model in &catalog.models {
             let served = self.secrets == Secrets::Optional || endpoints.iter().any(|endpoint| endpoint.model == model.slug);
             if served && !models.iter().any(|own| own.slug == model.slug) {
                 models.push(model.clone());
             }
         }
-        // A file may give a shipped slug as an alias of its own; the catalogue's entry gives way.
+        // A file may give a shipped slug as an alias of its own; the catalog's entry gives way.
         endpoints.retain(|endpoint| models.iter().any(|model| model.slug == endpoint.model));
         endpoints
     }

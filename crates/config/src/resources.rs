@@ -24,16 +24,16 @@ use tidegate_catalog::SHIPPED;
 
 /// What a file declares.
 #[derive(Debug, Default)]
-pub struct Declared {
+pub struct ResourceFile {
     /// In the order of kinds, then of the file.
-    pub resources: Vec<DeclaredResource>,
+    pub resources: Vec<ResourceEntry>,
     /// Secrets that the file refers to.
-    pub secrets: Vec<DeclaredSecret>,
+    pub secrets: Vec<SecretEntry>,
 }
 
 /// One entry of a section.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeclaredResource {
+pub struct ResourceEntry {
     pub kind: Kind,
     pub name: String,
     /// Canonical JSON.
@@ -42,7 +42,7 @@ pub struct DeclaredResource {
 
 /// A secret of a provider's credential.
 #[derive(Debug)]
-pub struct DeclaredSecret {
+pub struct SecretEntry {
     pub provider: String,
     pub credential: String,
     /// The reference in the file, which says where to find it.
@@ -52,7 +52,7 @@ pub struct DeclaredSecret {
 }
 
 /// Reads and checks a file of declarations.
-pub fn load(path: &Path, environment: &Environment) -> (Option<Declared>, Report) {
+pub fn load(path: &Path, environment: &Environment) -> (Option<ResourceFile>, Report) {
     match text_of(path) {
         Ok(text) => declared(&path.display().to_string(), text, environment),
         Err(report) => (None, *report),
@@ -60,7 +60,7 @@ pub fn load(path: &Path, environment: &Environment) -> (Option<Declared>, Report
 }
 
 /// Checks a text by the rules that hold for every file, and takes it apart.
-pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Environment) -> (Option<Declared>, Report) {
+pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Environment) -> (Option<ResourceFile>, Report) {
     let reading = match read::read(name, text.into(), environment) {
         Ok(reading) => reading,
         Err(report) => return (None, report),
@@ -83,7 +83,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
     if config.is_none() || report.has_errors() {
         return (None, report);
     }
-    let mut declared = Declared::default();
+    let mut declared = ResourceFile::default();
     for kind in Kind::ALL {
         let Some(section) = tree.get(section_of(kind)) else { continue };
         match kind {
@@ -110,9 +110,9 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
     (Some(declared), report)
 }
 
-impl Declared {
+impl ResourceFile {
     fn push(&mut self, kind: Kind, name: &str, body: Json) {
-        self.resources.push(DeclaredResource { kind, name: name.to_owned(), body: body.to_string().into() });
+        self.resources.push(ResourceEntry { kind, name: name.to_owned(), body: body.to_string().into() });
     }
 
     fn has(&self, kind: Kind, name: &str) -> bool {
@@ -168,7 +168,7 @@ impl Declared {
             SecretRef::File(path) => text_file::read(path).ok(),
         };
         let secret = text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty()).map(SecretString::from);
-        self.secrets.push(DeclaredSecret {
+        self.secrets.push(SecretEntry {
             provider: provider.to_owned(),
             credential: credential.to_owned(),
             reference: reference.to_string(),
@@ -189,7 +189,7 @@ impl Declared {
     fn add_shipped(&mut self) {
         let mut problems = Vec::new();
         let Some(tree) = Node::read(SHIPPED, 0, &mut problems) else { return };
-        let mut shipped = Declared::default();
+        let mut shipped = ResourceFile::default();
         for item in tree.get("endpoints").map(Node::items).unwrap_or_default() {
             if item.get("provider").and_then(Node::text).is_some_and(|provider| self.has(Kind::Provider, provider)) {
                 shipped.endpoint(item);

@@ -270,7 +270,7 @@ endpoints:
 }
 
 #[test]
-fn the_shipped_catalogue_follows_the_keys_that_are_set() {
+fn the_shipped_catalog_follows_the_keys_that_are_set() {
     let text = "catalog: shipped\nkeys: {a: {digest: \"blake3:6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85\"}}\n";
     let variables = environment(&[("GROQ_API_KEY", "k"), ("DEEPSEEK_API_KEY", "k")]);
     let (config, report) = parse("t", text, &variables, Secrets::Required);

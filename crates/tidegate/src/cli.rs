@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use tidegate_config::file::LogFormatName;
 
+use crate::commands::apply::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
 use crate::commands::ask::AskArgs;
 use crate::commands::certs::CertsCommand;
 use crate::commands::control::ControlArgs;
-use crate::commands::declare::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
 use crate::commands::dev::DevArgs;
-use crate::commands::force::{DrainArgs, PinArgs};
 use crate::commands::health::HealthArgs;
 use crate::commands::kek::KekCommand;
 use crate::commands::keys::KeysCommand;
 use crate::commands::kubernetes::KubernetesCommand;
+use crate::commands::overrides::{DrainArgs, PinArgs};
 use crate::commands::version;
 use crate::key::KeyEnvName;
 
@@ -187,7 +187,7 @@ pub(crate) struct CheckArgs {
 pub(crate) enum CatalogCommand {
     /// Turn a public list of models and prices into models and endpoints for review.
     Import(ImportArgs),
-    /// Print the catalogue that ships with this version.
+    /// Print the catalog that ships with this version.
     Show,
 }
 

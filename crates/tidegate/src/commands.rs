@@ -1,22 +1,22 @@
 //! One file per command.
 
+pub(crate) mod apply;
 pub(crate) mod ask;
 mod catalog;
 pub(crate) mod certs;
 mod check;
 mod completions;
 pub(crate) mod control;
-pub(crate) mod declare;
 pub(crate) mod dev;
 mod edge;
 mod explain;
-pub(crate) mod force;
 pub(crate) mod health;
 pub(crate) mod kek;
 mod key;
 pub(crate) mod keys;
 pub(crate) mod kubernetes;
 mod operations;
+pub(crate) mod overrides;
 mod quota;
 mod schema;
 mod status;
@@ -39,15 +39,15 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Dev(args) => dev::run(&args, &global, output),
         Command::Edge(args) => edge::run(&args, &global, output),
         Command::Control(args) => control::run(&args, &global, output),
-        Command::Apply(args) => declare::apply(&args, output),
-        Command::Diff(args) => declare::diff(&args, output),
-        Command::History(args) => declare::history(&args, output),
-        Command::Rollback(args) => declare::rollback(&args, output),
+        Command::Apply(args) => apply::apply(&args, output),
+        Command::Diff(args) => apply::diff(&args, output),
+        Command::History(args) => apply::history(&args, output),
+        Command::Rollback(args) => apply::rollback(&args, output),
         Command::Keys(command) => keys::run(&command, output),
-        Command::Drain(args) => force::drain(&args, output),
-        Command::Pin(args) => force::pin(&args, output),
+        Command::Drain(args) => overrides::drain(&args, output),
+        Command::Pin(args) => overrides::pin(&args, output),
         Command::Health(args) => health::run(&args, output),
-        Command::Edges(args) => declare::edges(&args, output),
+        Command::Edges(args) => apply::edges(&args, output),
         Command::Check(args) => check::run(&args, output),
         Command::Schema { of } => schema::run(of, output),
         Command::Catalog(CatalogCommand::Import(args)) => catalog::import(&args, output),

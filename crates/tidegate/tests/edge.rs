@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Far above what any step takes, so that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Holds the key of every provider.
 const KEY_VARIABLE: &str = "EDGE_TEST_KEY";
@@ -83,7 +83,7 @@ fn address_in(line: &str) -> SocketAddr {
 fn wait_until(reason: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < PATIENCE, "waited too long for {reason}");
+        assert!(start.elapsed() < TIMEOUT, "waited too long for {reason}");
         std::thread::yield_now();
     }
 }

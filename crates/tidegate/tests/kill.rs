@@ -5,9 +5,9 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod away;
+mod counter_recovery;
 mod disks;
-mod lost;
+mod redis_down;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -22,7 +22,7 @@ use tidegate_ledger::{Money, Rate};
 use tidegate_provider_sim::{Fault, Script, Sim, SimHandle, SimSpec};
 
 /// Far above what any step takes, so that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const KEY: &str = "tg_test_0123456789_key-of-the-kill-test";
 /// US dollars.
 const BUDGET: &str = "5";
@@ -154,7 +154,7 @@ fn send(edge: &Edge, key: &str, streamed: bool, max_tokens: u32) -> TcpStream {
 
 /// Reads until so many words of the answer have come.
 fn read_words(stream: &mut TcpStream, words: u64) {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (mut text, mut buffer) = (String::new(), [0; 4096]);
     while (text.matches("aaa").count() as u64) < words {
         let read = stream.read(&mut buffer).unwrap();
@@ -258,7 +258,7 @@ fn agrees(edge: &Edge, sim: &SimHandle, requests: u64, rate: Rate) {
         if money(&key["usage"]) == charged && Money::parse_usd(BUDGET).unwrap() - left == charged && counted {
             return;
         }
-        assert!(start.elapsed() < PATIENCE, "charged {charged}, {left} left: {key}");
+        assert!(start.elapsed() < TIMEOUT, "charged {charged}, {left} left: {key}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -269,7 +269,7 @@ fn wait_for<T>(mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "waited too long");
+        assert!(start.elapsed() < TIMEOUT, "waited too long");
         std::thread::sleep(Duration::from_millis(1));
     }
 }

@@ -14,7 +14,7 @@ mod outage;
 
 use std::time::{Duration, Instant};
 
-use mesh::{Mesh, PAUSE, Steady, caught_up, leader, mesh, seconds, write_again};
+use mesh::{Mesh, PAUSE, SteadyLoad, caught_up, leader, mesh, seconds, write_again};
 use tidegate_provider_sim::Fault;
 use tidegate_testkit::processes::{MODEL, Raw, until};
 
@@ -52,7 +52,7 @@ fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
     let Some(mesh) = mesh(&edges) else { return };
     let killed = leader(&mesh);
     let others: Vec<usize> = (1..=3).filter(|node| *node != killed).collect();
-    let ((key, gap), served) = Steady::during(&mesh, &edges, PAUSE, || {
+    let ((key, gap), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         mesh.kill(&format!("control-{killed}"));
         let again = write_again(&mesh, "eu", &others, "after");
         caught_up(&mesh, &edges, others[0]);
@@ -82,7 +82,7 @@ fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
 fn a_region_that_is_cut_off_serves_on_and_catches_up() {
     let edges = ["edge-eu-1", "edge-us-1"];
     let Some(mesh) = mesh(&edges) else { return };
-    let ((key, gap, healed), served) = Steady::during(&mesh, &edges, PAUSE, || {
+    let ((key, gap, healed), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         mesh.wan().isolate("us", true);
         let (key, gap) = write_again(&mesh, "eu", &[1, 3], "while-cut");
         caught_up(&mesh, &["edge-eu-1"], 1);
@@ -110,7 +110,7 @@ fn without_a_control_plane_a_restarted_edge_serves_known_keys_and_judges_no_unkn
     let kept = std::path::PathBuf::from(mesh.file("edge-eu-1"));
     until("the last good state on disk", || std::fs::read_dir(&kept).is_ok_and(|files| files.count() > 0));
     let unknown = "tg_live_0123456789_nobody";
-    let ((), served) = Steady::during(&mesh, &["edge-us-1"], PAUSE, || {
+    let ((), served) = SteadyLoad::during(&mesh, &["edge-us-1"], PAUSE, || {
         let gone = Instant::now();
         for node in 1..=3 {
             mesh.kill(&format!("control-{node}"));
@@ -193,7 +193,7 @@ fn known_everywhere(near: &[&str], far: &[&str], verdict: &str, rule: &str) {
     let Some(mesh) = mesh(&[near, far].concat()) else { return };
     let up = |edge: &str| mesh.metric(edge, "tidegate_provider_up", "near");
     let sim = mesh.sim("eu", "near");
-    let ((), served) = Steady::during(&mesh, near, PAUSE, || {
+    let ((), served) = SteadyLoad::during(&mesh, near, PAUSE, || {
         // One of its nodes: the other has perhaps just started, and goes by what this one says.
         until("the region to know its edges and a working provider", || {
             health_row(&mesh, 1, "eu").is_some_and(|row| {
@@ -337,7 +337,7 @@ fn certificates_and_their_authority_are_replaced_while_everything_runs() {
     let (was, old) = (counted("authorities of the mesh changed"), read(mesh.file("certs/control-1/ca.crt")));
     let fresh = read(format!("{new}/control-1/ca.crt"));
     assert_ne!(old, fresh);
-    let (during, served) = Steady::during(&mesh, &edges, PAUSE, || {
+    let (during, served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         let began = Instant::now();
         for member in members.iter().chain(&["admin"]) {
             put(member, "ca.crt", &[&old[..], &fresh[..]].concat());

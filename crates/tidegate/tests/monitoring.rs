@@ -77,10 +77,10 @@ impl Prometheus {
 }
 
 #[track_caller]
-fn until(what: &str, patience: Duration, mut holds: impl FnMut() -> bool) -> Duration {
+fn until(what: &str, timeout: Duration, mut holds: impl FnMut() -> bool) -> Duration {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < patience, "waited in vain for {what}");
+        assert!(began.elapsed() < timeout, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(200));
     }
     began.elapsed()

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use mesh::{Mesh, PAUSE, Steady, StopOnDrop, create_key, leader, mesh, mesh_on, seconds, voters, write_again};
+use mesh::{Mesh, PAUSE, SteadyLoad, StopOnDrop, create_key, leader, mesh, mesh_on, seconds, voters, write_again};
 use parking_lot::Mutex;
 use tidegate_provider_sim::{Answering, FixedAnswer};
 use tidegate_testkit::SmallDisk;
@@ -250,7 +250,7 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
         }
     };
     until("the ballast", || disk.has("ballast"));
-    let ((), served) = Steady::during(&mesh, &edges, PAUSE, || {
+    let ((), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         // Nearly full: the ballast is given back, nothing is proposed there, and all else goes on.
         disk.fill("filler", 40 * MEGABYTE);
         let noticed = until("the node says that it refuses", || says(&mesh, 2, "refusing").is_some_and(|why| why.is_string()));
@@ -329,7 +329,7 @@ fn a_leader_whose_disk_fails_ends_and_loses_nothing_that_it_has_confirmed() {
         says(&mesh, broken, "role").is_some_and(|role| role == "leader")
     });
     let others: Vec<usize> = (1..=3).filter(|node| *node != broken).collect();
-    let (confirmed, served) = Steady::during(&mesh, &edges, PAUSE, || {
+    let (confirmed, served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         let mut confirmed: Vec<String> =
             (0..5).filter_map(|number| create_key(&mesh, region, broken, &format!("before-{number}")).ok()).collect();
         assert_eq!(confirmed.len(), 5);

@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use super::{ImportError, Imported, Number, Offer, Override, Prices, Selection, Skipped, Unit, Validate, day, names};
 
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct Envelope {
     /// A list of models, or one model with its endpoints. Kept as text: numbers that pass through an untagged enum lose their digits.
     data: Box<RawValue>,
 }
@@ -79,7 +79,7 @@ pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imp
     let data: Box<RawValue> = if text.trim_start().starts_with('[') {
         serde_json::from_str(text).map_err(json)?
     } else {
-        serde_json::from_str::<Answer>(text).map_err(json)?.data
+        serde_json::from_str::<Envelope>(text).map_err(json)?.data
     };
     let mut imported = Imported::default();
     if data.get().starts_with('[') {

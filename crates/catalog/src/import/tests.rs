@@ -1,4 +1,4 @@
-use tidegate_config::catalog::{Catalogue, validate};
+use tidegate_config::catalog::{Catalog, validate};
 use tidegate_config::lower;
 
 use super::write::{Origin, document};
@@ -72,17 +72,17 @@ const OPENROUTER_ENDPOINTS: &str = r#"{"data": {"id": "openai/gpt-oss-test", "na
   ]}}"#;
 
 /// The document is a configuration that obeys the rules, and says where it comes from.
-fn accepted(imported: &Imported) -> (String, Catalogue) {
+fn accepted(imported: &Imported) -> (String, Catalog) {
     let text = document(imported, &ORIGIN);
     assert!(
         text.starts_with(
             "# Models and endpoints imported from a list.\n# File: list.json. Imported: 2026-11-23. Licence of the list: MIT.\n"
         )
     );
-    match lower::catalogue("imported.yaml", &text) {
-        Ok(catalogue) => {
-            assert_eq!(catalogue.endpoints.len(), imported.offers.len(), "{text}");
-            (text, catalogue)
+    match lower::catalog("imported.yaml", &text) {
+        Ok(catalog) => {
+            assert_eq!(catalog.endpoints.len(), imported.offers.len(), "{text}");
+            (text, catalog)
         }
         Err(report) => panic!("{}\n{text}", report.render(false)),
     }
@@ -91,8 +91,8 @@ fn accepted(imported: &Imported) -> (String, Catalogue) {
 #[test]
 fn litellm_entries_become_endpoints_with_exact_prices() {
     let imported = litellm::read(LITELLM, &Selection::default(), validate).unwrap();
-    let (text, catalogue) = accepted(&imported);
-    let gpt = catalogue.endpoints.iter().find(|endpoint| endpoint.model == "openai/gpt-test").unwrap();
+    let (text, catalog) = accepted(&imported);
+    let gpt = catalog.endpoints.iter().find(|endpoint| endpoint.model == "openai/gpt-test").unwrap();
     assert_eq!(gpt.prices.prompt.usd_per_million(), "0.25");
     assert_eq!(gpt.prices.completion.usd_per_million(), "2");
     assert_eq!(gpt.prices.effective(272_001, 0).prompt.usd_per_million(), "0.5");
@@ -100,9 +100,9 @@ fn litellm_entries_become_endpoints_with_exact_prices() {
     let takes = |name: &str| gpt.parameters.names().any(|known| known == name);
     assert!(!takes("temperature") && !takes("response_format"), "the list denies them");
     assert!(takes("tools") && takes("seed"), "it has the one, and no word for the other");
-    let claude = catalogue.endpoints.iter().find(|endpoint| endpoint.model == "anthropic/claude-test").unwrap();
+    let claude = catalog.endpoints.iter().find(|endpoint| endpoint.model == "anthropic/claude-test").unwrap();
     assert_eq!(claude.prices.cache_write_1h.unwrap().usd_per_million(), "6");
-    let oss = catalogue.endpoints.iter().find(|endpoint| endpoint.provider == "groq").unwrap();
+    let oss = catalog.endpoints.iter().find(|endpoint| endpoint.provider == "groq").unwrap();
     assert_eq!((oss.model.as_str(), oss.upstream_model.as_str()), ("openai/gpt-oss-test", "openai/gpt-oss-test"));
     assert!(text.contains("# the provider announced its end for 2027-01-01"));
 }
@@ -110,8 +110,8 @@ fn litellm_entries_become_endpoints_with_exact_prices() {
 #[test]
 fn every_price_step_of_a_list_arrives() {
     let imported = litellm::read(LITELLM, &Selection::default(), validate).unwrap();
-    let (text, catalogue) = accepted(&imported);
-    let steps = &catalogue.endpoints.iter().find(|endpoint| endpoint.model == "anthropic/claude-steps").unwrap().prices;
+    let (text, catalog) = accepted(&imported);
+    let steps = &catalog.endpoints.iter().find(|endpoint| endpoint.model == "anthropic/claude-steps").unwrap().prices;
     for (tokens, prompt, completion, written) in
         [(100_000, "0.1", "0.5", "0.2"), (100_001, "0.5", "0.5", "1"), (512_001, "1", "0.5", "1"), (1_000_001, "1", "4", "1")]
     {
@@ -126,8 +126,8 @@ fn every_price_step_of_a_list_arrives() {
         "\"context_over_200k\"",
         "\"tiers\": [{\"tier\": {\"type\": \"context\", \"size\": 272000}, \"input\": 2.5, \"output\": 15}], \"context_over_200k\"",
     );
-    let (text, catalogue) = accepted(&models_dev::read(&exact, &Selection::default(), validate).unwrap());
-    let prices = &catalogue.endpoints[0].prices;
+    let (text, catalog) = accepted(&models_dev::read(&exact, &Selection::default(), validate).unwrap());
+    let prices = &catalog.endpoints[0].prices;
     assert_eq!(prices.effective(272_000, 0).completion.usd_per_million(), "10");
     assert_eq!(prices.effective(272_001, 0).completion.usd_per_million(), "15");
     assert!(!text.contains("does not say where"), "{text}");
@@ -150,8 +150,8 @@ fn what_a_list_has_otherwise_gives_a_good_configuration_or_a_reason() {
         ("Größe: 東京 # 1", "1773705600.5"),
         ("n", "\"1773705600\""),
     ] {
-        let (_, catalogue) = accepted(&openrouter::read(&list("acme/one", name, created, ""), &Selection::default(), validate).unwrap());
-        let model = &catalogue.models[0];
+        let (_, catalog) = accepted(&openrouter::read(&list("acme/one", name, created, ""), &Selection::default(), validate).unwrap());
+        let model = &catalog.models[0];
         assert_eq!(model.name, serde_json::from_str::<String>(&format!("\"{name}\"")).unwrap());
         assert_eq!(model.created, 1_773_705_600, "the day");
     }
@@ -196,13 +196,13 @@ fn a_selection_narrows_an_import() {
 #[test]
 fn models_dev_entries_become_endpoints() {
     let imported = models_dev::read(MODELS_DEV, &Selection::default(), validate).unwrap();
-    let (text, catalogue) = accepted(&imported);
-    let gpt = &catalogue.endpoints[0];
+    let (text, catalog) = accepted(&imported);
+    let gpt = &catalog.endpoints[0];
     assert_eq!(gpt.prices.cache_read.unwrap().usd_per_million(), "0.125");
     assert_eq!(gpt.prices.effective(200_001, 0).completion.usd_per_million(), "15");
     assert_eq!(gpt.max_output, Some(128_000));
     assert!(text.contains("# the list does not say where the price of long prompts begins"), "{text}");
-    let model = &catalogue.models[0];
+    let model = &catalog.models[0];
     assert_eq!((model.name.as_str(), model.created), ("GPT Test", 1_772_668_800));
     for reason in [
         "#   nobody: no such provider ships with Tidegate (2 models)",
@@ -216,8 +216,8 @@ fn models_dev_entries_become_endpoints() {
 #[test]
 fn openrouter_models_are_served_through_openrouter() {
     let imported = openrouter::read(OPENROUTER_MODELS, &Selection::default(), validate).unwrap();
-    let (text, catalogue) = accepted(&imported);
-    let gpt = &catalogue.endpoints[0];
+    let (text, catalog) = accepted(&imported);
+    let gpt = &catalog.endpoints[0];
     assert_eq!((gpt.provider.as_str(), gpt.upstream_model.as_str()), ("openrouter", "openai/gpt-test"));
     assert_eq!(gpt.prices.image.usd_per_unit(), "0.001");
     assert_eq!(gpt.prices.effective(200_001, 1200).prompt.usd_per_million(), "2.5");
@@ -237,11 +237,11 @@ fn openrouter_models_are_served_through_openrouter() {
 #[test]
 fn openrouter_endpoints_go_to_their_own_providers() {
     let imported = openrouter::read(OPENROUTER_ENDPOINTS, &Selection::default(), validate).unwrap();
-    let (text, catalogue) = accepted(&imported);
-    let tags: Vec<&str> = catalogue.endpoints.iter().map(|endpoint| endpoint.tag.as_str()).collect();
+    let (text, catalog) = accepted(&imported);
+    let tags: Vec<&str> = catalog.endpoints.iter().map(|endpoint| endpoint.tag.as_str()).collect();
     assert_eq!(tags, ["deepinfra/fp4", "groq"]);
-    assert_eq!(catalogue.endpoints[1].prices.discount_ppm, 250_000);
-    assert_eq!(catalogue.endpoints[0].quantization, tidegate_routing::Quantization::Fp4);
+    assert_eq!(catalog.endpoints[1].prices.discount_ppm, 250_000);
+    assert_eq!(catalog.endpoints[0].quantization, tidegate_routing::Quantization::Fp4);
     assert!(text.contains("#   openai/gpt-oss-test at Nobody: no provider `nobody` ships with Tidegate"));
     assert!(text.contains("check `upstream_model`"));
 }

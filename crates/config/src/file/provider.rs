@@ -58,7 +58,7 @@ pub(crate) struct Provider {
     pub(crate) rerank_path: Option<String>,
     /// Differences from the dialect, whatever the model. What is not given is inherited.
     pub(crate) quirks: Corrections,
-    /// Differences of some models, by a pattern for the catalogue's name or the provider's own: `*` stands for anything, `{5.1..}` for a
+    /// Differences of some models, by a pattern for the catalog's name or the provider's own: `*` stands for anything, `{5.1..}` for a
     /// range of versions. Later entries correct earlier ones, and all of them what ships with Tidegate.
     pub(crate) models: Named<Corrections>,
 }

@@ -97,7 +97,7 @@ impl Lowering<'_> {
         if command.first().is_none_or(String::is_empty) {
             self.error(place, "no program", "write the program and its arguments: `[/opt/unwrap, --key, mesh]`");
         }
-        let patience = raw.kek_patience.map_or(KEK_PATIENCE, |span| span.0);
+        let patience = raw.kek_patience.map_or(KEK_TIMEOUT, |span| span.0);
         if patience.is_zero() {
             self.error(place, "`kek_patience` leaves it no time", "some seconds, such as `10s`");
         }
@@ -111,7 +111,7 @@ impl Lowering<'_> {
 }
 
 /// Default for `kek_patience`: enough for a call to another network, with its retries.
-const KEK_PATIENCE: Duration = Duration::from_secs(10);
+const KEK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether TLS is wanted, and `host:port`.
 fn split(address: &str) -> Option<(bool, &str)> {

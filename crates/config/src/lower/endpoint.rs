@@ -178,7 +178,7 @@ impl Lowering<'_> {
             }
         };
         self.error(place, format!("no provider `{slug}`"), help);
-        // Reported only once: a catalogue may name the provider a hundred times.
+        // Reported only once: a catalog may name the provider a hundred times.
         self.dangling.entry("providers").or_default().push(slug.clone());
         None
     }

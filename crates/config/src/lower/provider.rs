@@ -133,12 +133,12 @@ impl Lowering<'_> {
 
     /// The shipped entry to start from; the outer `None` is a reported error.
     fn inherited(&mut self, slug: &str, raw: &Provider, place: Place<'_>) -> Option<Option<&'static ProviderInfo>> {
-        let catalogue = ProviderCatalog::shipped();
-        let Some(parent) = &raw.inherits else { return Some(catalogue.get(slug)) };
-        if let Some(info) = catalogue.get(parent) {
+        let catalog = ProviderCatalog::shipped();
+        let Some(parent) = &raw.inherits else { return Some(catalog.get(slug)) };
+        if let Some(info) = catalog.get(parent) {
             return Some(Some(info));
         }
-        let known: Vec<&str> = catalogue.iter().map(|info| info.slug.as_str()).collect();
+        let known: Vec<&str> = catalog.iter().map(|info| info.slug.as_str()).collect();
         let problem = place.get("inherits").problem(format!("no provider `{parent}` ships with Tidegate"));
         self.report.problems.push(problem.maybe_help(suggest::advice(parent, &known)));
         None

@@ -4,7 +4,7 @@ use secrecy::ExposeSecret;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 
 use super::*;
-use crate::lower::{Agreed, agreed, key_policy};
+use crate::lower::{CompileOptions, compile_resources, key_policy};
 
 const MESH: &str = r#"
 providers:
@@ -27,13 +27,13 @@ fn environment() -> Environment {
     Environment([("OPENAI_API_KEY".to_owned(), "sk-secret".to_owned())].into())
 }
 
-fn take_apart(text: &str) -> Declared {
+fn take_apart(text: &str) -> ResourceFile {
     let (declared, report) = declared("mesh.yaml", text, &environment());
     declared.unwrap_or_else(|| panic!("{}", report.render(false)))
 }
 
-fn resources(declared: &Declared) -> Vec<Resource> {
-    let resource = |declared: &DeclaredResource| Resource {
+fn resources(declared: &ResourceFile) -> Vec<Resource> {
+    let resource = |declared: &ResourceEntry| Resource {
         id: Some(ResourceId { kind: declared.kind.to_string(), name: declared.name.clone() }),
         body: declared.body.clone(),
         revision: 1,
@@ -41,8 +41,8 @@ fn resources(declared: &Declared) -> Vec<Resource> {
     declared.resources.iter().map(resource).collect()
 }
 
-fn options<'a>() -> Agreed<'a> {
-    Agreed { revision: 7, region: Some("eu"), open: None, pepper: None }
+fn options<'a>() -> CompileOptions<'a> {
+    CompileOptions { revision: 7, region: Some("eu"), open: None, pepper: None }
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn a_file_and_its_resources_compile_to_the_same_mesh() {
     let (config, report) = crate::parse("mesh.yaml", MESH, &environment(), crate::Secrets::Optional);
     let mut file = config.unwrap_or_else(|| panic!("{}", report.render(false))).mesh;
     file.revision = 7;
-    let mut mesh = agreed(resources(&take_apart(MESH)).iter(), options()).unwrap();
+    let mut mesh = compile_resources(resources(&take_apart(MESH)).iter(), options()).unwrap();
     // Sections have no order of their own in the agreed state.
     mesh.providers.sort_by(|a, b| b.info.slug.cmp(&a.info.slug));
     for mesh in [&mut mesh, &mut file] {
@@ -87,10 +87,10 @@ fn sealed_secrets_are_opened_by_provider_and_name() {
         credential => Ok(SecretString::from(format!("{provider}/{credential}"))),
     };
     let text = MESH.replace(r#", {name: second, secret: "file:/nowhere", weight: 3}"#, "");
-    let mesh = agreed(resources(&take_apart(&text)).iter(), Agreed { open: Some(&open), ..options() }).unwrap();
+    let mesh = compile_resources(resources(&take_apart(&text)).iter(), CompileOptions { open: Some(&open), ..options() }).unwrap();
     let openai = mesh.providers.iter().find(|provider| provider.info.slug == "openai").unwrap();
     assert_eq!(openai.credentials[0].secret.as_ref().unwrap().expose_secret(), "openai/OPENAI_API_KEY");
-    let problems = agreed(resources(&take_apart(MESH)).iter(), Agreed { open: Some(&open), ..options() }).unwrap_err();
+    let problems = compile_resources(resources(&take_apart(MESH)).iter(), CompileOptions { open: Some(&open), ..options() }).unwrap_err();
     assert_eq!(problems[0].path, "credentials[1].secret");
     assert_eq!(problems[0].message, "no such credential");
 }
@@ -108,7 +108,7 @@ fn a_problem_names_the_resource_and_the_key_inside_it() {
             _ => {}
         }
     }
-    let problems = agreed(set.iter(), options()).unwrap_err();
+    let problems = compile_resources(set.iter(), options()).unwrap_err();
     let mut found: Vec<_> =
         problems.iter().map(|problem| (problem.resource.as_ref().unwrap().name.as_str(), problem.path.as_str())).collect();
     found.sort_unstable();
@@ -129,7 +129,7 @@ fn what_operators_force_holds_in_its_region() {
     let with = |forced: Resource| {
         let mut set = resources(&take_apart(MESH));
         set.push(forced);
-        agreed(set.iter(), options()).unwrap()
+        compile_resources(set.iter(), options()).unwrap()
     };
     let drained = |mesh: &tidegate_edge::config::MeshConfig| mesh.endpoints.iter().filter(|endpoint| endpoint.drained).count();
     assert_eq!(drained(&with(forced("provider", "local", OverrideAction::Drain, "eu"))), 1);
@@ -150,11 +150,11 @@ fn reordered_keys_are_the_same_resource() {
 }
 
 #[test]
-fn the_shipped_catalogue_becomes_entries_of_declared_providers() {
+fn the_shipped_catalog_becomes_entries_of_declared_providers() {
     let declared = take_apart("catalog: shipped\nproviders: { openai: { credentials: [env:OPENAI_API_KEY] } }");
     let providers: Vec<_> = declared.resources.iter().filter(|resource| resource.kind == Kind::Provider).collect();
     assert_eq!(providers.len(), 1);
-    let mesh = agreed(resources(&declared).iter(), options()).unwrap();
+    let mesh = compile_resources(resources(&declared).iter(), options()).unwrap();
     assert!(mesh.endpoints.len() > 3 && mesh.endpoints.iter().all(|endpoint| endpoint.provider == "openai"));
     assert!(mesh.models.iter().all(|model| mesh.endpoints.iter().any(|endpoint| endpoint.model == model.slug)));
 }

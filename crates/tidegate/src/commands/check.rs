@@ -19,7 +19,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     }
     let (config, report) = tidegate_config::load(&args.file, &Environment::of_process(), secrets);
     if args.json {
-        output.line(serde_json::to_string_pretty(&Answer::of(config.as_ref(), &report))?);
+        output.line(serde_json::to_string_pretty(&CheckResult::of(config.as_ref(), &report))?);
     } else {
         show_problems(&report, output);
         if let Some(config) = &config {
@@ -43,7 +43,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
     let (control, report) = tidegate_config::load_control(&args.file, &Environment::of_process(), secrets);
     if args.json {
-        let mut answer = Answer::of(None, &report);
+        let mut answer = CheckResult::of(None, &report);
         answer.good = control.is_some();
         output.line(serde_json::to_string_pretty(&answer)?);
     } else {
@@ -59,7 +59,7 @@ fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::R
 
 /// The result as JSON.
 #[derive(Serialize)]
-struct Answer<'a> {
+struct CheckResult<'a> {
     good: bool,
     errors: usize,
     warnings: usize,
@@ -95,9 +95,9 @@ struct Counts {
     presets: usize,
 }
 
-impl<'a> Answer<'a> {
-    fn of(config: Option<&'a Config>, report: &'a Report) -> Answer<'a> {
-        Answer {
+impl<'a> CheckResult<'a> {
+    fn of(config: Option<&'a Config>, report: &'a Report) -> CheckResult<'a> {
+        CheckResult {
             good: config.is_some(),
             errors: report.errors(),
             warnings: report.warnings(),

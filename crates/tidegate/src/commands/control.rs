@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
-use tidegate_config::lower::{Agreed, ControlNode, agreed, key_policy, shared_limits};
+use tidegate_config::lower::{CompileOptions, ControlNode, compile_resources, key_policy, shared_limits};
 use tidegate_config::{Environment, Secrets};
 use tidegate_control::{Node, NodeServices};
 use tidegate_proto::Problem;
@@ -226,6 +226,6 @@ async fn serve(control: ControlNode) -> anyhow::Result<ExitCode> {
 
 /// Checks a set of resources by the rules of the configuration file.
 fn validate(resources: &[Resource]) -> Result<(), Vec<Problem>> {
-    let options = Agreed { revision: 1, region: None, open: None, pepper: None };
-    agreed(resources.iter(), options).map(drop)
+    let options = CompileOptions { revision: 1, region: None, open: None, pepper: None };
+    compile_resources(resources.iter(), options).map(drop)
 }

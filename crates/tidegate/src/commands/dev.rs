@@ -4,13 +4,13 @@
 //! the data directory with the development CA and the key, so that scripts keep working from one start to the next.
 
 mod control;
+mod events;
 mod fleet;
 mod mesh;
 mod providers;
-mod pulse;
 mod real;
+mod sample;
 mod screen;
-mod story;
 mod traffic;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -38,10 +38,10 @@ use tidegate_runtime::signals::StopSignals;
 use crate::cli::Global;
 use crate::key;
 use crate::output::Output;
+use events::EventLog;
 use fleet::Simulated;
-use pulse::Pulse;
-use screen::{Board, Welcome};
-use story::Story;
+use sample::EdgeSample;
+use screen::{LiveView, Welcome};
 
 /// `tidegate dev`.
 #[derive(Debug, Args)]
@@ -117,10 +117,10 @@ pub(crate) fn run(args: &DevArgs, global: &Global, output: &mut Output) -> anyho
         .context("start the runtime")?;
     // A story that is redrawn in its place cannot share one screen with a log that has more than warnings.
     let plain = args.plain || global.log_level.is_some();
-    runtime.block_on(serve(args, Board::new(plain, interrupted)))
+    runtime.block_on(serve(args, LiveView::new(plain, interrupted)))
 }
 
-async fn serve(args: &DevArgs, mut board: Board) -> anyhow::Result<ExitCode> {
+async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> {
     let mut stops = StopSignals::install().context("listen for stop signals")?;
     let data = match &args.data_dir {
         Some(directory) => directory.clone(),
@@ -133,7 +133,7 @@ async fn serve(args: &DevArgs, mut board: Board) -> anyhow::Result<ExitCode> {
     let demo_key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
     let simulated = fleet::start(args.reliable, LOCAL).context("start the simulated providers")?;
     let fleet::FleetMesh { mut providers, mut models, mut endpoints } = fleet::mesh(&simulated)?;
-    let real = if args.no_real_providers { real::Real::default() } else { real::from_environment() };
+    let real = if args.no_real_providers { real::RealProviders::default() } else { real::from_environment() };
     let announced = real.announced();
     providers.extend(real.providers);
     models.extend(real.models);
@@ -169,14 +169,14 @@ async fn serve(args: &DevArgs, mut board: Board) -> anyhow::Result<ExitCode> {
     if let Some(path) = &args.ready_file {
         addresses.write_ready(path, key.expose(), &certificates.ca_cert_path, &simulated)?;
     }
-    let (began, mut story) = (Instant::now(), Story::default());
+    let (began, mut story) = (Instant::now(), EventLog::default());
     let mut ticks = tokio::time::interval(TICK);
     loop {
         // Losing a branch is safe: signals stay pending, and a lost tick comes again.
         tokio::select! {
             _ = stops.next() => break,
             _ = ticks.tick() => {
-                let pulse = Pulse::of(edge.registry());
+                let pulse = EdgeSample::of(edge.registry());
                 let down = simulated.iter().filter(|simulated| simulated.handle.is_down());
                 let lines = story.go_on(began.elapsed(), &pulse, down.map(|simulated| simulated.vendor.slug.to_owned()).collect());
                 board.show(lines, &pulse)?;

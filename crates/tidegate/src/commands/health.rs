@@ -122,7 +122,7 @@ fn render(table: &Value) -> String {
         let (endpoint, field, edges) = (text("endpoint"), text("field"), &refusal["edges"]);
         head.push_str(&format!("\n{endpoint} refuses `{field}` to {edges} edges: {what} (docs/models.md)"));
     }
-    for forced in super::force::sentences(table) {
+    for forced in super::overrides::sentences(table) {
         head.push_str(&format!("\n{forced}"));
     }
     if table["rows"].as_array().is_none_or(Vec::is_empty) {

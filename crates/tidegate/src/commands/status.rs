@@ -144,7 +144,7 @@ impl Edge {
             let what = avoided(*left_out);
             format!("  {endpoint} refuses `{field}`: {what} for another {} h (docs/models.md)", seconds_left.div_ceil(3600))
         }));
-        lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::force::sentence(forced))));
+        lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         if !self.ledger.journal {
             lines.push("  no journal: what was used is forgotten when this edge ends (`ledger.directory`)".to_owned());
         }

@@ -85,10 +85,10 @@ fn encoded(text: &str) -> String {
 
 /// Rows of all edges. Rows with the same period and names are added up.
 #[derive(Default)]
-struct Rows(BTreeMap<Vec<String>, Counted>);
+struct Rows(BTreeMap<Vec<String>, Totals>);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Counted {
+struct Totals {
     counts: [u64; COUNTS.len()],
     amounts: [Money; AMOUNTS.len()],
 }
@@ -121,7 +121,7 @@ impl Rows {
 
     /// The rows as texts. The last row is the sum, and its names are empty.
     fn texts(&self, args: &UsageArgs) -> Vec<Vec<String>> {
-        let cells = |key: &[String], counted: &Counted| -> Vec<String> {
+        let cells = |key: &[String], counted: &Totals| -> Vec<String> {
             let skipped = usize::from(args.period == UsagePeriod::All);
             let shown = key.iter().skip(skipped).map(|text| match args.period {
                 UsagePeriod::Day => text.strip_suffix("T00:00:00.000Z").unwrap_or(text).to_owned(),
@@ -162,7 +162,7 @@ impl Rows {
         if self.0.is_empty() {
             return "Nothing was used in this time.\n".to_owned();
         }
-        let mut total = Counted::default();
+        let mut total = Totals::default();
         for counted in self.0.values() {
             total.add(counted);
         }
@@ -191,7 +191,7 @@ impl Rows {
     }
 }
 
-impl Counted {
+impl Totals {
     fn add(&mut self, other: &Self) {
         for (sum, more) in self.counts.iter_mut().zip(other.counts) {
             *sum = sum.saturating_add(more);

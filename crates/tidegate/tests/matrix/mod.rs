@@ -1,4 +1,4 @@
-//! What callers ask for, at every model of the shipped catalogue, with providers as strict as the real ones.
+//! What callers ask for, at every model of the shipped catalog, with providers as strict as the real ones.
 //!
 //! `cargo matrix` runs all of it and prints a table; here runs one case of each kind.
 
@@ -22,8 +22,8 @@ struct Stage {
 impl Stage {
     fn set() -> Self {
         let shown = Command::new(env!("CARGO_BIN_EXE_tidegate")).args(["catalog", "show"]).output().unwrap();
-        let catalogue = String::from_utf8(shown.stdout).unwrap();
-        let providers = catalogue.lines().filter_map(|line| line.trim_start_matches([' ', '-']).strip_prefix("provider: "));
+        let catalog = String::from_utf8(shown.stdout).unwrap();
+        let providers = catalog.lines().filter_map(|line| line.trim_start_matches([' ', '-']).strip_prefix("provider: "));
         let fleet = Fleet::start(providers.map(str::to_owned).collect::<BTreeSet<String>>());
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tidegate.yaml");

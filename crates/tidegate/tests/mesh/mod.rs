@@ -125,7 +125,7 @@ pub(crate) fn leader(mesh: &Mesh) -> usize {
 
 /// Steady requests at edges until told to stop. Every answer that is not 200 is kept.
 #[derive(Default)]
-pub(crate) struct Steady {
+pub(crate) struct SteadyLoad {
     /// Between two requests at an edge.
     pause: Duration,
     stop: AtomicBool,
@@ -133,11 +133,11 @@ pub(crate) struct Steady {
     failed: Mutex<Vec<(String, Raw)>>,
 }
 
-impl Steady {
+impl SteadyLoad {
     /// Sends requests at these edges while `work` runs; then no request may have failed.
     #[track_caller]
     pub(crate) fn during<T>(mesh: &Mesh, edges: &[&str], pause: Duration, work: impl FnOnce() -> T) -> (T, usize) {
-        let steady = Steady { pause, ..Steady::default() };
+        let steady = SteadyLoad { pause, ..SteadyLoad::default() };
         let result = std::thread::scope(|scope| {
             for edge in edges {
                 scope.spawn(|| steady.callers(mesh, edge));

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tidegate_provider_sim::Fault;
 use tidegate_testkit::processes::{MODEL, until};
 
-use super::mesh::{Mesh, PAUSE, Steady, mesh, seconds};
+use super::mesh::{Mesh, PAUSE, SteadyLoad, mesh, seconds};
 
 const EDGES: [&str; 2] = ["edge-eu-1", "edge-eu-2"];
 /// Figures of five minutes hold whole minutes of Unix time.
@@ -16,7 +16,7 @@ const NOTICED: f64 = 6.0;
 /// From the return of an endpoint until a request has found out: six seconds and half a minute are the 62 % and the 50 % of two minutes in five.
 const FOUND: f64 = 30.0;
 /// How long after a minute its figures may come.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// When the outage begins and how long it lasts.
 struct Plan {
@@ -48,7 +48,7 @@ fn two_minutes_down_of_five_are_sixty_percent() {
 fn hold(plan: &Plan) {
     let Some(mesh) = mesh(&EDGES) else { return };
     let sim = mesh.sim("eu", "near");
-    let (bounds, served) = Steady::during(&mesh, &EDGES, PAUSE, || {
+    let (bounds, served) = SteadyLoad::during(&mesh, &EDGES, PAUSE, || {
         until("both edges to know a working provider", || {
             EDGES.iter().all(|edge| mesh.metric(edge, "tidegate_provider_up", "near") == Some(1.0))
         });
@@ -77,7 +77,7 @@ fn hold(plan: &Plan) {
                 println!("told {} after the minute: {uptimes:?}", seconds(asked.elapsed()));
                 break;
             }
-            assert!(asked.elapsed() < PATIENCE, "not one number in {bounds:?}: {uptimes:?}");
+            assert!(asked.elapsed() < TIMEOUT, "not one number in {bounds:?}: {uptimes:?}");
             std::thread::sleep(Duration::from_millis(200));
         }
         bounds

@@ -3,7 +3,7 @@
 //! Five vendors host the same few models at different prices, speeds and reliabilities. One of them goes down and comes back like the
 //! tide, so that failing over can be watched without breaking anything.
 
-mod declared;
+mod config_file;
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, Si
 use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
 use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
 
-pub(super) use declared::{CREDENTIAL, declared};
+pub(super) use config_file::{CREDENTIAL, declared};
 
 /// A running simulated provider.
 pub(super) struct Simulated {

@@ -25,7 +25,7 @@ use tokio::runtime::Runtime;
 
 use self::files::{MOST_EDGES, PORTS, Plan, PlannedEdge, REGIONS};
 use self::processes::{Processes, last_words, log_of};
-use self::watch::{Story, Watch};
+use self::watch::{Timeline, Watch};
 use super::traffic::Traffic;
 use super::{DEFAULT_MODEL, MOST_TRAFFIC, control, fleet, log_config, user_data, write_private};
 use crate::admin_client::ControlPlane;
@@ -79,12 +79,12 @@ pub(super) fn run(args: &MeshArgs, global: &Global, output: &mut Output) -> anyh
         .build()
         .context("start the runtime")?;
     let _inside = runtime.enter();
-    let patience = StoppableWait { stops: StopSignals::install().context("listen for stop signals")?, runtime: &runtime };
+    let waiter = StoppableWait { stops: StopSignals::install().context("listen for stop signals")?, runtime: &runtime };
     let plan = Plan { folder, port: args.port, edges: args.edges };
-    let mut mesh = Mesh { plan, processes: Processes::new()?, patience, story: Story::new() };
+    let mut mesh = Mesh { plan, processes: Processes::new()?, waiter, story: Timeline::new() };
     let Err(error) = mesh.live(args, output);
     // Ctrl-C also ends the command that is just running. That is no failure.
-    let stopped = error.is::<Stopped>() || mesh.patience.pause(Duration::ZERO).is_err();
+    let stopped = error.is::<Stopped>() || mesh.waiter.pause(Duration::ZERO).is_err();
     output.note("stopping");
     mesh.processes.stop();
     if stopped { Ok(ExitCode::SUCCESS) } else { Err(error) }
@@ -94,8 +94,8 @@ pub(super) fn run(args: &MeshArgs, global: &Global, output: &mut Output) -> anyh
 struct Mesh<'a> {
     plan: Plan,
     processes: Processes,
-    patience: StoppableWait<'a>,
-    story: Story,
+    waiter: StoppableWait<'a>,
+    story: Timeline,
 }
 
 /// A stop signal came.
@@ -155,7 +155,7 @@ impl Mesh<'_> {
         };
         let ended = self.watch();
         for caller in callers {
-            self.patience.runtime.block_on(caller.stop());
+            self.waiter.runtime.block_on(caller.stop());
         }
         ended
     }
@@ -247,10 +247,10 @@ impl Mesh<'_> {
                     log.display()
                 );
             }
-            if since.elapsed() > PATIENCE {
-                bail!("waited {} s in vain until {what}; the logs are in {}", PATIENCE.as_secs(), self.plan.folder.display());
+            if since.elapsed() > START_TIMEOUT {
+                bail!("waited {} s in vain until {what}; the logs are in {}", START_TIMEOUT.as_secs(), self.plan.folder.display());
             }
-            self.patience.pause(LOOK)?;
+            self.waiter.pause(LOOK)?;
         }
         Ok(())
     }
@@ -276,7 +276,7 @@ impl Mesh<'_> {
                     file.display()
                 ));
             }
-            self.patience.pause(LOOK)?;
+            self.waiter.pause(LOOK)?;
         }
     }
 
@@ -317,6 +317,6 @@ impl Mesh<'_> {
 }
 
 /// Longest wait for one step; far above what any step takes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two looks at what is waited for.
 const LOOK: Duration = Duration::from_millis(100);

@@ -8,23 +8,23 @@ use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, Provi
 
 /// What the environment switches on.
 #[derive(Default)]
-pub(super) struct Real {
+pub(super) struct RealProviders {
     pub(super) providers: Vec<ProviderConfig>,
     pub(super) models: Vec<ModelConfig>,
     pub(super) endpoints: Vec<EndpointConfig>,
     announced: Vec<(String, String)>,
 }
 
-impl Real {
+impl RealProviders {
     /// Slugs of the providers with the variable that switched each on.
     pub(super) fn announced(&self) -> Vec<(String, String)> {
         self.announced.clone()
     }
 }
 
-/// Looks for keys and takes the shipped catalogue of their providers.
-pub(super) fn from_environment() -> Real {
-    let mut real = Real::default();
+/// Looks for keys and takes the shipped catalog of their providers.
+pub(super) fn from_environment() -> RealProviders {
+    let mut real = RealProviders::default();
     let shipped = catalog::shipped();
     // Some variables are set for other reasons, such as GITHUB_TOKEN: a provider without a model to offer is left alone.
     let offers = |slug: &str| shipped.endpoints.iter().any(|endpoint| endpoint.provider == slug);

@@ -13,7 +13,7 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, Layer};
 
 use super::fleet::VENDORS;
-use super::pulse::Pulse;
+use super::sample::EdgeSample;
 
 /// What the first screen says.
 pub(super) struct Welcome<'a> {
@@ -61,7 +61,7 @@ pub(super) fn welcome(welcome: &Welcome<'_>) -> io::Result<()> {
 
 /// The newest lines of the story and the counts. On a terminal they keep their place, so that key and commands stay in sight; elsewhere each
 /// line of the story is written once.
-pub(super) struct Board {
+pub(super) struct LiveView {
     in_place: bool,
     story: VecDeque<String>,
     /// The lines that are on the terminal now.
@@ -70,13 +70,13 @@ pub(super) struct Board {
     interrupted: Arc<AtomicBool>,
 }
 
-impl Board {
+impl LiveView {
     pub(super) fn new(plain: bool, interrupted: Arc<AtomicBool>) -> Self {
         Self { in_place: !plain && io::stdout().is_terminal(), story: VecDeque::new(), drawn: Vec::new(), interrupted }
     }
 
     /// Adds lines to the story and shows where things stand.
-    pub(super) fn show(&mut self, lines: Vec<String>, pulse: &Pulse) -> io::Result<()> {
+    pub(super) fn show(&mut self, lines: Vec<String>, pulse: &EdgeSample) -> io::Result<()> {
         let mut out = io::stdout().lock();
         if !self.in_place {
             for line in lines {

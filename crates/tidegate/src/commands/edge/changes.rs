@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use super::outline::{Meaning, Meanings, Outline};
+use super::outline::{EntryDigest, EntryDigests, Outline};
 use crate::price_jump::PriceJump;
 
 /// Differences between two configurations.
@@ -97,8 +97,8 @@ fn shortened(names: &[String]) -> String {
 }
 
 impl Delta {
-    fn between(old: &Meanings, new: &Meanings) -> Delta {
-        let names = |from: &Meanings, is_meant: &dyn Fn(&str, &Meaning) -> bool| -> Vec<String> {
+    fn between(old: &EntryDigests, new: &EntryDigests) -> Delta {
+        let names = |from: &EntryDigests, is_meant: &dyn Fn(&str, &EntryDigest) -> bool| -> Vec<String> {
             from.iter().filter(|(name, meaning)| is_meant(name, meaning)).map(|(name, _)| name.to_string()).collect()
         };
         Delta {
@@ -109,7 +109,7 @@ impl Delta {
     }
 }
 
-fn price_jumps(old: &Meanings, new: &Meanings) -> Vec<String> {
+fn price_jumps(old: &EntryDigests, new: &EntryDigests) -> Vec<String> {
     let mut jumps = Vec::new();
     for (endpoint, after) in new {
         let Some(before) = old.get(endpoint) else { continue };

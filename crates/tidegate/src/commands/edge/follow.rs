@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use prost::Message;
 use secrecy::SecretString;
-use tidegate_config::lower::{Agreed, ControlFiles, agreed, key_policy};
+use tidegate_config::lower::{CompileOptions, ControlFiles, compile_resources, key_policy};
 use tidegate_edge::Services;
 use tidegate_edge::config::KeyPolicy;
 use tidegate_edge::control_link::{Compile, ControlServices, ReadPolicy};
@@ -17,7 +17,7 @@ use tidegate_runtime::sealing::{Binding, KekStore, Sealed};
 use tidegate_runtime::{Clock, Tasks};
 
 /// What an edge needs to follow the control plane.
-pub(super) struct Followed {
+pub(super) struct ControlLinkSetup {
     pub(super) services: ControlServices,
     /// Reloaded at once when SIGHUP asks for it.
     pub(super) identity: Option<Arc<Identity>>,
@@ -30,14 +30,14 @@ pub(super) fn services(
     pepper: Option<SecretString>,
     services: &Services,
     tasks: &Tasks,
-) -> anyhow::Result<Followed> {
+) -> anyhow::Result<ControlLinkSetup> {
     let keyring = match &files.kek {
         Some(source) => Some(Arc::new(KekStore::open(source.clone()).context("read the keys that open sealed credentials")?)),
         None => None,
     };
     let (dial, identity) = dial(files, services, tasks)?;
     let services = ControlServices { dial, compile: compile(keyring, region.to_owned(), pepper), read_policy: read_policy() };
-    Ok(Followed { services, identity })
+    Ok(ControlLinkSetup { services, identity })
 }
 
 type Dialing = (Arc<dyn Dial>, Option<Arc<Identity>>);
@@ -55,7 +55,10 @@ fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Res
 fn compile(keyring: Option<Arc<KekStore>>, region: String, pepper: Option<SecretString>) -> Compile {
     Arc::new(move |cluster: &str, resources: &ResourceMap| {
         let open = |provider: &str, credential: &str| opened(keyring.as_deref(), cluster, resources, provider, credential);
-        agreed(resources.iter(), Agreed { revision: 0, region: Some(&region), open: Some(&open), pepper: pepper.clone() })
+        compile_resources(
+            resources.iter(),
+            CompileOptions { revision: 0, region: Some(&region), open: Some(&open), pepper: pepper.clone() },
+        )
     })
 }
 

@@ -22,7 +22,7 @@ pub(super) struct Outline {
 /// The part that a reload replaces.
 pub(super) struct MeshOutline {
     /// Sections of named entries.
-    pub(super) sections: [(&'static str, Meanings); 7],
+    pub(super) sections: [(&'static str, EntryDigests); 7],
     /// Sections that are one value each.
     pub(super) whole: [(&'static str, Hash); 3],
     /// The keys that are served, by the digest of each.
@@ -30,11 +30,11 @@ pub(super) struct MeshOutline {
 }
 
 /// The entries of a section by name.
-pub(super) type Meanings = BTreeMap<Box<str>, Meaning>;
+pub(super) type EntryDigests = BTreeMap<Box<str>, EntryDigest>;
 
 /// What is compared of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Meaning {
+pub(super) struct EntryDigest {
     digest: Hash,
     /// Prices of an endpoint for prompt and completion. Zero for everything else.
     pub(super) prices: [Rate; 2],
@@ -50,7 +50,7 @@ impl MeshOutline {
     pub(super) fn of(mesh: &MeshConfig) -> MeshOutline {
         let endpoints = mesh.endpoints.iter().map(|endpoint| {
             let prices = [endpoint.prices.prompt, endpoint.prices.completion];
-            (endpoint.name.as_str().into(), Meaning { digest: hash(format_args!("{endpoint:?}")), prices })
+            (endpoint.name.as_str().into(), EntryDigest { digest: hash(format_args!("{endpoint:?}")), prices })
         });
         let pepper = mesh.keys_pepper.as_ref().map_or("", |pepper| pepper.expose_secret());
         MeshOutline {
@@ -72,16 +72,16 @@ impl MeshOutline {
         }
     }
 
-    pub(super) fn endpoints(&self) -> &Meanings {
+    pub(super) fn endpoints(&self) -> &EntryDigests {
         self.section(ENDPOINTS)
     }
 
     /// All keys, also those that are disabled.
-    pub(super) fn declared_keys(&self) -> &Meanings {
+    pub(super) fn declared_keys(&self) -> &EntryDigests {
         self.section(KEYS)
     }
 
-    fn section(&self, name: &str) -> &Meanings {
+    fn section(&self, name: &str) -> &EntryDigests {
         let section = self.sections.iter().find(|(section, _)| *section == name);
         section.map(|(_, meanings)| meanings).expect("`of` makes every section that is asked for above")
     }
@@ -97,13 +97,13 @@ const ENDPOINTS: &str = "endpoints";
 const KEYS: &str = "keys";
 const PEPPER: &str = "keys_pepper";
 
-fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &String) -> Meanings {
-    let meaning = |entry: &T| Meaning { digest: hash(format_args!("{entry:?}")), prices: [Rate::ZERO; 2] };
+fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &String) -> EntryDigests {
+    let meaning = |entry: &T| EntryDigest { digest: hash(format_args!("{entry:?}")), prices: [Rate::ZERO; 2] };
     entries.iter().map(|entry| (name(entry).as_str().into(), meaning(entry))).collect()
 }
 
 /// Debug output hides secrets, so their digest is added to it: a rotated credential is a change.
-fn meaning_of(provider: &ProviderConfig) -> Meaning {
+fn meaning_of(provider: &ProviderConfig) -> EntryDigest {
     let mut secrets = Hasher::new();
     for credential in &provider.credentials {
         let secret = credential.secret.as_ref().map(ExposeSecret::expose_secret).unwrap_or_default();
@@ -113,7 +113,7 @@ fn meaning_of(provider: &ProviderConfig) -> Meaning {
     let headers: BTreeMap<_, _> = provider.info.extra_headers.iter().collect();
     let mut plain = provider.clone();
     plain.info.extra_headers.clear();
-    Meaning { digest: hash(format_args!("{plain:?} {headers:?} {}", secrets.finalize())), prices: [Rate::ZERO; 2] }
+    EntryDigest { digest: hash(format_args!("{plain:?} {headers:?} {}", secrets.finalize())), prices: [Rate::ZERO; 2] }
 }
 
 /// Hashes a text while it is written: the whole texts of a large mesh would take hundreds of megabytes.

@@ -20,7 +20,7 @@ pub(super) struct Watch {
 struct Watched {
     path: PathBuf,
     /// What the cheap look saw; `None` when the file could not be looked at.
-    look: Option<Look>,
+    look: Option<FileStamp>,
     /// How many more looks must see the same before the content is read; 0 when it was read.
     unsettled: u32,
     /// BLAKE3 of the content when it was last read.
@@ -29,7 +29,7 @@ struct Watched {
 
 /// What a file system says without reading the file. Symlinks are followed, so that a swapped link shows.
 #[derive(Debug, PartialEq, Eq)]
-struct Look {
+struct FileStamp {
     target: PathBuf,
     modified: Option<SystemTime>,
     length: u64,
@@ -77,14 +77,14 @@ impl Watch {
 
 impl Watched {
     fn new(path: PathBuf) -> Watched {
-        let look = Look::at(&path).ok();
+        let look = FileStamp::at(&path).ok();
         let digest = digest_of(&path);
         Watched { path, look, unsettled: 0, digest }
     }
 
     /// Whether the file has stopped changing and its content differs from when it was last read.
     fn look(&mut self) -> bool {
-        let look = Look::at(&self.path).ok();
+        let look = FileStamp::at(&self.path).ok();
         if look.is_none() {
             // A file that is gone for a moment is being replaced: its next content counts. A file that stays away does not hold up the others.
             (self.look, self.unsettled) = (None, 0);
@@ -108,11 +108,11 @@ impl Watched {
     }
 }
 
-impl Look {
-    fn at(path: &Path) -> io::Result<Look> {
+impl FileStamp {
+    fn at(path: &Path) -> io::Result<FileStamp> {
         let target = path.canonicalize()?;
         let metadata = target.metadata()?;
-        Ok(Look { modified: metadata.modified().ok(), length: metadata.len(), target })
+        Ok(FileStamp { modified: metadata.modified().ok(), length: metadata.len(), target })
     }
 }
 

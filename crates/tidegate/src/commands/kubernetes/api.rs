@@ -33,18 +33,18 @@ pub(super) struct Secret {
 }
 
 impl ApiServer {
-    /// The server that the arguments name, or that of the pod's own cluster. `patience` is for each call.
-    pub(super) fn of(cluster: &Cluster, patience: Duration) -> anyhow::Result<ApiServer> {
+    /// The server that the arguments name, or that of the pod's own cluster. `timeout` is for each call.
+    pub(super) fn of(cluster: &Cluster, timeout: Duration) -> anyhow::Result<ApiServer> {
         let namespace = cluster.namespace.clone();
         if let Some(url) = &cluster.api {
-            return Ok(ApiServer { server: Server::new(url, Trust::System, patience)?, token: None, namespace });
+            return Ok(ApiServer { server: Server::new(url, Trust::System, timeout)?, token: None, namespace });
         }
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let (Some(host), Some(port)) = (variable("KUBERNETES_SERVICE_HOST"), variable("KUBERNETES_SERVICE_PORT")) else {
             bail!("this is no pod of a Kubernetes cluster: run `kubectl proxy` and give `--api http://127.0.0.1:8001`");
         };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let server = Server::new(&format!("https://{host}:{port}"), Trust::Only(&Path::new(ACCOUNT).join("ca.crt")), patience)?;
+        let server = Server::new(&format!("https://{host}:{port}"), Trust::Only(&Path::new(ACCOUNT).join("ca.crt")), timeout)?;
         Ok(ApiServer { server, token: Some(Path::new(ACCOUNT).join("token")), namespace })
     }
 

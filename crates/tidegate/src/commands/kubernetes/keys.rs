@@ -39,7 +39,7 @@ pub(crate) struct KeysArgs {
 /// A key as it is declared.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Declared {
+struct KeySpec {
     organisation: String,
     workspace: String,
     policy: Option<Value>,
@@ -47,7 +47,7 @@ struct Declared {
 
 pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let text = std::fs::read_to_string(&args.file).with_context(|| format!("read {}", args.file.display()))?;
-    let keys: BTreeMap<String, Option<Declared>> =
+    let keys: BTreeMap<String, Option<KeySpec>> =
         serde_json::from_str(&text).with_context(|| format!("{} is not a file of keys", args.file.display()))?;
     let (server, control) = (ApiServer::of(&args.cluster, CALL)?, AdminClient::new(&args.plane)?);
     for (name, declared) in keys {
@@ -55,7 +55,7 @@ pub(super) fn run(args: &KeysArgs, output: &mut Output) -> anyhow::Result<ExitCo
         if server.secret(&secret)?.is_some() {
             continue;
         }
-        let Declared { organisation, workspace, policy } = declared.unwrap_or_default();
+        let KeySpec { organisation, workspace, policy } = declared.unwrap_or_default();
         let reason = args.reason.or(format!("tidegate kubernetes keys: {name}"));
         let body = json!({ "name": name, "organisation": organisation, "workspace": workspace, "policy": policy, "reason": reason });
         let answer = control.send_json(Method::POST, "/keys", &body)?;

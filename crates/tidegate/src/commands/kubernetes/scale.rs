@@ -24,7 +24,7 @@ fn asked(pod: &str) -> anyhow::Result<bool> {
     let ordinal = ordinal.parse().context("POD_NAME does not end with the number of a pod")?;
     let namespace = std::fs::read_to_string(Path::new(ACCOUNT).join("namespace")).context("read the namespace of the pod")?;
     let cluster = Cluster { namespace: namespace.trim().to_owned(), name: name.to_owned(), api: None };
-    Ok(has_no_place(ordinal, &ApiServer::of(&cluster, PATIENCE)?.stateful_set(name)?))
+    Ok(has_no_place(ordinal, &ApiServer::of(&cluster, TIMEOUT)?.stateful_set(name)?))
 }
 
 /// Whether a StatefulSet has become too small for the pod of this number. A StatefulSet that has no replicas or is deleted means that the whole
@@ -37,7 +37,7 @@ fn has_no_place(ordinal: u64, set: &Value) -> bool {
 }
 
 /// Longest wait for the API server, which behind a network policy does not answer at all. It is only a part of the pod's grace period.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {

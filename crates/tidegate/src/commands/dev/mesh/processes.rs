@@ -22,7 +22,7 @@ struct Process {
 }
 
 /// A process that has ended by itself.
-pub(super) struct Ended {
+pub(super) struct ExitedProcess {
     pub(super) name: String,
     pub(super) status: ExitStatus,
 }
@@ -58,11 +58,11 @@ impl Processes {
     }
 
     /// The processes that have ended since the last call.
-    pub(super) fn ended(&mut self) -> Vec<Ended> {
+    pub(super) fn ended(&mut self) -> Vec<ExitedProcess> {
         let mut ended = Vec::new();
         self.running.retain_mut(|process| match process.child.try_wait() {
             Ok(Some(status)) => {
-                ended.push(Ended { name: process.name.clone(), status });
+                ended.push(ExitedProcess { name: process.name.clone(), status });
                 false
             }
             Ok(None) | Err(_) => true,
@@ -78,7 +78,7 @@ impl Processes {
             }
         }
         let asked = Instant::now();
-        while !self.running.is_empty() && asked.elapsed() < PATIENCE {
+        while !self.running.is_empty() && asked.elapsed() < STOP_TIMEOUT {
             self.ended();
             std::thread::sleep(LOOK);
         }
@@ -114,7 +114,7 @@ pub(super) fn last_words(folder: &Path, name: &str) -> String {
 }
 
 /// Longest wait for processes to stop. A drained edge takes less; the last of three control nodes would wait for a successor that does not exist.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
 /// Bytes read from the end of a log: more than the longest line.
 const LAST_WORDS: u64 = 4096;

@@ -10,17 +10,17 @@ use serde_json::Value;
 use tidegate_runtime::ops::{OpsRequest, OpsRoute};
 
 use crate::admin_client::{AdminClient, ControlPlane};
-use crate::commands::dev::story;
+use crate::commands::dev::events;
 
 /// Lines with the seconds since a provider was last told to fail or to work.
 #[derive(Clone)]
-pub(super) struct Story {
+pub(super) struct Timeline {
     began: Instant,
     /// When a provider was last told to fail or to work, in milliseconds after `began`.
     last_line: Arc<AtomicU64>,
 }
 
-impl Story {
+impl Timeline {
     pub(super) fn new() -> Self {
         Self { began: Instant::now(), last_line: Arc::default() }
     }
@@ -32,7 +32,7 @@ impl Story {
     pub(super) fn tell(&self, text: &str) {
         let since = Duration::from_millis(self.millis().saturating_sub(self.last_line.load(Ordering::Relaxed)));
         // When nobody reads the output any more, nothing important is lost.
-        let _ = writeln!(std::io::stdout(), "{}", story::line(since, text));
+        let _ = writeln!(std::io::stdout(), "{}", events::line(since, text));
     }
 
     /// The same route, but every change of a provider starts the count of seconds anew.
@@ -71,7 +71,7 @@ impl Watch {
     }
 
     /// Prints what has changed since the last look. For a node that does not answer, nothing has changed.
-    pub(super) fn look(&mut self, story: &Story) {
+    pub(super) fn look(&mut self, story: &Timeline) {
         for Observer { region: observer, client, unwell } in &mut self.observers {
             let Ok(table) = client.get("/health") else { continue };
             let now = worst(&table);

@@ -8,7 +8,7 @@ use tidegate_ledger::Rate;
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
 use tokio::runtime::Runtime;
 
-use super::away::{self, ask};
+use super::redis_down::{self, ask};
 use super::{Edge, KEY, agrees, config, free_port, get, json, money, redis, stalled, wait_for};
 
 /// Requests that were paid from what an edge had bought in advance.
@@ -67,7 +67,7 @@ fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_m
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
     let _server = redis(port);
-    let text = |name: &str| away::config(port, sim.addr(), &directory.path().join(name));
+    let text = |name: &str| redis_down::config(port, sim.addr(), &directory.path().join(name));
     let mut killed = edge(directory.path(), "killed", &text("killed"));
     let other = edge(directory.path(), "other", &text("other"));
     let mut charged = 0.0;
@@ -80,7 +80,7 @@ fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_m
     });
     killed.process.kill();
     let counted = used(&other, "budget", "spend_total")[0];
-    assert!(counted > charged && counted <= charged + away::BUDGET / 20.0, "${counted} counted, ${charged} charged");
+    assert!(counted > charged && counted <= charged + redis_down::BUDGET / 20.0, "${counted} counted, ${charged} charged");
 }
 
 #[test]
@@ -103,7 +103,8 @@ fn a_wiped_redis_learns_what_was_spent_and_shuts_credits_until_then() {
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
     let _server = redis(port);
-    let edges = ["one", "two"].map(|name| edge(directory.path(), name, &away::config(port, sim.addr(), &directory.path().join(name))));
+    let edges =
+        ["one", "two"].map(|name| edge(directory.path(), name, &redis_down::config(port, sim.addr(), &directory.path().join(name))));
     let [one, two] = &edges;
     wait_for(|| edges.iter().all(|edge| ask(edge, "prepaid").0 == 200).then_some(()));
     let spent: f64 = edges.iter().map(|edge| ask(edge, "budget").1["usage"]["cost"].as_f64().unwrap()).sum();

@@ -12,7 +12,7 @@ use http::Method;
 use secrecy::ExposeSecret;
 use serde_json::{Value, json};
 use tidegate_config::Environment;
-use tidegate_config::resources::{self, Declared};
+use tidegate_config::resources::{self, ResourceFile};
 use tidegate_config::visible;
 use tidegate_runtime::Clock;
 
@@ -234,14 +234,14 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
     Ok(ExitCode::SUCCESS)
 }
 
-fn read(path: &std::path::Path, output: &mut Output) -> Option<Declared> {
+fn read(path: &std::path::Path, output: &mut Output) -> Option<ResourceFile> {
     let (declared, report) = resources::load(path, &Environment::of_process());
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
     declared
 }
 
-fn change(declared: &Declared) -> Value {
+fn change(declared: &ResourceFile) -> Value {
     let upserts: Vec<Value> = declared
         .resources
         .iter()
@@ -406,7 +406,7 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
         let since = moment(Clock::start().unix_seconds().saturating_sub(seconds));
         output.note(format_args!("edge {name} follows no node since {since} ({seconds} s) and did not say that it stops"));
     }
-    super::force::sentences(&answer).for_each(|forced| output.note(forced));
+    super::overrides::sentences(&answer).for_each(|forced| output.note(forced));
     for node in answer["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         output.note(format_args!("control node {node} did not answer: its edges are not listed"));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::pulse::Pulse;
+use super::sample::EdgeSample;
 
 /// A line of the story: the time since the story last began, and what happened.
 pub(super) fn line(since: Duration, what: &str) -> String {
@@ -12,21 +12,21 @@ pub(super) fn line(since: Duration, what: &str) -> String {
 
 /// What was seen at the last look.
 #[derive(Debug, Default)]
-pub(super) struct Story {
-    before: Pulse,
+pub(super) struct EventLog {
+    before: EdgeSample,
     down: BTreeSet<String>,
     /// Providers that went down or were avoided, and have not answered since.
     missed: BTreeSet<String>,
     /// When a provider last went down, or was avoided for another reason, and what the counters were.
     began: Duration,
-    at_beginning: Pulse,
+    at_beginning: EdgeSample,
     /// The story has told since then that another provider answered after a failed attempt.
     rescue_shown: bool,
 }
 
-impl Story {
+impl EventLog {
     /// Lines about what has changed. `down` are the simulated providers that fail every request now.
-    pub(super) fn go_on(&mut self, now: Duration, pulse: &Pulse, down: BTreeSet<String>) -> Vec<String> {
+    pub(super) fn go_on(&mut self, now: Duration, pulse: &EdgeSample, down: BTreeSet<String>) -> Vec<String> {
         let mut lines = Vec::new();
         for provider in &down - &self.down {
             self.begin(now);
@@ -64,7 +64,7 @@ impl Story {
     }
 
     /// Who answers instead: the two that answered most since the beginning.
-    fn others(&self, provider: &str, pulse: &Pulse) -> String {
+    fn others(&self, provider: &str, pulse: &EdgeSample) -> String {
         let before = |name: &str| self.at_beginning.providers.get(name).map_or(0, |standing| standing.answered);
         let mut others: Vec<(u64, &str)> =
             pulse.providers.iter().map(|(name, standing)| (standing.answered - before(name), name.as_str())).collect();
@@ -80,7 +80,7 @@ impl Story {
 
 #[cfg(test)]
 mod tests {
-    use super::super::pulse::Standing;
+    use super::super::sample::ProviderSample;
     use super::*;
 
     #[test]
@@ -97,11 +97,11 @@ mod tests {
             (24, 99, 5, [33, 55, 11], false, false, Some("    12.00 s  kelp answers again")),
             (25, 109, 5, [43, 55, 11], false, false, None),
         ];
-        let mut story = Story::default();
+        let mut story = EventLog::default();
         for (second, requests, failovers, answered, avoided, down, lines) in looks {
-            let standing = |(name, answered)| (String::from(name), Standing { answered, avoided: avoided && name == "kelp" });
+            let standing = |(name, answered)| (String::from(name), ProviderSample { answered, avoided: avoided && name == "kelp" });
             let providers = ["kelp", "gulf", "salt"].into_iter().zip(answered).map(standing).collect();
-            let pulse = Pulse { requests, failed: 0, failovers, providers };
+            let pulse = EdgeSample { requests, failed: 0, failovers, providers };
             let down = down.then(|| "kelp".to_owned()).into_iter().collect();
             assert_eq!(story.go_on(Duration::from_secs(second), &pulse, down), Vec::from_iter(lines), "after {second} s");
         }

@@ -23,7 +23,7 @@ Examples:
   tidegate drain --list")]
 pub(crate) struct DrainArgs {
     #[command(flatten)]
-    order: Order,
+    order: OverrideRequest,
 }
 
 /// `tidegate pin`.
@@ -40,12 +40,12 @@ Examples:
   tidegate pin --list")]
 pub(crate) struct PinArgs {
     #[command(flatten)]
-    order: Order,
+    order: OverrideRequest,
 }
 
 /// What is meant, where, and for how long.
 #[derive(Debug, Args)]
-struct Order {
+struct OverrideRequest {
     /// What.
     #[arg(value_enum, required_unless_present = "list")]
     kind: Option<Target>,
@@ -99,7 +99,7 @@ pub(super) fn pin(args: &PinArgs, output: &mut Output) -> anyhow::Result<ExitCod
     args.order.run(PIN, output)
 }
 
-impl Order {
+impl OverrideRequest {
     fn run(&self, action: &str, output: &mut Output) -> anyhow::Result<ExitCode> {
         let client = AdminClient::new(&self.plane)?;
         let mut known = client.get("/overrides")?;

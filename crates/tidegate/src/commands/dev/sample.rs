@@ -7,25 +7,25 @@ use prometheus::proto::MetricFamily;
 
 /// What has happened so far, and which providers are avoided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Pulse {
+pub(super) struct EdgeSample {
     pub(super) requests: u64,
     /// Requests that got an answer with a status from 500 on.
     pub(super) failed: u64,
     /// Requests that a later attempt than the first answered.
     pub(super) failovers: u64,
-    pub(super) providers: BTreeMap<String, Standing>,
+    pub(super) providers: BTreeMap<String, ProviderSample>,
 }
 
 /// What the edge's metrics say of a provider.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct ProviderSample {
     /// Attempts that succeeded.
     pub(super) answered: u64,
     /// One of its breakers is not closed.
     pub(super) avoided: bool,
 }
 
-impl Pulse {
+impl EdgeSample {
     /// Reads the counters.
     pub(super) fn of(registry: &Registry) -> Self {
         let mut pulse = Self::default();

@@ -19,7 +19,7 @@ use crate::read::{Environment, read_structure};
 use crate::tree::{Entry, Node, Span, Value};
 
 /// What a compilation needs besides the resources.
-pub struct Agreed<'a> {
+pub struct CompileOptions<'a> {
     /// Revision that the compiled configuration gets.
     pub revision: u64,
     /// Region of the edge: overrides for other regions are left out. `None` leaves out every override.
@@ -34,7 +34,10 @@ pub struct Agreed<'a> {
 ///
 /// # Errors
 /// Everything that is wrong with it.
-pub fn agreed<'r>(resources: impl Iterator<Item = &'r Resource>, options: Agreed<'_>) -> Result<MeshConfig, Vec<Problem>> {
+pub fn compile_resources<'r>(
+    resources: impl Iterator<Item = &'r Resource>,
+    options: CompileOptions<'_>,
+) -> Result<MeshConfig, Vec<Problem>> {
     let mut assembly = Assembly::default();
     let mut overrides = Vec::new();
     for resource in resources {

@@ -8,7 +8,7 @@ use crate::price_jump::PriceJump;
 
 /// A value that differs before and after a change. `None` where there is no value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Changed<'a> {
+pub(super) struct ChangedValue<'a> {
     /// Path of the value, such as `prices.prompt`.
     path: String,
     before: Option<&'a Value>,
@@ -16,13 +16,13 @@ pub(super) struct Changed<'a> {
 }
 
 /// The values in which two bodies differ, in the order of their keys.
-pub(super) fn between<'a>(before: &'a Value, after: &'a Value) -> Vec<Changed<'a>> {
+pub(super) fn between<'a>(before: &'a Value, after: &'a Value) -> Vec<ChangedValue<'a>> {
     let mut changed = Vec::new();
     compare(String::new(), Some(before), Some(after), &mut changed);
     changed
 }
 
-fn compare<'a>(path: String, before: Option<&'a Value>, after: Option<&'a Value>, changed: &mut Vec<Changed<'a>>) {
+fn compare<'a>(path: String, before: Option<&'a Value>, after: Option<&'a Value>, changed: &mut Vec<ChangedValue<'a>>) {
     let below = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
     match (before, after) {
         (Some(before), Some(after)) if before == after => {}
@@ -40,11 +40,11 @@ fn compare<'a>(path: String, before: Option<&'a Value>, after: Option<&'a Value>
                 compare(format!("{path}[{index}]"), before.get(index), after.get(index), changed);
             }
         }
-        _ => changed.push(Changed { path, before, after }),
+        _ => changed.push(ChangedValue { path, before, after }),
     }
 }
 
-impl Changed<'_> {
+impl ChangedValue<'_> {
     /// One line; values longer than `longest` characters are cut.
     pub(super) fn line(&self, longest: usize) -> String {
         let shown = |value: Option<&Value>| {
