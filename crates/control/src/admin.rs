@@ -1,11 +1,8 @@
-//! The admin API: HTTP and JSON over what the cluster has agreed on.
+//! The admin API of a control node: HTTP and JSON over the replicated state. `routes.rs` lists the routes.
 //!
-//! Any node answers. Reads are linearizable unless the caller asks for what this node has (`stale=true`); writes go to the leader and answer with
-//! their revision. The caller is known by certificate or token, and the audit log has the caller and the reason of every change.
+//! Any node serves it. Reads are linearizable unless the caller passes `stale=true`. Writes go to the leader and return their revision. The
+//! audit log has the caller and the reason of every change.
 
-mod access;
-mod answer;
-mod call;
 mod cluster;
 mod credentials;
 mod declared;
@@ -15,30 +12,33 @@ mod keys;
 mod management;
 mod openapi;
 mod overrides;
+mod request;
 mod rollouts;
 mod routes;
-mod serve;
 mod status;
 #[cfg(test)]
 mod tests;
+mod views;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use axum::middleware::map_response;
+use axum::response::Response;
 use secrecy::SecretString;
+use tidegate_admin::{AdminError, Limits};
 use tidegate_proto::Problem;
 use tidegate_proto::v1::{Applied, Command, Resource, command};
+use tidegate_runtime::mesh::Accept;
 use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::{Clock, Tasks};
 use tokio::time::timeout;
 
-pub use access::{Access, Certificate, Role, Token};
 pub use history::audit_entry;
 pub use openapi::document as openapi_document;
-pub use serve::serve;
+pub use tidegate_admin::{Access, Certificate, Role, Token};
 
-use call::Call;
-use error::AdminError;
+use request::{Consistency, WriteContext};
 
 use crate::edges::Edges;
 use crate::fleet::FleetService;
@@ -48,7 +48,7 @@ use crate::relay::Peers;
 use crate::state::State;
 
 /// Longest wait until this node has applied the index in `x-min-index`.
-const MIN_INDEX_PATIENCE: Duration = Duration::from_secs(2);
+const MIN_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Says whether a set of declared resources can be used, and everything that is wrong with it. This crate does not know what is in them.
 pub type Validate = Arc<dyn Fn(&[Resource]) -> Result<(), Vec<Problem>> + Send + Sync>;
@@ -94,6 +94,18 @@ pub struct Admin {
     parts: Arc<AdminParts>,
 }
 
+/// Serves until the admin's tasks are asked to stop or the listener is closed.
+pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
+    let AdminParts { access, published, tasks, .. } = &*admin.parts;
+    let published = published.clone();
+    let add_index = move |mut response: Response| {
+        response.headers_mut().insert("x-index", published.load().applied().into());
+        std::future::ready(response)
+    };
+    let router = routes::all().with_state(admin.clone()).into_router(access.clone()).layer(map_response(add_index));
+    tidegate_admin::serve(router, listener, Limits::ADMIN, tasks.clone()).await;
+}
+
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
@@ -101,9 +113,9 @@ impl Admin {
     }
 
     /// The state that a read may answer from.
-    async fn read(&self, call: &Call) -> Result<Arc<State>, AdminError> {
-        if let Some(index) = call.min_index()?
-            && timeout(MIN_INDEX_PATIENCE, self.parts.published.reached(index)).await.is_err()
+    async fn read(&self, consistency: Consistency) -> Result<Arc<State>, AdminError> {
+        if let Some(index) = consistency.min_index
+            && timeout(MIN_INDEX_TIMEOUT, self.parts.published.reached(index)).await.is_err()
         {
             let has = self.parts.published.load().applied();
             return Err(AdminError::unavailable(
@@ -112,7 +124,7 @@ impl Admin {
             ));
         }
         let agreement = self.parts.proposer.agreement();
-        if !call.flag("stale")?
+        if !consistency.stale
             && let Err(error) = agreement.read_barrier().await
         {
             let status = agreement.status();
@@ -126,16 +138,16 @@ impl Admin {
     }
 
     /// Gets a command agreed on in the caller's name.
-    async fn write(&self, call: &Call, body: command::Body) -> Result<Applied, SubmitError> {
-        self.parts.proposer.submit(self.command(call, body)).await
+    async fn write(&self, context: &WriteContext, body: command::Body) -> Result<Applied, SubmitError> {
+        self.parts.proposer.submit(self.command(context, body)).await
     }
 
-    fn command(&self, call: &Call, body: command::Body) -> Command {
+    fn command(&self, context: &WriteContext, body: command::Body) -> Command {
         Command {
-            actor: call.principal.name.clone(),
-            reason: call.reason.clone(),
-            request_id: call.request_id.clone(),
-            request_digest: call.digest.clone(),
+            actor: context.principal.name.clone(),
+            reason: context.reason.clone(),
+            request_id: context.request_id.clone(),
+            request_digest: context.digest.clone(),
             body: Some(body),
             ..Command::default()
         }

@@ -134,7 +134,7 @@ impl Node {
             peers: Arc::clone(&peers),
             edges: edges.clone(),
             fleet: Arc::clone(&fleet),
-            access: config.access.clone(),
+            access: config.access.clone().advertised_as(&config.admin_address),
             validate,
             validate_policy,
             keyring: config.keyring.clone(),

@@ -72,12 +72,12 @@ async fn start(config: ControlConfig) -> Node {
 }
 
 async fn send(address: SocketAddr, method: Method, path: &str, body: Bytes) -> (StatusCode, Bytes) {
-    let request = Request::builder().method(method).uri(format!("/admin/v1{path}")).header("host", "control").header("x-reason", "test");
+    let request = Request::builder().method(method).uri(format!("/admin/v1{path}")).header("host", "localhost").header("x-reason", "test");
     exchange(address, request.body(Full::new(body)).unwrap()).await
 }
 
 async fn get(address: SocketAddr, path: &str) -> (StatusCode, Bytes) {
-    exchange(address, Request::get(path).header("host", "control").body(Full::default()).unwrap()).await
+    exchange(address, Request::get(path).header("host", "localhost").body(Full::default()).unwrap()).await
 }
 
 async fn exchange(address: SocketAddr, request: Request<Full<Bytes>>) -> (StatusCode, Bytes) {

@@ -2,63 +2,75 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::StatusCode;
 use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use tidegate_admin::{AdminError, Download, Json, Query, Result};
 use tidegate_consensus::{BackupError, Consensus, InitError};
 use tidegate_proto::v1::{ClusterChange, Note, ReplaceMember, cluster_change, cluster_changed, command};
 use tokio::time::timeout;
 
 use super::Admin;
-use super::answer::{Answer, Content, Result, ok};
-use super::call::Call;
-use super::error::AdminError;
+use super::request::{BackupFile, Write, WriteContext};
 use crate::relay::change_here;
 
+#[derive(Serialize, JsonSchema)]
+pub(super) struct MemberChanged {
+    node_id: u64,
+    /// Whether the change is in the audit log.
+    audited: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Membership {
+    cluster_id: String,
+    node_id: u64,
+    /// Whether the change is in the audit log.
+    audited: bool,
+}
+
 impl Admin {
-    fn consensus(&self) -> std::result::Result<&Consensus, AdminError> {
+    fn consensus(&self) -> Result<&Consensus> {
         let message = "this node has no cluster that others could be in";
         self.parts.proposer.agreement().consensus().ok_or_else(|| AdminError::new(StatusCode::NOT_IMPLEMENTED, "alone", message))
     }
 
     /// Writes a line in the audit log for a change that consensus itself has agreed on. True when the line was written. A failure is no error,
     /// because the change has been made.
-    async fn note(&self, call: &Call, action: String) -> bool {
+    async fn note(&self, context: &WriteContext, action: String) -> bool {
         // A node that has just joined learns a moment later that it is a member and who leads.
         let mut status = self.parts.proposer.agreement().watch_status();
-        let _ = timeout(PLACE_PATIENCE, status.wait_for(|status| !status.cluster_id.is_empty() && status.leader.is_some())).await;
-        let mut command = self.command(call, command::Body::Note(Note { action: action.clone() }));
+        let _ = timeout(LEADER_TIMEOUT, status.wait_for(|status| !status.cluster_id.is_empty() && status.leader.is_some())).await;
+        let mut command = self.command(context, command::Body::Note(Note { action: action.clone() }));
         if command.request_id.is_empty() {
             // With an id it can be sent again when its outcome is not known, as happens while the members change.
             command.request_id = format!("note-{:032x}", fastrand::u128(..));
         }
         let noted = self.parts.proposer.submit(command).await;
         if let Err(error) = &noted {
-            tracing::error!(%error, %action, actor = %call.principal.name, "a change of the cluster is not in the audit log");
+            tracing::error!(%error, %action, actor = %context.principal.name, "a change of the cluster is not in the audit log");
         }
         noted.is_ok()
     }
 
     /// Sends a change of the cluster to the leader.
-    async fn change_cluster(&self, call: &Call, change: cluster_change::Change, action: String) -> Result {
-        call.needs_reason()?;
-        let asked = ClusterChange { change: Some(change) };
-        let mut outcome = change_here(self.parts.proposer.agreement(), asked).await.outcome;
+    async fn change_cluster(&self, context: &WriteContext, change: cluster_change::Change, action: String) -> Result<Json<MemberChanged>> {
+        context.needs_reason()?;
+        let request = ClusterChange { change: Some(change) };
+        let mut outcome = change_here(self.parts.proposer.agreement(), request).await.outcome;
         if let Some(cluster_changed::Outcome::NotLeading(_)) = &outcome {
             let status = self.parts.proposer.agreement().status();
             let Some(leader) = status.leader_member() else {
                 return Err(AdminError::unavailable("no_leader", "no control node leads; an election may be on its way"));
             };
-            let answer = self.parts.peers.change_cluster(&leader.instance.address, asked).await;
-            let answer = answer.map_err(|status| AdminError::unavailable("leader_unreachable", status.message().to_owned()))?;
-            outcome = answer.outcome;
+            let response = self.parts.peers.change_cluster(&leader.instance.address, request).await;
+            let response = response.map_err(|status| AdminError::unavailable("leader_unreachable", status.message().to_owned()))?;
+            outcome = response.outcome;
         }
         match outcome {
             Some(cluster_changed::Outcome::Done(id)) => {
-                let audited = self.note(call, action).await;
-                ok(json!({ "node_id": id, "audited": audited }))
+                let audited = self.note(context, action).await;
+                Ok(Json(MemberChanged { node_id: id, audited }))
             }
             Some(cluster_changed::Outcome::NotLeading(_)) => {
                 Err(AdminError::unavailable("no_leader", "leadership moved while we asked: ask again"))
@@ -74,19 +86,18 @@ impl Admin {
 #[serde(deny_unknown_fields)]
 pub(super) struct Init {
     cluster_id: String,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn init(admin: Admin, call: Call) -> Result {
-    let asked: Init = call.json()?;
-    if asked.cluster_id.trim().is_empty() {
+pub(super) async fn init(admin: Admin, Write(context, body): Write<Init>) -> Result<Json<Membership>> {
+    if body.cluster_id.trim().is_empty() {
         return Err(AdminError::bad_request("a cluster has a name: `cluster_id`"));
     }
-    admin.consensus()?.init(&asked.cluster_id).await.map_err(refused)?;
-    let audited = admin.note(&call, format!("init {}", asked.cluster_id)).await;
-    ok(json!({ "cluster_id": asked.cluster_id, "node_id": admin.consensus()?.status().node_id, "audited": audited }))
+    admin.consensus()?.init(&body.cluster_id).await.map_err(refused)?;
+    let audited = admin.note(&context, format!("init {}", body.cluster_id)).await;
+    Ok(Json(Membership { cluster_id: body.cluster_id, node_id: admin.consensus()?.status().node_id, audited }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -95,14 +106,13 @@ pub(super) struct Join {
     /// Raft addresses of nodes that belong to the cluster. Without it: `peers` of the configuration.
     #[serde(default)]
     peers: Vec<String>,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn join(admin: Admin, call: Call) -> Result {
-    let asked: Join = call.json()?;
-    let mut peers = if asked.peers.is_empty() { admin.parts.join_peers.clone() } else { asked.peers };
+pub(super) async fn join(admin: Admin, Write(context, body): Write<Join>) -> Result<Json<Membership>> {
+    let mut peers = if body.peers.is_empty() { admin.parts.join_peers.clone() } else { body.peers };
     if peers.is_empty() {
         // A node that was removed still knows the members of that time.
         peers.extend(admin.consensus()?.status().members.into_iter().map(|member| member.address));
@@ -112,8 +122,8 @@ pub(super) async fn join(admin: Admin, call: Call) -> Result {
         return Err(AdminError::bad_request(format!("no node is known that could be asked for a place: {help}")));
     }
     let node_id = admin.consensus()?.join_through(&peers).await.map_err(refused)?;
-    let audited = admin.note(&call, format!("join {node_id}")).await;
-    ok(json!({ "cluster_id": admin.consensus()?.status().cluster_id, "node_id": node_id, "audited": audited }))
+    let audited = admin.note(&context, format!("join {node_id}")).await;
+    Ok(Json(Membership { cluster_id: admin.consensus()?.status().cluster_id, node_id, audited }))
 }
 
 fn refused(error: InitError) -> AdminError {
@@ -122,21 +132,19 @@ fn refused(error: InitError) -> AdminError {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct One {
+pub(super) struct MemberId {
     id: u64,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn promote(admin: Admin, call: Call) -> Result {
-    let asked: One = call.json()?;
-    admin.change_cluster(&call, cluster_change::Change::Promote(asked.id), format!("promote {}", asked.id)).await
+pub(super) async fn promote(admin: Admin, Write(context, body): Write<MemberId>) -> Result<Json<MemberChanged>> {
+    admin.change_cluster(&context, cluster_change::Change::Promote(body.id), format!("promote {}", body.id)).await
 }
 
-pub(super) async fn remove(admin: Admin, call: Call) -> Result {
-    let asked: One = call.json()?;
-    admin.change_cluster(&call, cluster_change::Change::Remove(asked.id), format!("remove {}", asked.id)).await
+pub(super) async fn remove(admin: Admin, Write(context, body): Write<MemberId>) -> Result<Json<MemberChanged>> {
+    admin.change_cluster(&context, cluster_change::Change::Remove(body.id), format!("remove {}", body.id)).await
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -144,50 +152,71 @@ pub(super) async fn remove(admin: Admin, call: Call) -> Result {
 pub(super) struct Replace {
     old: u64,
     new: u64,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn replace(admin: Admin, call: Call) -> Result {
-    let Replace { old, new, .. } = call.json()?;
+pub(super) async fn replace(admin: Admin, Write(context, body): Write<Replace>) -> Result<Json<MemberChanged>> {
+    let Replace { old, new, .. } = body;
     let change = cluster_change::Change::Replace(ReplaceMember { old, new });
-    admin.change_cluster(&call, change, format!("replace {old} by {new}")).await
+    admin.change_cluster(&context, change, format!("replace {old} by {new}")).await
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Transfer {
     to: Option<u64>,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn transfer(admin: Admin, call: Call) -> Result {
-    let asked: Transfer = call.json()?;
-    let change = cluster_change::Change::TransferLeader(asked.to.unwrap_or_default());
-    admin.change_cluster(&call, change, "transfer leadership".to_owned()).await
+pub(super) async fn transfer(admin: Admin, Write(context, body): Write<Transfer>) -> Result<Json<MemberChanged>> {
+    let change = cluster_change::Change::TransferLeader(body.to.unwrap_or_default());
+    admin.change_cluster(&context, change, "transfer leadership".to_owned()).await
 }
 
-pub(super) async fn backup(admin: Admin, _: Call) -> Result {
+pub(super) async fn backup(admin: Admin) -> Result<Download> {
     let backup = admin.consensus()?.backup().await.map_err(failed)?;
-    Ok(Answer { status: StatusCode::OK, content: Content::Bytes(backup) })
+    Ok(Download(backup))
 }
 
-pub(super) async fn restore(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let Some(cluster_id) = call.parameter("cluster_id").filter(|id| !id.trim().is_empty()) else {
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct RestoreQuery {
+    /// The name of the new cluster.
+    #[schemars(required)]
+    cluster_id: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Restored {
+    cluster_id: String,
+    node_id: u64,
+    /// False if the node already belonged to that cluster.
+    restored: bool,
+    /// Whether the change is in the audit log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    audited: Option<bool>,
+}
+
+pub(super) async fn restore(
+    admin: Admin,
+    Query(query): Query<RestoreQuery>,
+    Write(context, BackupFile(backup)): Write<BackupFile>,
+) -> Result<Json<Restored>> {
+    context.needs_reason()?;
+    let Some(cluster_id) = query.cluster_id.filter(|id| !id.trim().is_empty()) else {
         return Err(AdminError::bad_request("a restored cluster is a new one: name it, `?cluster_id=…`"));
     };
     let consensus = admin.consensus()?;
     let before = consensus.status();
     if before.cluster_id == cluster_id {
-        return ok(json!({ "cluster_id": cluster_id, "node_id": before.node_id, "restored": false }));
+        return Ok(Json(Restored { cluster_id, node_id: before.node_id, restored: false, audited: None }));
     }
-    consensus.restore_from(cluster_id, Bytes::clone(&call.body)).await.map_err(failed)?;
-    let audited = admin.note(&call, format!("restore as {cluster_id}")).await;
-    ok(json!({ "cluster_id": cluster_id, "node_id": consensus.status().node_id, "restored": true, "audited": audited }))
+    consensus.restore_from(&cluster_id, backup).await.map_err(failed)?;
+    let audited = admin.note(&context, format!("restore as {cluster_id}")).await;
+    Ok(Json(Restored { cluster_id, node_id: consensus.status().node_id, restored: true, audited: Some(audited) }))
 }
 
 fn failed(error: BackupError) -> AdminError {
@@ -201,4 +230,4 @@ fn failed(error: BackupError) -> AdminError {
 }
 
 /// How long the audit line of a change waits for a leader.
-const PLACE_PATIENCE: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -6,17 +6,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use schemars::JsonSchema;
-use secrecy::{ExposeSecret, SecretString};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use secrecy::SecretString;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role};
 use tidegate_proto::v1::{Change, RefusalCode, Resource, SealedCredential, command};
 use tidegate_proto::{Kind, Problem};
 
-use super::access::{Permission, Role};
-use super::answer::{self, Result, ok, written};
-use super::call::{Call, canonical};
 use super::credentials::{fingerprint, seal};
-use super::error::AdminError;
+use super::request::{Consistency, Write, WriteContext};
+use super::views::{ChangeView, IdView, ResourceView, Written};
 use super::{Admin, Validate};
 use crate::proposer::SubmitError;
 use crate::state::{Id, ResourceSet, State};
@@ -28,38 +27,47 @@ pub(super) const DECLARED: [Kind; 8] =
 /// How often a change is planned again because the state has changed meanwhile.
 const ATTEMPTS: usize = 5;
 
-pub(super) async fn list(admin: Admin, call: Call) -> Result {
-    let kind = call.parameter("kind").map(parse_kind).transpose()?;
-    let state = admin.read(&call).await?;
-    let resources: Vec<Value> = state
-        .newest()
-        .iter()
-        .filter(|(id, _)| kind.is_none_or(|kind| id.kind() == Some(kind)))
-        .map(|(id, resource)| answer::resource(id, resource))
-        .collect();
-    ok(json!({ "revision": state.revision(), "resources": resources }))
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ResourceQuery {
+    /// Only resources of this kind.
+    kind: Option<String>,
 }
 
-pub(super) async fn get(admin: Admin, call: Call) -> Result {
-    let id = Id::new(parse_kind(&call.segments[0])?, &call.segments[1]);
-    let state = admin.read(&call).await?;
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ResourceList {
+    /// The revision that was read.
+    revision: u64,
+    resources: Vec<ResourceView>,
+}
+
+pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<ResourceQuery>) -> Result<Json<ResourceList>> {
+    let kind = query.kind.as_deref().map(parse_kind).transpose()?;
+    let state = admin.read(consistency).await?;
+    let resources = state.newest().iter().filter(|(id, _)| kind.is_none_or(|kind| id.kind() == Some(kind)));
+    let resources = resources.map(|(id, resource)| ResourceView::new(id, resource)).collect();
+    Ok(Json(ResourceList { revision: state.revision(), resources }))
+}
+
+pub(super) async fn get(admin: Admin, Path(path): Path<ResourceName>, consistency: Consistency) -> Result<Json<ResourceView>> {
+    let id = Id::new(parse_kind(&path.kind)?, &path.name);
+    let state = admin.read(consistency).await?;
     match state.newest().get(&id) {
-        Some(resource) => ok(answer::resource(&id, resource)),
+        Some(resource) => Ok(Json(ResourceView::new(&id, resource))),
         None => Err(AdminError::not_found(format!("no {id}"))),
     }
 }
 
-/// A change as it is asked for.
+/// A change of the configuration.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Asked {
+pub(super) struct ChangeRequest {
     #[serde(default)]
-    upserts: Vec<AskedResource>,
+    upserts: Vec<Upsert>,
     #[serde(default)]
-    removes: Vec<AskedId>,
+    removes: Vec<ResourceName>,
     /// Secrets of providers among the upserts.
     #[serde(default)]
-    secrets: Vec<AskedSecret>,
+    secrets: Vec<SecretInput>,
     /// Removes every declared thing that is not among the upserts; an organisation or workspace that keys belong to only when it is among
     /// the removes.
     #[serde(default)]
@@ -70,14 +78,14 @@ pub(super) struct Asked {
     immediate: bool,
     #[serde(default)]
     dry_run: bool,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct AskedResource {
+pub(super) struct Upsert {
     kind: String,
     name: String,
     spec: Value,
@@ -85,14 +93,14 @@ pub(super) struct AskedResource {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct AskedId {
+pub(super) struct ResourceName {
     kind: String,
     name: String,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct AskedSecret {
+pub(super) struct SecretInput {
     provider: String,
     credential: String,
     /// Without it the secret has to be there already.
@@ -113,47 +121,78 @@ pub(super) struct Plan {
     immediate: bool,
 }
 
-pub(super) async fn plan(admin: Admin, call: Call) -> Result {
-    let mut asked: Asked = call.json()?;
-    asked.dry_run = true;
-    run(admin, call, asked).await
+/// What a change or a rollback does.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PlanView {
+    /// The revision that the change was compared with.
+    pub(super) base_revision: u64,
+    pub(super) dry_run: bool,
+    pub(super) changes: Vec<ChangeView>,
+    /// Organisations and workspaces that would be removed, but stay because keys belong to them.
+    pub(super) kept: Vec<UsedOwner>,
 }
 
-pub(super) async fn apply(admin: Admin, call: Call) -> Result {
-    let asked: Asked = call.json()?;
-    if !asked.dry_run {
-        call.principal.may(Permission::Needs(Role::Operator))?;
-        call.needs_reason()?;
+#[derive(Serialize, JsonSchema)]
+pub(super) struct UsedOwner {
+    #[serde(flatten)]
+    id: IdView,
+    /// The number of keys that belong to it.
+    keys: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ChangeResponse {
+    #[serde(flatten)]
+    plan: PlanView,
+    /// Organisations and workspaces that are removed by name although keys belong to them. These keys stop working.
+    orphaned: Vec<UsedOwner>,
+    /// Secrets that are new or changed.
+    secrets: Vec<CredentialName>,
+    /// Absent in a dry run.
+    #[serde(flatten)]
+    written: Option<Written>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct CredentialName {
+    provider: String,
+    credential: String,
+}
+
+pub(super) async fn plan(admin: Admin, Write(context, request): Write<ChangeRequest>) -> Result<Json<ChangeResponse>> {
+    run(admin, context, ChangeRequest { dry_run: true, ..request }).await
+}
+
+pub(super) async fn apply(admin: Admin, Write(context, request): Write<ChangeRequest>) -> Result<Json<ChangeResponse>> {
+    if !request.dry_run {
+        context.principal.may(Permission::Needs(Role::Operator))?;
+        context.needs_reason()?;
     }
-    run(admin, call, asked).await
+    run(admin, context, request).await
 }
 
-async fn run(admin: Admin, call: Call, asked: Asked) -> Result {
-    let wanted = wanted(&asked)?;
+async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Result<Json<ChangeResponse>> {
+    let wanted = wanted(&request)?;
     let mut refusal = None;
     for _ in 0..ATTEMPTS {
-        let state = admin.read(&call).await?;
-        if let Some(expected) = asked.expected_revision.filter(|expected| *expected != state.revision()) {
+        let state = admin.read(context.consistency).await?;
+        if let Some(expected) = request.expected_revision.filter(|expected| *expected != state.revision()) {
             let message = format!("revision {expected} was expected, the state is at revision {}", state.revision());
             return Err(AdminError::new(http::StatusCode::CONFLICT, "conflict", message));
         }
-        let plan = planned(&state, &wanted, &asked)?;
+        let plan = planned(&state, &wanted, &request)?;
         admin.validate(&state, &plan.changes, plan.immediate).await?;
-        if asked.dry_run {
-            return ok(described(&state, &plan, &asked));
+        if request.dry_run {
+            return Ok(Json(described(&state, &plan, &request)));
         }
         if !plan.secrets.is_empty() {
-            call.principal.may(Permission::Needs(Role::SecretAdmin))?;
+            context.principal.may(Permission::Needs(Role::SecretAdmin))?;
         }
-        let change = admin.change(&state, &plan, &asked)?;
-        match admin.write(&call, command::Body::Change(change)).await {
-            Ok(applied) => {
-                let mut body = described(&state, &plan, &asked);
-                body.as_object_mut().into_iter().for_each(|body| body.extend(written(&applied).as_object().cloned().unwrap_or_default()));
-                return ok(body);
-            }
+        let change = admin.change(&state, &plan, &request)?;
+        match admin.write(&context, command::Body::Change(change)).await {
+            Ok(applied) => return Ok(Json(ChangeResponse { written: Some((&applied).into()), ..described(&state, &plan, &request) })),
             // Another change came first: plan again on the new state.
-            Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict && asked.expected_revision.is_none() => {
+            Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict && request.expected_revision.is_none() => {
                 refusal = Some(refused);
             }
             Err(error) => return Err(error.into()),
@@ -165,12 +204,7 @@ async fn run(admin: Admin, call: Call, asked: Asked) -> Result {
 impl Admin {
     /// Checks by the rules whether the state with these changes can be used: by the edges that get it first and, when all get it at once, by the
     /// others too.
-    pub(super) async fn validate(
-        &self,
-        state: &Arc<State>,
-        changes: &BTreeMap<Id, Option<Bytes>>,
-        immediate: bool,
-    ) -> std::result::Result<(), AdminError> {
+    pub(super) async fn validate(&self, state: &Arc<State>, changes: &BTreeMap<Id, Option<Bytes>>, immediate: bool) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
@@ -192,10 +226,10 @@ impl Admin {
         }
     }
 
-    fn change(&self, state: &State, plan: &Plan, asked: &Asked) -> std::result::Result<Change, AdminError> {
+    fn change(&self, state: &State, plan: &Plan, request: &ChangeRequest) -> Result<Change> {
         let mut change = state.change_to(plan.changes.clone(), plan.immediate);
         for position in &plan.secrets {
-            let AskedSecret { provider, credential, secret: Some(secret), .. } = &asked.secrets[*position] else { continue };
+            let SecretInput { provider, credential, secret: Some(secret), .. } = &request.secrets[*position] else { continue };
             change.credentials.push(seal(&self.parts, state, provider, credential, secret)?);
         }
         Ok(change)
@@ -210,9 +244,9 @@ pub(super) fn with(set: &ResourceSet, changes: &BTreeMap<Id, Option<Bytes>>) -> 
     resources
 }
 
-fn wanted(asked: &Asked) -> std::result::Result<BTreeMap<Id, Option<Bytes>>, AdminError> {
+fn wanted(request: &ChangeRequest) -> Result<BTreeMap<Id, Option<Bytes>>> {
     let mut wanted = BTreeMap::new();
-    for AskedResource { kind, name, spec } in &asked.upserts {
+    for Upsert { kind, name, spec } in &request.upserts {
         let id = declared(kind, name)?;
         // The order of a preset's fields is part of what a model reads.
         let spec = if id.kind() == Some(Kind::Preset) { spec.clone() } else { canonical(spec.clone()) };
@@ -220,7 +254,7 @@ fn wanted(asked: &Asked) -> std::result::Result<BTreeMap<Id, Option<Bytes>>, Adm
             return Err(AdminError::bad_request(format!("{id} is given twice")));
         }
     }
-    for AskedId { kind, name } in &asked.removes {
+    for ResourceName { kind, name } in &request.removes {
         let id = declared(kind, name)?;
         if wanted.insert(id.clone(), None).is_some() {
             return Err(AdminError::bad_request(format!("{id} is given twice")));
@@ -229,9 +263,9 @@ fn wanted(asked: &Asked) -> std::result::Result<BTreeMap<Id, Option<Bytes>>, Adm
     Ok(wanted)
 }
 
-fn planned(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>, asked: &Asked) -> std::result::Result<Plan, AdminError> {
+fn planned(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>, request: &ChangeRequest) -> Result<Plan> {
     let mut changes = wanted.clone();
-    if asked.prune {
+    if request.prune {
         for kind in DECLARED {
             for (id, _) in state.newest().of_kind(kind) {
                 changes.entry(id.clone()).or_insert(None);
@@ -243,7 +277,7 @@ fn planned(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>, asked: &Asked) -
     let mut secrets = Vec::new();
     let mut problems = Vec::new();
     let mut seen = BTreeSet::new();
-    for (position, AskedSecret { provider, credential, secret, reference }) in asked.secrets.iter().enumerate() {
+    for (position, SecretInput { provider, credential, secret, reference }) in request.secrets.iter().enumerate() {
         let name = format!("{provider}/{credential}");
         if !seen.insert(name.clone()) {
             return Err(AdminError::bad_request(format!("secret `{name}` is given twice")));
@@ -269,54 +303,38 @@ fn planned(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>, asked: &Asked) -
     }
     // The first declaration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a model, and yet
     // ready: an organisation in it, which is never staged, makes them so.
-    let immediate = asked.immediate || state.settled().of_kind(Kind::Endpoint).next().is_none();
+    let immediate = request.immediate || state.settled().of_kind(Kind::Endpoint).next().is_none();
     Ok(Plan { changes, kept, secrets, immediate })
 }
 
-fn described(state: &State, plan: &Plan, asked: &Asked) -> Value {
-    let secrets: Vec<Value> = plan
-        .secrets
-        .iter()
-        .map(|position| json!({ "provider": asked.secrets[*position].provider, "credential": asked.secrets[*position].credential }))
-        .collect();
-    json!({
-        "base_revision": state.revision(),
-        "dry_run": asked.dry_run,
-        "changes": changes(state.newest(), &plan.changes),
-        "kept": with_keys(&plan.kept),
-        "orphaned": with_keys(&state.keys_of_removed_owners(&plan.changes)),
-        "secrets": secrets,
-    })
+fn described(state: &State, plan: &Plan, request: &ChangeRequest) -> ChangeResponse {
+    let secrets = plan.secrets.iter().map(|position| &request.secrets[*position]);
+    ChangeResponse {
+        plan: PlanView {
+            base_revision: state.revision(),
+            dry_run: request.dry_run,
+            changes: changes(state.newest(), &plan.changes),
+            kept: with_keys(&plan.kept),
+        },
+        orphaned: with_keys(&state.keys_of_removed_owners(&plan.changes)),
+        secrets: secrets
+            .map(|secret| CredentialName { provider: secret.provider.clone(), credential: secret.credential.clone() })
+            .collect(),
+        written: None,
+    }
 }
 
 /// Owners and how many keys belong to them.
-pub(super) fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<Value> {
-    owners.iter().map(|(id, keys)| json!({ "kind": id.kind_name(), "name": id.name(), "keys": keys })).collect()
+pub(super) fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<UsedOwner> {
+    owners.iter().map(|(id, keys)| UsedOwner { id: id.into(), keys: *keys }).collect()
 }
 
 /// What changes would do to a set.
-pub(super) fn changes(set: &ResourceSet, changes: &BTreeMap<Id, Option<Bytes>>) -> Vec<Value> {
-    changes
-        .iter()
-        .map(|(id, after)| {
-            let before = set.get(id).map(|resource| &resource.body);
-            let action = match (before, after) {
-                (None, Some(_)) => "create",
-                (_, None) => "delete",
-                (Some(_), Some(_)) => "update",
-            };
-            json!({
-                "action": action,
-                "kind": id.kind_name(),
-                "name": id.name(),
-                "before": before.map(|body| answer::spec(id, body)),
-                "after": after.as_ref().map(|body| answer::spec(id, body)),
-            })
-        })
-        .collect()
+pub(super) fn changes(set: &ResourceSet, changes: &BTreeMap<Id, Option<Bytes>>) -> Vec<ChangeView> {
+    changes.iter().map(|(id, after)| ChangeView::new(id, set.get(id).map(|resource| &resource.body), after.as_ref())).collect()
 }
 
-fn declared(kind: &str, name: &str) -> std::result::Result<Id, AdminError> {
+fn declared(kind: &str, name: &str) -> Result<Id> {
     let kind = parse_kind(kind)?;
     if !DECLARED.contains(&kind) {
         return Err(AdminError::bad_request(format!("kind `{kind}` is not declared: it has paths of its own")));
@@ -327,14 +345,22 @@ fn declared(kind: &str, name: &str) -> std::result::Result<Id, AdminError> {
     Ok(Id::new(kind, name))
 }
 
-pub(super) fn parse_kind(kind: &str) -> std::result::Result<Kind, AdminError> {
+pub(super) fn parse_kind(kind: &str) -> Result<Kind> {
     kind.parse().map_err(|error| {
         let kinds: Vec<&str> = Kind::ALL.into_iter().map(Kind::as_str).collect();
         AdminError::bad_request(format!("{error}; kinds are {}", kinds.join(", ")))
     })
 }
 
-/// Secrets are compared and sealed, never shown.
-pub(super) fn exposed(secret: &SecretString) -> &str {
-    secret.expose_secret()
+/// JSON with sorted keys, so that the same thing always has the same bytes.
+pub(crate) fn canonical(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            let mut fields: Vec<_> = fields.into_iter().map(|(key, value)| (key, canonical(value))).collect();
+            fields.sort_by(|a, b| a.0.cmp(&b.0));
+            Value::Object(fields.into_iter().collect())
+        }
+        Value::Array(items) => items.into_iter().map(canonical).collect(),
+        scalar => scalar,
+    }
 }

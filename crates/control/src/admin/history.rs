@@ -5,110 +5,221 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::StatusCode;
 use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role};
 use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, RevisionChange, Rollback, command};
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::access::{Permission, Role};
-use super::answer::{self, Result, hex, ok, written};
-use super::call::Call;
-use super::declared::{changes, parse_kind, with_keys};
-use super::error::AdminError;
+use super::declared::{PlanView, changes, parse_kind, with_keys};
+use super::request::{Consistency, Write};
+use super::views::{ChangeAction, ChangeView, IdView, Spec, Written, hex, unhex};
 use crate::state::{Id, State};
 
 /// Lines in one answer: the default, and the maximum.
 const PAGE: u64 = 100;
 const LARGEST_PAGE: u64 = 1_000;
 
-/// `?limit=`.
-fn limit(call: &Call) -> std::result::Result<usize, AdminError> {
-    Ok(call.number("limit")?.unwrap_or(PAGE).min(LARGEST_PAGE) as usize)
+fn page_size(limit: Option<u64>) -> usize {
+    limit.unwrap_or(PAGE).min(LARGEST_PAGE) as usize
 }
 
-pub(super) async fn list(admin: Admin, call: Call) -> Result {
-    let limit = limit(&call)?;
-    let wanted = match (call.parameter("kind"), call.parameter("name")) {
-        (Some(kind), Some(name)) => Some(Id::new(parse_kind(kind)?, name)),
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct HistoryQuery {
+    /// With `name`: only revisions that changed this resource.
+    kind: Option<String>,
+    /// With `kind`.
+    name: Option<String>,
+    /// The page size: 100 by default, at most 1,000.
+    limit: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RevisionList {
+    /// The revision that was read.
+    revision: u64,
+    /// The oldest revision that can be rolled back to.
+    oldest: u64,
+    /// Newest first.
+    revisions: Vec<RevisionSummary>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RevisionHead {
+    revision: u64,
+    /// Unix milliseconds.
+    time_ms: u64,
+    actor: String,
+    reason: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Revision")]
+struct RevisionSummary {
+    #[serde(flatten)]
+    head: RevisionHead,
+    changes: Vec<ChangedName>,
+    /// With `kind` and `name`: the resource after this revision, or null if it was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spec: Option<Option<Spec>>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ChangedName {
+    action: ChangeAction,
+    #[serde(flatten)]
+    id: IdView,
+}
+
+pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<HistoryQuery>) -> Result<Json<RevisionList>> {
+    let limit = page_size(query.limit);
+    let wanted = match (query.kind, query.name) {
+        (Some(kind), Some(name)) => Some(Id::new(parse_kind(&kind)?, &name)),
         (None, None) => None,
         _ => return Err(AdminError::bad_request("give `kind` and `name` together, or neither")),
     };
-    let state = admin.read(&call).await?;
+    let state = admin.read(consistency).await?;
     let history = state.history();
-    let revisions: Vec<Value> = match &wanted {
+    let revisions = match &wanted {
         None => history.revisions().rev().take(limit).map(|revision| summary(revision)).collect(),
         Some(id) => {
-            let mut versions: Vec<Value> = history
-                .of(id)
-                .map(|(revision, after)| {
-                    let mut line = summary(revision);
-                    line["spec"] = after.map_or(Value::Null, |resource| answer::spec(id, &resource.body));
-                    line
-                })
-                .collect();
-            versions.reverse();
-            versions.truncate(limit);
-            versions
+            let versions: Vec<_> = history.of(id).collect();
+            let newest = versions.into_iter().rev().take(limit);
+            newest
+                .map(|(revision, after)| RevisionSummary { spec: Some(after.map(|after| Spec::new(id, &after.body))), ..summary(revision) })
+                .collect()
         }
     };
-    ok(json!({ "revision": state.revision(), "oldest": history.floor(), "revisions": revisions }))
+    Ok(Json(RevisionList { revision: state.revision(), oldest: history.floor(), revisions }))
 }
 
-pub(super) async fn revision(admin: Admin, call: Call) -> Result {
-    let number = call.segments[0].parse::<u64>().map_err(|_| AdminError::bad_request("a revision is a whole number"))?;
-    let state = admin.read(&call).await?;
-    let Some(revision) = state.history().get(number) else {
-        let floor = state.history().floor();
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct RevisionPath {
+    pub(super) revision: u64,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RevisionDetails {
+    #[serde(flatten)]
+    head: RevisionHead,
+    changes: Vec<ChangeView>,
+}
+
+pub(super) async fn revision(admin: Admin, Path(path): Path<RevisionPath>, consistency: Consistency) -> Result<Json<RevisionDetails>> {
+    let state = admin.read(consistency).await?;
+    let Some(revision) = state.history().get(path.revision) else {
+        let (number, floor) = (path.revision, state.history().floor());
         return Err(AdminError::not_found(format!(
             "revision {number} changed nothing that is declared, or is older than revision {floor}"
         )));
     };
-    let mut body = summary(revision);
-    body["changes"] = revision.changes.iter().map(full).collect();
-    ok(body)
+    let changes = revision.changes.iter().map(|RevisionChange { id, before, after }| {
+        let [before, after] = [before, after].map(|resource| resource.as_ref().map(|resource| &resource.body));
+        ChangeView::new(&Id::from(&id.clone().unwrap_or_default()), before, after)
+    });
+    Ok(Json(RevisionDetails { head: head(revision), changes: changes.collect() }))
 }
 
-pub(super) async fn prices(admin: Admin, call: Call) -> Result {
-    let limit = limit(&call)?;
-    let endpoint = call.parameter("endpoint").map(str::to_owned);
-    let state = admin.read(&call).await?;
-    let lines: Vec<Value> = state
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct PriceQuery {
+    /// Only prices of this endpoint.
+    endpoint: Option<String>,
+    /// The page size: 100 by default, at most 1,000.
+    limit: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PriceList {
+    /// The revision that was read.
+    revision: u64,
+    /// Newest first.
+    changes: Vec<PriceChange>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PriceChange {
+    endpoint: String,
+    revision: u64,
+    /// Unix milliseconds.
+    time_ms: u64,
+    /// As in a configuration file. Null if the endpoint was removed.
+    prices: Value,
+}
+
+pub(super) async fn prices(admin: Admin, consistency: Consistency, Query(query): Query<PriceQuery>) -> Result<Json<PriceList>> {
+    let state = admin.read(consistency).await?;
+    let changes = state
         .prices()
         .changes()
         .rev()
-        .filter(|change| endpoint.as_ref().is_none_or(|endpoint| change.endpoint == *endpoint))
-        .take(limit)
-        .map(|change| {
-            json!({
-                "endpoint": change.endpoint,
-                "revision": change.index,
-                "time_ms": change.time_ms,
-                "prices": serde_json::from_slice::<Value>(&change.prices).unwrap_or_default(),
-            })
+        .filter(|change| query.endpoint.as_ref().is_none_or(|endpoint| change.endpoint == *endpoint))
+        .take(page_size(query.limit))
+        .map(|change| PriceChange {
+            endpoint: change.endpoint.clone(),
+            revision: change.index,
+            time_ms: change.time_ms,
+            prices: serde_json::from_slice(&change.prices).unwrap_or_default(),
         })
         .collect();
-    ok(json!({ "revision": state.revision(), "changes": lines }))
+    Ok(Json(PriceList { revision: state.revision(), changes }))
 }
 
-pub(super) async fn audit(admin: Admin, call: Call) -> Result {
-    let limit = limit(&call)?;
-    let before = call.number("before")?;
-    let state = admin.read(&call).await?;
-    let entries: Vec<Value> = state
-        .audit()
-        .entries()
-        .rev()
-        .filter(|entry| before.is_none_or(|before| entry.index < before))
-        .take(limit)
-        .map(|entry| audit_line(entry))
-        .collect();
-    ok(json!({ "archived": state.audit().dropped(), "entries": entries }))
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct AuditQuery {
+    /// Only entries older than this index.
+    before: Option<u64>,
+    /// The page size: 100 by default, at most 1,000.
+    limit: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct AuditLog {
+    /// The number of older entries, which only the nodes' archives have.
+    archived: u64,
+    /// Newest first.
+    entries: Vec<AuditLine>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct AuditLine {
+    index: u64,
+    /// The leader's clock, in Unix milliseconds.
+    time_ms: u64,
+    actor: String,
+    reason: String,
+    action: String,
+    request_id: String,
+    changes: Vec<AuditLineChange>,
+    /// The number of changes that are not listed.
+    more: u32,
+    /// The hash of the previous entry, in hex.
+    previous: String,
+    /// The hash of this entry, in hex.
+    hash: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AuditChange")]
+struct AuditLineChange {
+    kind: String,
+    name: String,
+    /// The digest of the resource before the change, in hex.
+    before: String,
+    /// The digest of the resource after the change, in hex.
+    after: String,
+}
+
+pub(super) async fn audit(admin: Admin, consistency: Consistency, Query(query): Query<AuditQuery>) -> Result<Json<AuditLog>> {
+    let state = admin.read(consistency).await?;
+    let entries = state.audit().entries().rev().filter(|entry| query.before.is_none_or(|before| entry.index < before));
+    let entries = entries.take(page_size(query.limit)).map(|entry| audit_line(entry)).collect();
+    Ok(Json(AuditLog { archived: state.audit().dropped(), entries }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Asked {
+pub(super) struct RollbackRequest {
     to: u64,
     expected_revision: Option<u64>,
     /// Goes through the stages of a rollout instead of reaching every edge at once.
@@ -116,19 +227,27 @@ pub(super) struct Asked {
     staged: bool,
     #[serde(default)]
     dry_run: bool,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn rollback(admin: Admin, call: Call) -> Result {
-    let asked: Asked = call.json()?;
-    if !asked.dry_run {
-        call.principal.may(Permission::Needs(Role::Operator))?;
-        call.needs_reason()?;
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RollbackResponse {
+    #[serde(flatten)]
+    plan: PlanView,
+    /// Absent in a dry run.
+    #[serde(flatten)]
+    written: Option<Written>,
+}
+
+pub(super) async fn rollback(admin: Admin, Write(context, request): Write<RollbackRequest>) -> Result<Json<RollbackResponse>> {
+    if !request.dry_run {
+        context.principal.may(Permission::Needs(Role::Operator))?;
+        context.needs_reason()?;
     }
-    let state = admin.read(&call).await?;
-    let Some(mut wanted) = state.history().back_to(asked.to) else {
+    let state = admin.read(context.consistency).await?;
+    let Some(mut wanted) = state.history().back_to(request.to) else {
         let message = format!("history reaches back to revision {} only", state.history().floor());
         return Err(AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "too_old", message));
     };
@@ -138,17 +257,17 @@ pub(super) async fn rollback(admin: Admin, call: Call) -> Result {
     if !missing.is_empty() {
         return Err(AdminError::invalid(missing));
     }
-    let mut body = json!({
-        "base_revision": state.revision(),
-        "dry_run": asked.dry_run,
-        "changes": changes(state.newest(), &wanted),
-        "kept": with_keys(&stay),
-    });
+    let plan = PlanView {
+        base_revision: state.revision(),
+        dry_run: request.dry_run,
+        changes: changes(state.newest(), &wanted),
+        kept: with_keys(&stay),
+    };
     let mut completed = false;
-    if let Err(problems) = admin.validate(&state, &wanted, !asked.staged).await {
+    if let Err(problems) = admin.validate(&state, &wanted, !request.staged).await {
         // The revision may need changes that a rollout has not brought to every edge yet: these are then added.
         let unsettled = state.unsettled();
-        if asked.staged || unsettled.is_empty() {
+        if request.staged || unsettled.is_empty() {
             return Err(problems);
         }
         for (id, newest) in unsettled {
@@ -157,18 +276,17 @@ pub(super) async fn rollback(admin: Admin, call: Call) -> Result {
         admin.validate(&state, &wanted, true).await?;
         completed = true;
     }
-    if asked.dry_run {
-        return ok(body);
+    if request.dry_run {
+        return Ok(Json(RollbackResponse { plan, written: None }));
     }
-    let expected_revision = asked.expected_revision.or(Some(state.revision()));
+    let expected_revision = request.expected_revision.or(Some(state.revision()));
     let rollback = match stay.is_empty() && !completed {
-        true => command::Body::Rollback(Rollback { to: asked.to, expected_revision, staged: asked.staged }),
+        true => command::Body::Rollback(Rollback { to: request.to, expected_revision, staged: request.staged }),
         // A `Rollback` undoes exactly what has changed since. Here something is left out or added, so the changes are named.
-        false => command::Body::Change(Change { expected_revision, ..state.change_to(wanted, !asked.staged) }),
+        false => command::Body::Change(Change { expected_revision, ..state.change_to(wanted, !request.staged) }),
     };
-    let applied = admin.write(&call, rollback).await?;
-    body.as_object_mut().into_iter().for_each(|body| body.extend(written(&applied).as_object().cloned().unwrap_or_default()));
-    ok(body)
+    let applied = admin.write(&context, rollback).await?;
+    Ok(Json(RollbackResponse { plan, written: Some((&applied).into()) }))
 }
 
 /// Secrets that were removed with their providers. History does not keep secrets, and edges would refuse a provider without one.
@@ -189,98 +307,48 @@ fn missing_secrets(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>) -> Vec<P
     missing.collect()
 }
 
-fn summary(revision: &Revision) -> Value {
-    let changes: Vec<Value> = revision
-        .changes
-        .iter()
-        .map(|change| {
-            let id = change.id.clone().unwrap_or_default();
-            json!({ "action": action(change), "kind": id.kind, "name": id.name })
-        })
-        .collect();
-    json!({
-        "revision": revision.index,
-        "time_ms": revision.time_ms,
-        "actor": revision.actor,
-        "reason": revision.reason,
-        "changes": changes,
-    })
+fn head(revision: &Revision) -> RevisionHead {
+    RevisionHead { revision: revision.index, time_ms: revision.time_ms, actor: revision.actor.clone(), reason: revision.reason.clone() }
 }
 
-fn full(change: &RevisionChange) -> Value {
-    let wire = change.id.clone().unwrap_or_default();
-    let id = Id::from(&wire);
-    json!({
-        "action": action(change),
-        "kind": wire.kind,
-        "name": wire.name,
-        "before": change.before.as_ref().map(|resource| answer::spec(&id, &resource.body)),
-        "after": change.after.as_ref().map(|resource| answer::spec(&id, &resource.body)),
-    })
+fn summary(revision: &Revision) -> RevisionSummary {
+    let changes = revision.changes.iter().map(|change| ChangedName {
+        action: ChangeAction::between(change.before.as_ref(), change.after.as_ref()),
+        id: change.id.clone().unwrap_or_default().into(),
+    });
+    RevisionSummary { head: head(revision), changes: changes.collect(), spec: None }
 }
 
-fn action(change: &RevisionChange) -> &'static str {
-    match (&change.before, &change.after) {
-        (None, _) => "create",
-        (Some(_), None) => "delete",
-        (Some(_), Some(_)) => "update",
+fn audit_line(entry: &AuditEntry) -> AuditLine {
+    let AuditEntry { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } = entry.clone();
+    let changes = changes.into_iter().map(|change| {
+        let ResourceId { kind, name } = change.id.unwrap_or_default();
+        AuditLineChange { kind, name, before: hex(&change.before), after: hex(&change.after) }
+    });
+    AuditLine {
+        index,
+        time_ms,
+        actor,
+        reason,
+        action,
+        request_id,
+        changes: changes.collect(),
+        more,
+        previous: hex(&previous),
+        hash: hex(&hash),
     }
 }
 
-fn audit_line(entry: &AuditEntry) -> Value {
-    let changes: Vec<Value> = entry
-        .changes
-        .iter()
-        .map(|change| {
-            let id = change.id.clone().unwrap_or_default();
-            json!({ "kind": id.kind, "name": id.name, "before": hex(&change.before), "after": hex(&change.after) })
-        })
-        .collect();
-    json!({
-        "index": entry.index,
-        "time_ms": entry.time_ms,
-        "actor": entry.actor,
-        "reason": entry.reason,
-        "action": entry.action,
-        "request_id": entry.request_id,
-        "changes": changes,
-        "more": entry.more,
-        "previous": hex(&entry.previous),
-        "hash": hex(&entry.hash),
-    })
-}
-
-/// Reads a line of `GET /audit` back, to check the chain with [`verify_audit`](crate::state::verify_audit); `None` when the value is no such line.
+/// Parses an entry of `GET /audit`, to check the chain with [`verify_audit`](crate::state::verify_audit). `None` if it is malformed.
 #[must_use]
 pub fn audit_entry(line: &Value) -> Option<AuditEntry> {
-    let text = |value: &Value| value.as_str().map(str::to_owned);
-    let change = |change: &Value| {
-        let id = ResourceId { kind: text(&change["kind"])?, name: text(&change["name"])? };
-        Some(AuditChange { id: Some(id), before: unhex(&change["before"])?, after: unhex(&change["after"])? })
-    };
-    Some(AuditEntry {
-        index: line["index"].as_u64()?,
-        time_ms: line["time_ms"].as_u64()?,
-        actor: text(&line["actor"])?,
-        reason: text(&line["reason"])?,
-        action: text(&line["action"])?,
-        request_id: text(&line["request_id"])?,
-        changes: line["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?,
-        more: line["more"].as_u64()?.try_into().ok()?,
-        previous: unhex(&line["previous"])?,
-        hash: unhex(&line["hash"])?,
-    })
-}
-
-fn unhex(text: &Value) -> Option<Bytes> {
-    let digit = |byte: u8| (byte as char).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let pairs = text.as_str()?.as_bytes().chunks(2);
-    pairs
-        .map(|pair| match *pair {
-            [high, low] => Some(digit(high)? << 4 | digit(low)?),
-            _ => None,
-        })
-        .collect()
+    let AuditLine { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } =
+        AuditLine::deserialize(line).ok()?;
+    let changes = changes.into_iter().map(|AuditLineChange { kind, name, before, after }| {
+        Some(AuditChange { id: Some(ResourceId { kind, name }), before: unhex(&before)?, after: unhex(&after)? })
+    });
+    let (changes, previous, hash) = (changes.collect::<Option<_>>()?, unhex(&previous)?, unhex(&hash)?);
+    Some(AuditEntry { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash })
 }
 
 #[cfg(test)]
@@ -289,6 +357,7 @@ mod tests {
     use crate::machine::Machine;
     use crate::state::verify_audit as verify;
     use prost::Message;
+    use serde_json::json;
     use tidegate_proto::v1::{Command, Resource};
 
     #[test]
@@ -303,7 +372,7 @@ mod tests {
             machine.apply(index, 1, command.encode_to_vec().into());
         }
         let state = machine.published().load();
-        let shown: Vec<Value> = state.audit().entries().map(|entry| audit_line(entry)).collect();
+        let shown: Vec<Value> = state.audit().entries().map(|entry| json!(audit_line(entry))).collect();
         let read = |lines: &[Value]| lines.iter().map(audit_entry).collect::<Option<Vec<_>>>();
         let whole = read(&shown).unwrap();
         assert_eq!(whole.len(), 3);

@@ -5,16 +5,18 @@ use std::time::Duration;
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidegate_admin::{AdminError, Created, Json, Path, Query, Result};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
+use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
 use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES};
 
 use super::Admin;
-use super::answer::{self, Result, created, ok, written};
-use super::call::{Call, canonical};
-use super::error::AdminError;
+use super::declared::canonical;
+use super::request::{Consistency, ReasonOnly, Write};
+use super::views::{KeySpec, Written};
+use crate::edges::Confirmed;
 use crate::state::{Id, State, organisation_in};
 
 /// How long the old secret stays valid after a rotation, by default: enough for a deployment.
@@ -25,12 +27,45 @@ const CONFIRM: Duration = Duration::from_secs(10);
 const PAGE: u64 = 100;
 const LARGEST_PAGE: u64 = 10_000;
 
-pub(super) async fn list(admin: Admin, call: Call) -> Result {
-    let limit = call.number("limit")?.unwrap_or(PAGE).min(LARGEST_PAGE) as usize;
-    let after = call.parameter("after").map(str::to_owned);
-    let workspace = call.parameter("workspace").map(str::to_owned);
-    let state = admin.read(&call).await?;
-    let mut keys: Vec<Value> = Vec::new();
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct KeyPath {
+    /// The public part of the key.
+    id: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct KeyQuery {
+    /// Only keys after this id.
+    after: Option<String>,
+    /// Only keys of this workspace.
+    workspace: Option<String>,
+    /// The page size: 100 by default, at most 10,000.
+    limit: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct KeyList {
+    /// The revision that was read.
+    revision: u64,
+    keys: Vec<KeyView>,
+    /// Whether there are more keys after the last one.
+    more: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Key")]
+pub(super) struct KeyView {
+    #[serde(flatten)]
+    key: KeySpec,
+    /// For `expected_revision` of an edit.
+    revision: u64,
+}
+
+pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<KeyQuery>) -> Result<Json<KeyList>> {
+    let KeyQuery { after, workspace, limit } = query;
+    let limit = limit.unwrap_or(PAGE).min(LARGEST_PAGE) as usize;
+    let state = admin.read(consistency).await?;
+    let mut keys = Vec::new();
     let mut more = false;
     for (id, resource) in state.newest().of_kind(Kind::Key) {
         if after.as_deref().is_some_and(|after| id.name() <= after) {
@@ -44,20 +79,20 @@ pub(super) async fn list(admin: Admin, call: Call) -> Result {
             more = true;
             break;
         }
-        keys.push(shown(&key, resource.revision));
+        keys.push(KeyView { key: key.into(), revision: resource.revision });
     }
-    ok(json!({ "revision": state.revision(), "keys": keys, "more": more }))
+    Ok(Json(KeyList { revision: state.revision(), keys, more }))
 }
 
-pub(super) async fn get(admin: Admin, call: Call) -> Result {
-    let state = admin.read(&call).await?;
-    let (key, revision) = present(&state, &call.segments[0])?;
-    ok(shown(&key, revision))
+pub(super) async fn get(admin: Admin, Path(path): Path<KeyPath>, consistency: Consistency) -> Result<Json<KeyView>> {
+    let state = admin.read(consistency).await?;
+    let (key, revision) = present(&state, &path.id)?;
+    Ok(Json(KeyView { key: key.into(), revision }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct New {
+pub(super) struct NewKey {
     name: String,
     #[serde(default)]
     organisation: String,
@@ -72,7 +107,7 @@ pub(super) struct New {
     expires_at: Option<u64>,
     #[serde(default)]
     policy: Option<Value>,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
@@ -93,36 +128,45 @@ pub(super) enum Role {
     Management,
 }
 
-pub(super) async fn create(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let asked: New = call.json()?;
-    if asked.name.trim().is_empty() {
+#[derive(Serialize, JsonSchema)]
+pub(super) struct IssuedKey {
+    #[serde(flatten)]
+    written: Written,
+    id: String,
+    /// The key itself. It is not stored, so a replayed response does not have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+}
+
+impl IssuedKey {
+    fn new(applied: &Applied, id: String, text: &ApiKey) -> Self {
+        IssuedKey { written: applied.into(), id, key: (!applied.replayed).then(|| text.expose().to_owned()) }
+    }
+}
+
+pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) -> Result<Created<IssuedKey>> {
+    context.needs_reason()?;
+    if body.name.trim().is_empty() {
         return Err(AdminError::bad_request("a key has a `name`, for logs and bills"));
     }
-    let policy = admin.policy(asked.policy)?;
-    let state = admin.read(&call).await?;
-    belongs(&state, &asked.organisation, &asked.workspace)?;
-    let text = ApiKey::from_random(asked.env.into(), &random()?);
+    let policy = admin.policy(body.policy)?;
+    let state = admin.read(context.consistency).await?;
+    belongs(&state, &body.organisation, &body.workspace)?;
+    let text = ApiKey::from_random(body.env.into(), &random()?);
     let key = Key {
         public_id: text.public_id().to_owned(),
-        name: asked.name,
-        organisation: asked.organisation,
-        workspace: asked.workspace,
+        name: body.name,
+        organisation: body.organisation,
+        workspace: body.workspace,
         secrets: vec![admin.secret(&text)],
-        expires_at: asked.expires_at.unwrap_or_default(),
-        role: KeyRole::from(asked.role).into(),
+        expires_at: body.expires_at.unwrap_or_default(),
+        role: KeyRole::from(body.role).into(),
         policy,
         ..Key::default()
     };
     let create = CreateKey { key: Some(key), expected_revision: None };
-    let applied = admin.write(&call, command::Body::CreateKey(create)).await?;
-    let mut body = written(&applied);
-    body["id"] = applied.name.clone().into();
-    if !applied.replayed {
-        // When a request is answered again, the text of its key is no longer known here.
-        body["key"] = text.expose().into();
-    }
-    created(body)
+    let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
+    Ok(Created(IssuedKey::new(&applied, applied.name.clone(), &text)))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -137,59 +181,56 @@ pub(super) struct Edit {
     workspace: Option<String>,
     /// The `revision` of the key that the change was decided on.
     expected_revision: Option<u64>,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn edit(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let asked: Edit = call.json()?;
-    let policy = match asked.policy {
+pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let policy = match body.policy {
         Some(policy) => Some(admin.policy(Some(policy))?),
         None => None,
     };
-    let state = admin.read(&call).await?;
-    let (key, _) = present(&state, &call.segments[0])?;
-    let organisation = asked.organisation.as_ref().unwrap_or(&key.organisation);
-    belongs(&state, organisation, asked.workspace.as_ref().unwrap_or(&key.workspace))?;
+    let state = admin.read(context.consistency).await?;
+    let (key, _) = present(&state, &path.id)?;
+    let organisation = body.organisation.as_ref().unwrap_or(&key.organisation);
+    belongs(&state, organisation, body.workspace.as_ref().unwrap_or(&key.workspace))?;
     let edit = EditKey {
         public_id: key.public_id,
-        name: asked.name,
-        disabled: asked.disabled,
-        expires_at: asked.expires_at,
+        name: body.name,
+        disabled: body.disabled,
+        expires_at: body.expires_at,
         policy,
-        organisation: asked.organisation,
-        workspace: asked.workspace,
-        expected_revision: asked.expected_revision,
+        organisation: body.organisation,
+        workspace: body.workspace,
+        expected_revision: body.expected_revision,
     };
-    let applied = admin.write(&call, command::Body::EditKey(edit)).await?;
-    ok(written(&applied))
+    let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
+    Ok(Json((&applied).into()))
 }
 
-pub(super) async fn disable(admin: Admin, call: Call) -> Result {
-    switch(admin, call, Switch::Off).await
+pub(super) async fn disable(
+    admin: Admin,
+    Path(path): Path<KeyPath>,
+    Query(query): Query<WaitQuery>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<KeyBlocked>> {
+    context.needs_reason()?;
+    let edit = EditKey { public_id: path.id, disabled: Some(true), ..EditKey::default() };
+    let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
+    Ok(Json(confirm(&admin, &applied, query.wait).await))
 }
 
-pub(super) async fn enable(admin: Admin, call: Call) -> Result {
-    switch(admin, call, Switch::On).await
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Switch {
-    On,
-    Off,
-}
-
-async fn switch(admin: Admin, call: Call, to: Switch) -> Result {
-    call.needs_reason()?;
-    let edit = EditKey { public_id: call.segments[0].clone(), disabled: Some(to == Switch::Off), ..EditKey::default() };
-    let applied = admin.write(&call, command::Body::EditKey(edit)).await?;
-    let mut body = written(&applied);
-    if to == Switch::Off {
-        confirm(&admin, &call, applied.revision, &mut body).await?;
-    }
-    ok(body)
+pub(super) async fn enable(
+    admin: Admin,
+    Path(path): Path<KeyPath>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let edit = EditKey { public_id: path.id, disabled: Some(false), ..EditKey::default() };
+    let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
+    Ok(Json((&applied).into()))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -198,31 +239,32 @@ pub(super) struct Rotate {
     overlap_seconds: Option<u64>,
     #[serde(default)]
     env: Env,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn rotate(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let asked: Rotate = call.json()?;
-    let public_id = &call.segments[0];
-    let state = admin.read(&call).await?;
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RotatedKey {
+    #[serde(flatten)]
+    issued: IssuedKey,
+    /// When the old secret expires, in Unix seconds; 0 if it expires at once.
+    previous_until: u64,
+}
+
+pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Rotate>) -> Result<Json<RotatedKey>> {
+    context.needs_reason()?;
+    let public_id = &path.id;
+    let state = admin.read(context.consistency).await?;
     let (key, _) = present(&state, public_id)?;
-    let Some(text) = ApiKey::of_public_id(asked.env.into(), &key.public_id, &random()?) else {
+    let Some(text) = ApiKey::of_public_id(body.env.into(), &key.public_id, &random()?) else {
         return Err(AdminError::bad_request(format!("`{public_id}` cannot be part of a key: make a new one and revoke this one")));
     };
-    let overlap = asked.overlap_seconds.unwrap_or(OVERLAP_SECONDS);
+    let overlap = body.overlap_seconds.unwrap_or(OVERLAP_SECONDS);
     let previous_until = if overlap == 0 { 0 } else { admin.parts.clock.unix_seconds().saturating_add(overlap) };
     let rotate = RotateKey { public_id: key.public_id, secret: Some(admin.secret(&text)), previous_until };
-    let applied = admin.write(&call, command::Body::RotateKey(rotate)).await?;
-    let mut body = written(&applied);
-    body["id"] = public_id.clone().into();
-    body["previous_until"] = previous_until.into();
-    if !applied.replayed {
-        body["key"] = text.expose().into();
-    }
-    ok(body)
+    let applied = admin.write(&context, command::Body::RotateKey(rotate)).await?;
+    Ok(Json(RotatedKey { issued: IssuedKey::new(&applied, path.id, &text), previous_until }))
 }
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -231,38 +273,83 @@ pub(super) struct Revoke {
     /// Cuts running answers too.
     #[serde(default)]
     kill_streams: bool,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
 
-pub(super) async fn revoke(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let asked: Revoke = call.json()?;
-    let revoke = RevokeKeys { public_ids: vec![call.segments[0].clone()], kill_streams: asked.kill_streams };
-    let applied = admin.write(&call, command::Body::RevokeKeys(revoke)).await?;
-    let mut body = written(&applied);
-    confirm(&admin, &call, applied.revision, &mut body).await?;
-    ok(body)
+pub(super) async fn revoke(
+    admin: Admin,
+    Path(path): Path<KeyPath>,
+    Query(query): Query<WaitQuery>,
+    Write(context, body): Write<Revoke>,
+) -> Result<Json<KeyBlocked>> {
+    context.needs_reason()?;
+    let revoke = RevokeKeys { public_ids: vec![path.id], kill_streams: body.kill_streams };
+    let applied = admin.write(&context, command::Body::RevokeKeys(revoke)).await?;
+    Ok(Json(confirm(&admin, &applied, query.wait).await))
 }
 
-/// With `?wait=all`: returns when every live edge has confirmed, or says which have not.
-async fn confirm(admin: &Admin, call: &Call, revision: u64, body: &mut Value) -> std::result::Result<(), AdminError> {
-    match call.parameter("wait") {
-        None | Some("none") => return Ok(()),
-        Some("all") => {}
-        Some(other) => return Err(AdminError::bad_request(format!("`wait={other}`: use `all` or `none`"))),
-    }
-    let confirmed = admin.parts.edges.confirmed(revision, CONFIRM).await;
-    body["confirmed"] = confirmed.edges.into();
-    body["missing"] = confirmed.missing.iter().map(unconfirmed).collect();
-    body["lost"] = confirmed.lost.iter().map(unconfirmed).collect();
-    body["unreachable_nodes"] = confirmed.unreachable.into();
-    Ok(())
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct WaitQuery {
+    /// With `all`, the response waits up to 10 seconds until every live edge has confirmed the change.
+    #[serde(default)]
+    wait: Wait,
 }
 
-fn unconfirmed(edge: &EdgeStatus) -> Value {
-    json!({ "edge": edge.edge, "region": edge.region, "address": edge.address, "silent_ms": edge.silent_ms })
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Wait {
+    All,
+    #[default]
+    None,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct KeyBlocked {
+    #[serde(flatten)]
+    written: Written,
+    /// Present with `wait=all`.
+    #[serde(flatten)]
+    confirmation: Option<Confirmation>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Confirmation {
+    /// The number of edges that have the change.
+    confirmed: usize,
+    /// Connected edges that have not confirmed it.
+    missing: Vec<Unconfirmed>,
+    /// Disconnected edges that have not confirmed it.
+    lost: Vec<Unconfirmed>,
+    /// Control nodes whose edges are unknown because the node did not respond.
+    unreachable_nodes: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Unconfirmed {
+    edge: String,
+    region: String,
+    address: String,
+    /// The time since its last message.
+    silent_ms: u64,
+}
+
+async fn confirm(admin: &Admin, applied: &Applied, wait: Wait) -> KeyBlocked {
+    let unconfirmed = |edges: Vec<EdgeStatus>| {
+        edges
+            .into_iter()
+            .map(|EdgeStatus { edge, region, address, silent_ms, .. }| Unconfirmed { edge, region, address, silent_ms })
+            .collect()
+    };
+    let confirmation = match wait {
+        Wait::None => None,
+        Wait::All => {
+            let Confirmed { edges, missing, lost, unreachable } = admin.parts.edges.confirmed(applied.revision, CONFIRM).await;
+            Some(Confirmation { confirmed: edges, missing: unconfirmed(missing), lost: unconfirmed(lost), unreachable_nodes: unreachable })
+        }
+    };
+    KeyBlocked { written: applied.into(), confirmation }
 }
 
 impl Admin {
@@ -274,7 +361,7 @@ impl Admin {
         }
     }
 
-    pub(super) fn policy(&self, policy: Option<Value>) -> std::result::Result<bytes::Bytes, AdminError> {
+    pub(super) fn policy(&self, policy: Option<Value>) -> Result<bytes::Bytes> {
         let Some(policy) = policy.filter(|policy| policy.as_object().is_none_or(|policy| !policy.is_empty())) else {
             return Ok(bytes::Bytes::new());
         };
@@ -284,7 +371,7 @@ impl Admin {
     }
 }
 
-pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> std::result::Result<(), AdminError> {
+pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> Result<()> {
     for (kind, name) in [(Kind::Organisation, organisation), (Kind::Workspace, workspace)] {
         if !name.is_empty() && state.get(kind, name).is_none() {
             return Err(AdminError::not_found(format!("{} is not declared", Id::new(kind, name))));
@@ -299,18 +386,12 @@ pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> std
     }
 }
 
-fn present(state: &State, public_id: &str) -> std::result::Result<(Key, u64), AdminError> {
+fn present(state: &State, public_id: &str) -> Result<(Key, u64)> {
     let found = state.get(Kind::Key, public_id).and_then(|resource| Some((Key::decode(resource.body.clone()).ok()?, resource.revision)));
     found.ok_or_else(|| AdminError::not_found(format!("no key `{public_id}`")))
 }
 
-fn shown(key: &Key, revision: u64) -> Value {
-    let mut body = answer::key(key);
-    body["revision"] = revision.into();
-    body
-}
-
-pub(super) fn random() -> std::result::Result<[u8; RANDOM_BYTES], AdminError> {
+pub(super) fn random() -> Result<[u8; RANDOM_BYTES]> {
     let mut bytes = [0; RANDOM_BYTES];
     getrandom::fill(&mut bytes).map_err(|error| {
         AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "no_randomness", format!("no randomness from the operating system: {error}"))

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use prost::Message;
 use serde_json::{Map, Value, json};
+use tidegate_admin::AdminError;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{
     Applied, Command, CreateKey, EditKey, Key, KeyRole, ManageOperation, ManageReply, ManageRequest, RevokeKeys, command,
@@ -19,7 +20,6 @@ use tidegate_proto::v1::{
 use tidegate_runtime::api_key::{ApiKey, Digester, KeyEnv};
 
 use super::Admin;
-use super::error::AdminError;
 use super::keys::{belongs, random};
 use crate::state::{State, organisation_of};
 use body::{Edit, New, named, refuse_own_keys};

@@ -9,14 +9,9 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::access::Permission;
-use super::routes::{PREFIX, ROUTES, Route, Takes};
+use tidegate_admin::{Permission, Route};
 
-/// What the document says about one route.
-pub(crate) struct Operation {
-    pub(crate) id: &'static str,
-    pub(crate) summary: &'static str,
-}
+use super::{cluster, credentials, declared, history, keys, overrides, request, routes};
 
 /// Name, type and meaning. A parameter whose name ends in `!` is required.
 type Parameter = (&'static str, &'static str, &'static str);
@@ -55,8 +50,8 @@ pub fn document() -> Value {
     let mut schemas = answers::shapes();
     schemas.insert("Error".to_owned(), error());
     let mut paths = Map::new();
-    for route in ROUTES {
-        let path = paths.entry(format!("{PREFIX}{}", route.path.replace("*}", "}"))).or_insert_with(|| json!({}));
+    for route in routes::api().list() {
+        let path = paths.entry(route.path.replace("{*", "{")).or_insert_with(|| json!({}));
         path[route.method.as_str().to_ascii_lowercase()] = describe(route);
     }
     json!({
@@ -79,7 +74,7 @@ pub fn document() -> Value {
 }
 
 fn describe(route: &Route) -> Value {
-    let segments = route.path.split('/').filter_map(|part| Some(part.strip_prefix('{')?.trim_end_matches(['}', '*'])));
+    let segments = route.path.split('/').filter_map(|part| Some(part.strip_prefix('{')?.trim_matches(['}', '*'])));
     let mut parameters: Vec<Value> =
         segments.map(|name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } })).collect();
     let header = |name: &str, about: &str| json!({ "name": name, "in": "header", "description": about, "schema": { "type": "string" } });
@@ -97,8 +92,8 @@ fn describe(route: &Route) -> Value {
         let (name, required) = (name.trim_end_matches('!'), name.ends_with('!'));
         json!({ "name": name, "in": "query", "required": required, "description": about, "schema": { "type": of } })
     }));
-    let role = match route.permission {
-        Permission::Read => "any role".to_owned(),
+    let role = match route.operation.permission {
+        Permission::Public | Permission::Read => "any role".to_owned(),
         Permission::Needs(role) => format!("role `{role}`"),
     };
     let failure = json!({ "description": "What is wrong, where, and what to do.",
@@ -115,12 +110,32 @@ fn describe(route: &Route) -> Value {
         "parameters": parameters,
         "responses": { done: answer, "4XX": failure, "5XX": failure },
     });
-    match route.takes {
-        Takes::Nothing => {}
-        Takes::Json(schema) => described["requestBody"] = json!({ "content": { "application/json": { "schema": schema() } } }),
-        Takes::File => described["requestBody"] = json!({ "required": true, "content": { "application/octet-stream": {} } }),
+    if route.operation.id == "restore" {
+        described["requestBody"] = json!({ "required": true, "content": { "application/octet-stream": {} } });
+    } else if !reads {
+        described["requestBody"] = json!({ "content": { "application/json": { "schema": body_of(route.operation.id) } } });
     }
     described
+}
+
+fn body_of(operation: &str) -> Value {
+    match operation {
+        "initCluster" => schema::<cluster::Init>(),
+        "joinCluster" => schema::<cluster::Join>(),
+        "promoteMember" | "removeMember" => schema::<cluster::MemberId>(),
+        "replaceMember" => schema::<cluster::Replace>(),
+        "transferLeader" => schema::<cluster::Transfer>(),
+        "plan" | "apply" => schema::<declared::ChangeRequest>(),
+        "rollback" => schema::<history::RollbackRequest>(),
+        "createKey" => schema::<keys::NewKey>(),
+        "editKey" => schema::<keys::Edit>(),
+        "deleteKey" | "revokeKey" => schema::<keys::Revoke>(),
+        "rotateKey" => schema::<keys::Rotate>(),
+        "rewrapCredentials" => schema::<credentials::Rewrap>(),
+        "putCredential" => schema::<credentials::NewCredential>(),
+        "putOverride" => schema::<overrides::NewOverride>(),
+        _ => schema::<request::Reason>(),
+    }
 }
 
 fn error() -> Value {

@@ -1,34 +1,35 @@
 //! What operators force: drain, pin, disable.
 
 use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, Resource, ResourceId, command};
+use serde::{Deserialize, Serialize};
+use tidegate_admin::{AdminError, Json, Query, Result};
+use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, ResourceId, command};
 
 use super::Admin;
-use super::answer::{self, Result, ok, written};
-use super::call::Call;
-use super::error::AdminError;
-use crate::state::{Id, State, override_name, overrides};
+use super::request::{Consistency, ReasonOnly, Write};
+use super::views::{ResourceView, Written};
+use crate::state::{State, override_name, overrides};
 
-pub(super) async fn list(admin: Admin, call: Call) -> Result {
-    let state = admin.read(&call).await?;
-    ok(json!({ "revision": state.revision(), "overrides": shown(&state) }))
+#[derive(Serialize, JsonSchema)]
+pub(super) struct OverrideList {
+    /// The revision that was read.
+    revision: u64,
+    overrides: Vec<ResourceView>,
 }
 
-/// What operators force now, who, why, since when and until when.
-pub(super) fn shown(state: &State) -> Vec<Value> {
-    let shown = |(id, resource, value): (&Id, &Resource, Override)| {
-        let mut shown = answer::resource(id, resource);
-        shown["spec"] = answer::forced(&value);
-        shown
-    };
-    overrides(state).map(shown).collect()
+pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<OverrideList>> {
+    let state = admin.read(consistency).await?;
+    Ok(Json(OverrideList { revision: state.revision(), overrides: shown(&state) }))
+}
+
+/// The overrides that are in force.
+pub(super) fn shown(state: &State) -> Vec<ResourceView> {
+    overrides(state).map(|(id, resource, value)| ResourceView::of_override(id, resource, &value)).collect()
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Asked {
+pub(super) struct NewOverride {
     kind: String,
     target: String,
     action: Action,
@@ -39,7 +40,7 @@ pub(super) struct Asked {
     expires_at: Option<u64>,
     /// The same, from now on.
     expires_in_seconds: Option<u64>,
-    /// Why; lands in the audit log.
+    /// The reason for the change, for the audit log.
     #[serde(default, rename = "reason")]
     _reason: String,
 }
@@ -52,31 +53,36 @@ pub(super) enum Action {
     Disable,
 }
 
-pub(super) async fn put(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let asked: Asked = call.json()?;
+#[derive(Serialize, JsonSchema)]
+pub(super) struct OverrideWritten {
+    #[serde(flatten)]
+    written: Written,
+    /// Pass this to remove the override.
+    name: String,
+}
+
+pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) -> Result<Json<OverrideWritten>> {
+    context.needs_reason()?;
     let now = admin.parts.clock.unix_seconds();
-    let from_now = asked.expires_in_seconds.map(|seconds| now.saturating_add(seconds));
-    let target = ResourceId { kind: asked.kind, name: asked.target };
-    let action = match asked.action {
+    let from_now = body.expires_in_seconds.map(|seconds| now.saturating_add(seconds));
+    let target = ResourceId { kind: body.kind, name: body.target };
+    let action = match body.action {
         Action::Drain => OverrideAction::Drain,
         Action::Pin => OverrideAction::Pin,
         Action::Disable => OverrideAction::Disable,
     };
-    let started_at = if all_know_beginnings(&admin) { began(&admin, &target, &asked.region, action).unwrap_or(now) } else { 0 };
+    let started_at = if all_know_beginnings(&admin) { began(&admin, &target, &body.region, action).unwrap_or(now) } else { 0 };
     let value = Override {
         target: Some(target),
         action: action.into(),
-        region: asked.region,
-        reason: call.reason.clone(),
-        expires_at: asked.expires_at.or(from_now).unwrap_or_default(),
+        region: body.region,
+        reason: context.reason.clone(),
+        expires_at: body.expires_at.or(from_now).unwrap_or_default(),
         started_at,
         ..Override::default()
     };
-    let applied = admin.write(&call, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
-    let mut body = written(&applied);
-    body["name"] = applied.name.into();
-    ok(body)
+    let applied = admin.write(&context, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
+    Ok(Json(OverrideWritten { written: (&applied).into(), name: applied.name }))
 }
 
 /// Whether every control node runs this build. A node that does not know a field of a command would stop, and a drain must not wait until an upgrade
@@ -94,12 +100,23 @@ fn began(admin: &Admin, target: &ResourceId, region: &str, action: OverrideActio
     known.filter(|known| known.action() == action && known.started_at != 0).map(|known| known.started_at)
 }
 
-pub(super) async fn lift(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let Some(name) = call.parameter("name") else {
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct LiftQuery {
+    /// As `PUT` returned it: `provider/groq` or `provider/groq@eu`.
+    #[schemars(required)]
+    name: Option<String>,
+}
+
+pub(super) async fn lift(
+    admin: Admin,
+    Query(query): Query<LiftQuery>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let Some(name) = query.name else {
         return Err(AdminError::bad_request("say which: `?name=provider/groq` or `?name=provider/groq@eu`"));
     };
-    let lift = LiftOverride { name: name.to_owned() };
-    let applied = admin.write(&call, command::Body::LiftOverride(lift)).await?;
-    ok(written(&applied))
+    let lift = LiftOverride { name };
+    let applied = admin.write(&context, command::Body::LiftOverride(lift)).await?;
+    Ok(Json((&applied).into()))
 }

@@ -1,42 +1,73 @@
 //! Staged rollouts, running and past.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_admin::{Json, Path, Result};
 use tidegate_proto::v1::{Command, RevertRollout, Rollout, RolloutStage, command};
 
 use super::Admin;
-use super::answer::{Result, ok, written};
-use super::call::Call;
-use super::error::AdminError;
+use super::history::RevisionPath;
+use super::request::{Consistency, ReasonOnly, Write};
+use super::views::{IdView, Written};
 
-pub(super) async fn list(admin: Admin, call: Call) -> Result {
-    let state = admin.read(&call).await?;
-    let rollouts: Vec<Value> = state.rollouts().iter().rev().map(|rollout| shown(rollout)).collect();
-    ok(json!({ "revision": state.revision(), "running": state.rollouts().running().map(|rollout| rollout.revision), "rollouts": rollouts }))
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RolloutList {
+    /// The revision that was read.
+    revision: u64,
+    /// The revision of the running rollout.
+    running: Option<u64>,
+    /// Newest first.
+    rollouts: Vec<RolloutView>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Rollout")]
+struct RolloutView {
+    revision: u64,
+    /// `waiting`, `canary`, `tenth`, `done`, `reverted` or `superseded`.
+    stage: &'static str,
+    /// Unix milliseconds.
+    started_ms: u64,
+    /// When the stage began, in Unix milliseconds.
+    stage_ms: u64,
+    /// The edges that have the revision.
+    cohort: Vec<String>,
+    /// Why the rollout is in this stage.
+    note: String,
+    changes: Vec<IdView>,
+}
+
+pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<RolloutList>> {
+    let state = admin.read(consistency).await?;
+    let rollouts = state.rollouts().iter().rev().map(|rollout| shown(rollout)).collect();
+    Ok(Json(RolloutList { revision: state.revision(), running: state.rollouts().running().map(|rollout| rollout.revision), rollouts }))
 }
 
 /// Takes a rollout back because an operator asks for it; the leader does so by itself when a rollout fails.
-pub(super) async fn revert(admin: Admin, call: Call) -> Result {
-    call.needs_reason()?;
-    let revision = call.segments[0].parse::<u64>().map_err(|_| AdminError::bad_request("a revision is a whole number"))?;
-    let state = admin.read(&call).await?;
+pub(super) async fn revert(
+    admin: Admin,
+    Path(RevisionPath { revision }): Path<RevisionPath>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let state = admin.read(context.consistency).await?;
     if let Some(owners) =
         state.rollouts().running().filter(|running| running.revision == revision).and_then(|running| state.owners_before(running))
     {
-        let command = admin.command(&call, command::Body::Change(owners));
+        let command = admin.command(&context, command::Body::Change(owners));
         // This command has a request id of its own, so that both can be repeated.
         let request_id = if command.request_id.is_empty() { String::new() } else { format!("{}/owners", command.request_id) };
         admin.parts.proposer.submit(Command { request_id, ..command }).await?;
     }
-    let revert = RevertRollout { revision, cause: call.reason.clone() };
-    let applied = admin.write(&call, command::Body::RevertRollout(revert)).await?;
-    ok(written(&applied))
+    let revert = RevertRollout { revision, cause: context.reason.clone() };
+    let applied = admin.write(&context, command::Body::RevertRollout(revert)).await?;
+    Ok(Json((&applied).into()))
 }
 
-fn shown(rollout: &Rollout) -> Value {
-    let changes: Vec<Value> = rollout.changes.iter().map(|id| json!({ "kind": id.kind, "name": id.name })).collect();
-    json!({
-        "revision": rollout.revision,
-        "stage": match rollout.stage() {
+fn shown(rollout: &Rollout) -> RolloutView {
+    RolloutView {
+        revision: rollout.revision,
+        stage: match rollout.stage() {
             RolloutStage::Waiting => "waiting",
             RolloutStage::Canary => "canary",
             RolloutStage::Tenth => "tenth",
@@ -45,10 +76,10 @@ fn shown(rollout: &Rollout) -> Value {
             RolloutStage::Superseded => "superseded",
             RolloutStage::Unspecified => "unknown",
         },
-        "started_ms": rollout.started_ms,
-        "stage_ms": rollout.stage_ms,
-        "cohort": rollout.cohort,
-        "note": rollout.note,
-        "changes": changes,
-    })
+        started_ms: rollout.started_ms,
+        stage_ms: rollout.stage_ms,
+        cohort: rollout.cohort.clone(),
+        note: rollout.note.clone(),
+        changes: rollout.changes.iter().cloned().map(IdView::from).collect(),
+    }
 }

@@ -1,121 +1,242 @@
-//! How this node, the cluster, the edges and the providers are.
+//! The status of this node, the cluster, the edges and the providers.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_admin::{AdminError, Json, Result};
 use tidegate_consensus::Status;
 use tidegate_proto::v1::{EdgeStatus, RolloutStage};
 
-use super::Admin;
-use super::answer::{Result, hex, ok};
-use super::call::Call;
-use super::error::AdminError;
-use super::overrides;
+use super::views::{ResourceView, hex};
+use super::{Admin, overrides};
+use crate::fleet::HealthTable;
 
-/// Answers on any node at any time: it is what one looks at when nothing else answers.
-pub(super) async fn status(admin: Admin, _: Call) -> Result {
-    let status = admin.parts.proposer.agreement().status();
-    let state = admin.parts.published.load();
-    let mut body = node(&status);
-    body["build"] = admin.parts.build.clone().into();
-    body["revision"] = state.revision().into();
-    body["digest"] = state.digest().to_string().into();
-    body["settled_digest"] = state.settled().digest().to_string().into();
-    body["resources"] = state.newest().len().into();
-    body["edges_here"] = admin.parts.edges.here().len().into();
-    body["rollout"] = match state.rollouts().running() {
-        Some(rollout) => json!({ "revision": rollout.revision, "waiting": rollout.stage() == RolloutStage::Waiting }),
-        None => Value::Null,
-    };
-    ok(body)
+/// The Raft state of one node.
+#[derive(Serialize, JsonSchema)]
+struct RaftStatus {
+    /// Empty while the node belongs to no cluster.
+    cluster_id: String,
+    node_id: u64,
+    /// `unassigned`, `learner`, `follower`, `candidate`, `leader`, `removed` or `stopped`.
+    role: &'static str,
+    term: u64,
+    leader: Option<u64>,
+    last_log: u64,
+    committed: u64,
+    applied: u64,
+    /// Only on the leader.
+    millis_since_quorum_ack: Option<u64>,
+    /// The time since this node was last known to be up to date.
+    millis_since_leader: Option<u64>,
+    /// Why the node rejects writes.
+    refusing: Option<String>,
+    /// Why the node has stopped.
+    fatal: Option<String>,
 }
 
-pub(super) fn node(status: &Status) -> Value {
-    json!({
-        "cluster_id": status.cluster_id,
-        "node_id": status.node_id,
-        "role": status.role.as_str(),
-        "term": status.term,
-        "leader": status.leader,
-        "last_log": status.last_log,
-        "committed": status.committed,
-        "applied": status.applied,
-        "millis_since_quorum_ack": status.millis_since_quorum_ack,
-        "millis_since_leader": status.millis_since_leader,
-        "refusing": status.refusing,
-        "fatal": status.fatal,
+impl From<Status> for RaftStatus {
+    fn from(status: Status) -> Self {
+        RaftStatus {
+            cluster_id: status.cluster_id,
+            node_id: status.node_id,
+            role: status.role.as_str(),
+            term: status.term,
+            leader: status.leader,
+            last_log: status.last_log,
+            committed: status.committed,
+            applied: status.applied,
+            millis_since_quorum_ack: status.millis_since_quorum_ack,
+            millis_since_leader: status.millis_since_leader,
+            refusing: status.refusing,
+            fatal: status.fatal,
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NodeStatus {
+    #[serde(flatten)]
+    raft: RaftStatus,
+    build: String,
+    revision: u64,
+    /// The digest of the state.
+    digest: String,
+    /// The digest of the configuration on edges that no rollout has reached.
+    settled_digest: String,
+    resources: usize,
+    /// The number of edges that follow this node.
+    edges_here: usize,
+    rollout: Option<RunningRollout>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RunningRollout {
+    revision: u64,
+    /// True while no edge has it.
+    waiting: bool,
+}
+
+/// Needs no leader, so it works when nothing else does.
+pub(super) async fn status(admin: Admin) -> Json<NodeStatus> {
+    let raft = admin.parts.proposer.agreement().status().into();
+    let state = admin.parts.published.load();
+    let running = state.rollouts().running();
+    Json(NodeStatus {
+        raft,
+        build: admin.parts.build.clone(),
+        revision: state.revision(),
+        digest: state.digest().to_string(),
+        settled_digest: state.settled().digest().to_string(),
+        resources: state.newest().len(),
+        edges_here: admin.parts.edges.here().len(),
+        rollout: running.map(|rollout| RunningRollout { revision: rollout.revision, waiting: rollout.stage() == RolloutStage::Waiting }),
     })
 }
 
-pub(super) async fn cluster(admin: Admin, _: Call) -> Result {
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ClusterStatus {
+    #[serde(flatten)]
+    raft: RaftStatus,
+    members: Vec<Member>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Member {
+    id: u64,
+    name: String,
+    /// The address of its Raft listener.
+    address: String,
+    region: String,
+    voter: bool,
+    leader: bool,
+    /// The index up to which it has the leader's log. Only the leader knows it.
+    matched: Option<u64>,
+    /// The number of log entries that it lacks.
+    lag: Option<u64>,
+    admin_address: Option<String>,
+    sync_address: Option<String>,
+    build: Option<String>,
+}
+
+pub(super) async fn cluster(admin: Admin) -> Json<ClusterStatus> {
     let status = admin.parts.proposer.agreement().status();
     let state = admin.parts.published.load();
-    let members: Vec<Value> = status
-        .members
-        .iter()
-        .map(|member| {
-            let meta = state.members_meta().get(&member.id);
-            json!({
-                "id": member.id,
-                "name": member.name,
-                "address": member.address,
-                "region": member.region,
-                "voter": member.voter,
-                "leader": status.leader == Some(member.id),
-                "matched": member.matched,
-                "lag": member.lag,
-                "admin_address": meta.map(|meta| &meta.admin_address),
-                "sync_address": meta.map(|meta| &meta.sync_address),
-                "build": meta.map(|meta| &meta.build),
-            })
-        })
-        .collect();
-    let mut body = node(&status);
-    body["members"] = members.into();
-    ok(body)
-}
-
-pub(super) async fn edges(admin: Admin, _: Call) -> Result {
-    let gathered = admin.parts.edges.everywhere().await;
-    let edges: Vec<Value> = gathered.edges.iter().map(edge).collect();
-    let lost: Vec<Value> = gathered.lost.iter().map(edge).collect();
-    let state = admin.parts.published.load();
-    ok(json!({
-        "revision": state.revision(),
-        "applied": state.applied(),
-        "edges": edges,
-        "lost": lost,
-        "unreachable_nodes": gathered.unreachable,
-        "overrides": overrides::shown(&state),
-    }))
-}
-
-fn edge(edge: &EdgeStatus) -> Value {
-    let refused = edge.refused.as_ref().map(|nack| {
-        let resource = nack.resource.as_ref().map(|id| format!("{} `{}`", id.kind, id.name));
-        let since_ms = (nack.since_ms != 0).then_some(nack.since_ms);
-        json!({
-            "index": nack.index, "stage": nack.stage, "resource": resource, "reason": nack.reason, "more": nack.more, "since_ms": since_ms,
-        })
+    let members = status.members.iter().map(|member| {
+        let meta = state.members_meta().get(&member.id);
+        Member {
+            id: member.id,
+            name: member.name.clone(),
+            address: member.address.clone(),
+            region: member.region.clone(),
+            voter: member.voter,
+            leader: status.leader == Some(member.id),
+            matched: member.matched,
+            lag: member.lag,
+            admin_address: meta.map(|meta| meta.admin_address.clone()),
+            sync_address: meta.map(|meta| meta.sync_address.clone()),
+            build: meta.map(|meta| meta.build.clone()),
+        }
     });
-    json!({
-        "name": edge.edge,
-        "region": edge.region,
-        "build": edge.build,
-        "address": edge.address,
-        "instance": hex(&edge.instance.to_be_bytes()),
-        "connected_since_ms": edge.connected_since_ms,
-        "silent_ms": edge.silent_ms,
-        "received": edge.received,
-        "applied": edge.applied,
-        "revoked": edge.revoked,
-        "refused": refused,
+    Json(ClusterStatus { members: members.collect(), raft: status.into() })
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct EdgeList {
+    /// The revision that was read.
+    revision: u64,
+    /// The newest log index that this node has applied.
+    applied: u64,
+    edges: Vec<Edge>,
+    /// Edges that disconnected without notice within the last day.
+    lost: Vec<Edge>,
+    /// Control nodes whose edges are unknown because the node did not respond.
+    unreachable_nodes: Vec<String>,
+    /// As in `GET /overrides`.
+    overrides: Vec<ResourceView>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Edge {
+    name: String,
+    region: String,
+    build: String,
+    /// The address that it connected from.
+    address: String,
+    /// Random for each process.
+    instance: String,
+    /// Unix milliseconds.
+    connected_since_ms: u64,
+    /// The time since its last message.
+    silent_ms: u64,
+    /// The newest index that it has received.
+    received: u64,
+    /// The newest index that it routes by.
+    applied: u64,
+    /// The newest revocation that it enforces.
+    revoked: u64,
+    /// The configuration that it rejects.
+    refused: Option<Refusal>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Refusal {
+    index: u64,
+    stage: String,
+    resource: Option<String>,
+    reason: String,
+    /// The number of further reasons.
+    more: u32,
+    /// When the edge began to reject configurations, in Unix milliseconds. Null if it does not say.
+    since_ms: Option<u64>,
+}
+
+pub(super) async fn edges(admin: Admin) -> Json<EdgeList> {
+    let gathered = admin.parts.edges.everywhere().await;
+    let state = admin.parts.published.load();
+    Json(EdgeList {
+        revision: state.revision(),
+        applied: state.applied(),
+        edges: gathered.edges.into_iter().map(Edge::from).collect(),
+        lost: gathered.lost.into_iter().map(Edge::from).collect(),
+        unreachable_nodes: gathered.unreachable,
+        overrides: overrides::shown(&state),
     })
 }
 
-pub(super) async fn health(admin: Admin, _: Call) -> Result {
+impl From<EdgeStatus> for Edge {
+    fn from(edge: EdgeStatus) -> Self {
+        Edge {
+            name: edge.edge,
+            region: edge.region,
+            build: edge.build,
+            address: edge.address,
+            instance: hex(&edge.instance.to_be_bytes()),
+            connected_since_ms: edge.connected_since_ms,
+            silent_ms: edge.silent_ms,
+            received: edge.received,
+            applied: edge.applied,
+            revoked: edge.revoked,
+            refused: edge.refused.map(|nack| Refusal {
+                index: nack.index,
+                stage: nack.stage,
+                resource: nack.resource.map(|id| format!("{} `{}`", id.kind, id.name)),
+                reason: nack.reason,
+                more: nack.more,
+                since_ms: (nack.since_ms != 0).then_some(nack.since_ms),
+            }),
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Health {
+    #[serde(flatten)]
+    table: HealthTable,
+    overrides: Vec<ResourceView>,
+}
+
+pub(super) async fn health(admin: Admin) -> Result<Json<Health>> {
     let Some(fleet) = admin.parts.fleet.get() else {
         return Err(AdminError::unavailable("no_health", "this node gathers no health yet: it has no place in a cluster"));
     };
-    let mut table = serde_json::to_value(fleet.table()).unwrap_or_default();
-    table["overrides"] = overrides::shown(&admin.parts.published.load()).into();
-    ok(table)
+    Ok(Json(Health { table: fleet.table(), overrides: overrides::shown(&admin.parts.published.load()) }))
 }

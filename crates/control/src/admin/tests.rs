@@ -51,6 +51,11 @@ fn no_bad_models(resources: &[Resource]) -> Result<(), Vec<Problem>> {
 
 impl Api {
     async fn start() -> Api {
+        Api::start_with_anonymous(&[]).await
+    }
+
+    /// `anyone` has the roles of callers without a token.
+    async fn start_with_anonymous(anyone: &[Role]) -> Api {
         let machine = Machine::new();
         let published = machine.published().clone();
         let agreement = Agreement::Alone(Alone::new("here", machine));
@@ -75,6 +80,7 @@ impl Api {
                     token(SECRETS, &[Role::Operator, Role::SecretAdmin]),
                     token(VIEWER, &[Role::Viewer]),
                 ],
+                anyone: anyone.iter().copied().collect(),
                 ..Access::default()
             },
             validate: Arc::new(no_bad_models),
@@ -112,7 +118,10 @@ impl Api {
         self.tasks.spawn("client", async move {
             let _ = connection.await;
         });
-        let mut request = Request::builder().method(method.clone()).uri(path).header("host", "control");
+        let mut request = Request::builder().method(method.clone()).uri(path);
+        if !headers.iter().any(|(name, _)| *name == "host") {
+            request = request.header("host", self.address.to_string());
+        }
         if !token.is_empty() {
             request = request.header("authorization", format!("Bearer {token}"));
         }
@@ -410,7 +419,7 @@ async fn the_document_lists_every_route_to_everyone() {
     let (status, document) = api.call(Method::GET, "/openapi.json", "", None).await;
     assert_eq!(status, StatusCode::OK);
     let operations: usize = document["paths"].as_object().unwrap().values().map(|path| path.as_object().unwrap().len()).sum();
-    assert_eq!(operations, routes::ROUTES.len());
+    assert_eq!(operations, routes::api().list().len());
     assert_eq!(document["paths"]["/admin/v1/resources/{kind}/{name}"]["get"]["parameters"][1]["name"], "name");
 }
 
@@ -421,4 +430,55 @@ async fn status_says_who_and_where() {
     assert_eq!((&status["role"], &status["cluster_id"]), (&json!("leader"), &json!("here")));
     assert_eq!(api.get("/cluster").await["members"].as_array().unwrap().len(), 1);
     assert_eq!(api.get("/edges").await["edges"], json!([]));
+}
+
+#[tokio::test]
+async fn a_web_page_cannot_use_a_listener_without_authentication() {
+    let api = Api::start_with_anonymous(&Role::ALL).await;
+    let create = async |token, headers: &[(&str, &str)]| {
+        api.call_with(Method::POST, "/admin/v1/keys", token, Some(json!({ "name": "k", "reason": "r" })), headers).await
+    };
+    let form = ("content-type", "application/x-www-form-urlencoded");
+    let rebound = [("host", "other.test:7203"), ("origin", "http://other.test:7203"), ("sec-fetch-site", "same-origin")];
+    for headers in [&[form, ("origin", "https://other.test")][..], &[("origin", "null")], &[("sec-fetch-site", "cross-site")], &rebound] {
+        assert_eq!(code(&create("", headers).await), (403, "cross_site"), "{headers:?}");
+    }
+    assert_eq!(code(&api.call_with(Method::GET, "/admin/v1/keys", "", None, &rebound[..1]).await), (403, "cross_site"));
+    assert_eq!(api.get("/keys").await["keys"], json!([]));
+
+    assert_eq!(create("", &[form]).await.0, StatusCode::CREATED, "what `curl -d` sends");
+    assert_eq!(create(KEYS, &rebound).await.0, StatusCode::CREATED, "a page does not have the token");
+}
+
+#[tokio::test]
+async fn a_request_without_a_route_gets_a_json_error() {
+    let api = Api::start().await;
+    let wrong = api.call(Method::PATCH, "/admin/v1/keys", VIEWER, None).await;
+    assert_eq!((code(&wrong), &wrong.1["error"]["message"]), ((405, "method_not_allowed"), &json!("/admin/v1/keys takes GET, POST")));
+    for path in ["/", "/admin/v1", "/admin/v1/", "/admin/v1/keys/a/b/c", "/admin/v2/keys", "/admin/v1/resources/model/"] {
+        assert_eq!(code(&api.call(Method::GET, path, VIEWER, None).await), (404, "not_found"), "{path}");
+        assert_eq!(code(&api.call(Method::GET, path, "", None).await), (401, "unauthorized"), "{path}");
+    }
+    assert_eq!(api.get("/keys/?limit=1").await["keys"], json!([]), "a trailing slash is ignored");
+}
+
+#[tokio::test]
+async fn an_invalid_parameter_is_rejected_before_anything_changes() {
+    let api = Api::start().await;
+    for (path, message) in [("/revisions/x", "a revision is a whole number"), ("/keys?limit=x", "`limit: x` is not a whole number")] {
+        let rejected = api.call(Method::GET, &format!("/admin/v1{path}"), VIEWER, None).await;
+        assert_eq!((code(&rejected), &rejected.1["error"]["message"]), ((400, "bad_request"), &json!(message)));
+    }
+    let (_, made) = api.post("/keys", KEYS, json!({ "name": "k", "reason": "r" })).await;
+    let path = format!("/keys/{}", made["id"].as_str().unwrap());
+    assert_eq!(code(&api.post(&format!("{path}/revoke?wait=some"), KEYS, json!({ "reason": "r" })).await), (400, "bad_request"));
+    assert_eq!(api.get(&path).await["name"], "k");
+}
+
+/// axum's default limit is 2 MB.
+#[tokio::test]
+async fn a_change_may_be_several_megabytes() {
+    let api = Api::start().await;
+    let (status, _) = api.post("/plan", VIEWER, json!({ "reason": "r".repeat(3 << 20) })).await;
+    assert_eq!(status, StatusCode::OK);
 }

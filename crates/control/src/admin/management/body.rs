@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Number;
-
-use crate::admin::error::AdminError;
+use tidegate_admin::AdminError;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -1,9 +1,8 @@
 //! `limit` and `limit_reset`: one item of a key's limits.
 
 use serde_json::{Map, Number, Value, json};
+use tidegate_admin::AdminError;
 use tidegate_proto::v1::Key;
-
-use crate::admin::error::AdminError;
 
 pub(super) fn policy_of(key: &Key) -> Map<String, Value> {
     serde_json::from_slice(&key.policy).unwrap_or_default()

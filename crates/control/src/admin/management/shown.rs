@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tidegate_proto::v1::Key;
 
 use super::limit::{RESETS, policy_of, spend};
-use crate::admin::answer::hex;
+use crate::admin::views::hex;
 
 /// The fields of a key, in OpenRouter's words; times are Unix seconds. What the key has used is not among them: edges know it.
 pub(super) fn shown(key: &Key) -> Value {

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
-use tidegate_runtime::mesh::{Peer, Role as MeshRole};
+use tidegate_runtime::mesh::{MeshName, Role as MeshRole};
 
-use super::error::AdminError;
+use crate::browser_guard;
+use crate::error::AdminError;
 
 /// What an identity may do. Each role can read everything that is not secret; no role can read a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,9 +44,11 @@ impl fmt::Display for Role {
     }
 }
 
-/// What a route asks of its caller.
+/// What a route requires of its caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Permission {
+pub enum Permission {
+    /// No authentication.
+    Public,
     /// Any role.
     Read,
     /// This role.
@@ -60,6 +64,8 @@ pub struct Access {
     pub certificates: Vec<Certificate>,
     /// What callers without a certificate or token may do. Empty unless the listener is plain and on a loopback address.
     pub anyone: BTreeSet<Role>,
+    /// The DNS name by which such callers may reach the listener, besides `localhost` and IP addresses.
+    pub host: Option<String>,
 }
 
 /// A bearer token, known by its digest.
@@ -84,24 +90,32 @@ pub struct Certificate {
 
 /// The caller of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Principal {
-    pub(crate) name: String,
-    pub(crate) roles: BTreeSet<Role>,
+pub struct Principal {
+    /// The name of the token or certificate; shown in the audit log.
+    pub name: String,
+    /// What the caller may do.
+    pub roles: BTreeSet<Role>,
 }
 
 impl Access {
-    /// Who is calling. A token counts more than the certificate of its connection, so that a proxy can act for its own callers.
-    pub(crate) fn principal(&self, peer: &Peer, headers: &HeaderMap) -> Result<Principal, AdminError> {
-        if let Some(token) = bearer(headers) {
+    /// Sets [`host`](Self::host) from the `host:port` that the listener advertises.
+    #[must_use]
+    pub fn advertised_as(self, address: &str) -> Access {
+        Access { host: address.rsplit_once(':').map(|(host, _)| host.to_owned()), ..self }
+    }
+
+    /// Identifies the caller. A token takes precedence over the certificate of its connection, so that a proxy can act for its own callers.
+    pub(crate) fn authenticate(&self, certificate: Option<&MeshName>, request: &Parts) -> Result<Principal, AdminError> {
+        if let Some(token) = bearer(&request.headers) {
             let digest = blake3::hash(token.as_bytes());
             // Comparing BLAKE3 hashes compares in constant time.
             let known = self.tokens.iter().find(|known| blake3::Hash::from_bytes(known.digest) == digest);
             return match known {
                 Some(known) => Ok(Principal { name: known.name.clone(), roles: known.roles.clone() }),
-                None => Err(unauthorised("the token is not known here: check it, and `admin.tokens` of the control node's configuration")),
+                None => Err(unauthorised("the token is not known here: check it, and `admin.tokens` of this process's configuration")),
             };
         }
-        if let Some(name) = peer.name.as_ref().filter(|name| name.role() == MeshRole::Admin) {
+        if let Some(name) = certificate.filter(|name| name.role() == MeshRole::Admin) {
             let mut roles = BTreeSet::new();
             for known in self.certificates.iter().filter(|known| known.name == "*" || known.name == name.name()) {
                 roles.extend(&known.roles);
@@ -109,6 +123,7 @@ impl Access {
             return Ok(Principal { name: name.name().to_owned(), roles });
         }
         if !self.anyone.is_empty() {
+            browser_guard::check(request, self.host.as_deref())?;
             return Ok(Principal { name: "anyone".to_owned(), roles: self.anyone.clone() });
         }
         Err(unauthorised("send `Authorization: Bearer <token>`, or call with a certificate of role admin"))
@@ -116,8 +131,10 @@ impl Access {
 }
 
 impl Principal {
-    pub(crate) fn may(&self, permission: Permission) -> Result<(), AdminError> {
+    /// Fails with 403 unless the caller has the permission.
+    pub fn may(&self, permission: Permission) -> Result<(), AdminError> {
         let missing = match permission {
+            Permission::Public => return Ok(()),
             Permission::Read if !self.roles.is_empty() => return Ok(()),
             Permission::Needs(role) if self.roles.contains(&role) => return Ok(()),
             Permission::Read => Role::Viewer,
@@ -155,43 +172,36 @@ mod tests {
                 Certificate { name: "ann".into(), roles: [Role::KeyAdmin].into() },
                 Certificate { name: "*".into(), roles: [Role::Viewer].into() },
             ],
-            anyone: BTreeSet::new(),
+            ..Access::default()
         }
     }
 
-    fn peer(name: Option<&str>) -> Peer {
-        Peer {
-            name: name.map(|name| name.parse().unwrap()),
-            address: ([127, 0, 0, 1], 1).into(),
-            carried: tidegate_runtime::mesh::Carried::default(),
-        }
-    }
-
-    fn with(authorization: &str) -> HeaderMap {
-        HeaderMap::from_iter([(header::AUTHORIZATION, authorization.parse().unwrap())])
+    fn caller(certificate: Option<&str>, authorization: Option<&str>) -> Result<Principal, AdminError> {
+        let (mut request, ()) = http::Request::new(()).into_parts();
+        request.headers.extend(authorization.map(|value| (header::AUTHORIZATION, value.parse().unwrap())));
+        access().authenticate(certificate.map(|name| name.parse().unwrap()).as_ref(), &request)
     }
 
     #[test]
     fn tokens_and_certificates_have_the_roles_that_were_declared() {
-        let access = access();
-        let ci = access.principal(&peer(None), &with("bearer secret")).unwrap();
+        let ci = caller(None, Some("bearer secret")).unwrap();
         assert_eq!((ci.name.as_str(), ci.roles.clone()), ("ci", [Role::Operator].into()));
-        let ann = access.principal(&peer(Some("spiffe://mesh/region/eu/admin/ann")), &HeaderMap::new()).unwrap();
+        let ann = caller(Some("spiffe://mesh/region/eu/admin/ann"), None).unwrap();
         assert_eq!(ann.roles, [Role::Viewer, Role::KeyAdmin].into());
-        let bob = access.principal(&peer(Some("spiffe://mesh/region/eu/admin/bob")), &HeaderMap::new()).unwrap();
+        let bob = caller(Some("spiffe://mesh/region/eu/admin/bob"), None).unwrap();
         assert_eq!(bob.roles, [Role::Viewer].into());
     }
 
     #[test]
     fn a_wrong_token_is_refused_even_over_a_good_certificate() {
-        let ann = peer(Some("spiffe://mesh/region/eu/admin/ann"));
-        assert_eq!(access().principal(&ann, &with("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
+        let ann = Some("spiffe://mesh/region/eu/admin/ann");
+        assert_eq!(caller(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
     }
 
     #[test]
     fn edges_and_strangers_are_nobody() {
         for name in [None, Some("spiffe://mesh/region/eu/edge/ann"), Some("spiffe://mesh/region/eu/control/ann")] {
-            assert_eq!(access().principal(&peer(name), &HeaderMap::new()).unwrap_err().status, StatusCode::UNAUTHORIZED);
+            assert_eq!(caller(name, None).unwrap_err().status, StatusCode::UNAUTHORIZED);
         }
     }
 

@@ -1,0 +1,125 @@
+//! The error response of the admin API.
+
+use axum::response::{IntoResponse, Response};
+use http::StatusCode;
+use http::header::RETRY_AFTER;
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_proto::Problem;
+use tidegate_proto::v1::{RefusalCode, Refused};
+
+use crate::response::Json;
+
+/// Says what is wrong, where, and what to do.
+#[derive(Debug, Clone)]
+pub struct AdminError {
+    /// The HTTP status.
+    pub status: StatusCode,
+    /// For programs. It stays the same when the message is reworded.
+    pub code: &'static str,
+    /// For people.
+    pub message: String,
+    /// Each problem of an invalid configuration.
+    pub problems: Vec<Problem>,
+    /// The revision that was found instead of the expected one.
+    pub revision: Option<u64>,
+    /// Seconds after which a retry may succeed.
+    pub retry_after: Option<u32>,
+}
+
+impl AdminError {
+    /// An error without details.
+    pub fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> AdminError {
+        AdminError { status, code, message: message.into(), problems: Vec::new(), revision: None, retry_after: None }
+    }
+
+    /// 400.
+    pub fn bad_request(message: impl Into<String>) -> AdminError {
+        AdminError::new(StatusCode::BAD_REQUEST, "bad_request", message)
+    }
+
+    /// 404.
+    pub fn not_found(message: impl Into<String>) -> AdminError {
+        AdminError::new(StatusCode::NOT_FOUND, "not_found", message)
+    }
+
+    /// 503 with `Retry-After`.
+    pub fn unavailable(code: &'static str, message: impl Into<String>) -> AdminError {
+        AdminError { retry_after: Some(1), ..AdminError::new(StatusCode::SERVICE_UNAVAILABLE, code, message) }
+    }
+
+    /// 422 with a list of problems.
+    pub fn invalid(problems: Vec<Problem>) -> AdminError {
+        let message = match problems.as_slice() {
+            [problem] => problem.to_string(),
+            problems => format!("{} problems; nothing was changed", problems.len()),
+        };
+        AdminError { problems, ..AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", message) }
+    }
+}
+
+impl IntoResponse for AdminError {
+    fn into_response(self) -> Response {
+        let problems = self.problems.iter().map(ProblemView::from).collect();
+        let error = ErrorDetails { code: self.code, message: &self.message, problems, revision: self.revision };
+        let mut response = (self.status, Json(ErrorBody { error })).into_response();
+        response.headers_mut().extend(self.retry_after.map(|seconds| (RETRY_AFTER, seconds.into())));
+        // For the middleware that logs it.
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+/// What is wrong, where, and what to do.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Error")]
+pub(crate) struct ErrorBody<'a> {
+    error: ErrorDetails<'a>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ErrorDetails<'a> {
+    /// For programs.
+    code: &'a str,
+    /// For people.
+    message: &'a str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    problems: Vec<ProblemView<'a>>,
+    /// The revision that was found instead of the expected one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Problem")]
+struct ProblemView<'a> {
+    kind: Option<&'a str>,
+    name: Option<&'a str>,
+    path: &'a str,
+    message: &'a str,
+    help: &'a [String],
+}
+
+impl<'a> From<&'a Problem> for ProblemView<'a> {
+    fn from(problem: &'a Problem) -> Self {
+        let (kind, name) = problem.resource.as_ref().map(|id| (id.kind.as_str(), id.name.as_str())).unzip();
+        ProblemView { kind, name, path: &problem.path, message: &problem.message, help: &problem.help }
+    }
+}
+
+impl From<Refused> for AdminError {
+    fn from(refused: Refused) -> AdminError {
+        let (status, code) = match refused.code() {
+            RefusalCode::NotFound => (StatusCode::NOT_FOUND, "not_found"),
+            RefusalCode::Exists => (StatusCode::CONFLICT, "exists"),
+            RefusalCode::Conflict => (StatusCode::CONFLICT, "conflict"),
+            RefusalCode::Limit => (StatusCode::UNPROCESSABLE_ENTITY, "limit"),
+            RefusalCode::RequestReused => (StatusCode::UNPROCESSABLE_ENTITY, "request_reused"),
+            RefusalCode::StaleTerm => (StatusCode::CONFLICT, "stale_term"),
+            RefusalCode::TooOld => (StatusCode::UNPROCESSABLE_ENTITY, "too_old"),
+            RefusalCode::Malformed | RefusalCode::Unspecified => (StatusCode::BAD_REQUEST, "malformed"),
+        };
+        let revision = (refused.code() == RefusalCode::Conflict).then_some(refused.revision);
+        AdminError { revision, ..AdminError::new(status, code, refused.message) }
+    }
+}

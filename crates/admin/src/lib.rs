@@ -1,0 +1,30 @@
+//! The HTTP APIs for operators, on `axum`: what control nodes and edges have in common.
+//!
+//! This crate has the server, authentication, the error type and the extractors. It does not know Raft or the request pipeline: each role
+//! adds its own [`Routes`]. Nothing here is on the data path.
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod access;
+mod browser_guard;
+mod error;
+mod extract;
+mod overrides;
+mod response;
+mod routes;
+mod server;
+
+pub use access::{Access, Certificate, Permission, Principal, Role, Token};
+pub use error::AdminError;
+pub use extract::{Path, Query, flag, read_body};
+pub use overrides::OverrideView;
+pub use response::{Created, Download, Json};
+pub use routes::{Caller, Operation, Route, Routes};
+pub use server::{Limits, serve};
+
+/// The prefix of every path of the admin API.
+pub const PREFIX: &str = "/admin/v1";
+
+/// The result of an admin handler.
+pub type Result<T> = std::result::Result<T, AdminError>;

@@ -1,0 +1,211 @@
+//! An `axum` router on which every route has a permission and a description, and the middleware that enforces the permission.
+
+use std::sync::{Arc, OnceLock};
+
+use axum::Router;
+use axum::extract::{FromRequestParts, Request, State};
+use axum::handler::Handler;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use http::header::{ALLOW, CACHE_CONTROL};
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode, Uri};
+use tidegate_runtime::mesh::Peer;
+
+use crate::access::{Access, Permission, Principal};
+use crate::error::AdminError;
+
+/// Routes whose handlers take the state `S`.
+#[must_use]
+pub struct Routes<S = ()> {
+    router: Router<S>,
+    routes: Vec<Route>,
+}
+
+/// The description of a route.
+#[derive(Debug, Clone)]
+pub struct Route {
+    /// The HTTP method.
+    pub method: Method,
+    /// The path, in the syntax of `axum`.
+    pub path: String,
+    /// Name, permission and summary.
+    pub operation: Operation,
+}
+
+/// What the types of a handler do not say about its route.
+#[derive(Debug, Clone, Copy)]
+pub struct Operation {
+    /// The `operationId` in the OpenAPI document, and the `operation` in the log.
+    pub id: &'static str,
+    /// Checked before the request body is read.
+    pub permission: Permission,
+    /// One line.
+    pub summary: &'static str,
+}
+
+impl Permission {
+    /// An operation that needs this permission.
+    pub const fn to(self, id: &'static str, summary: &'static str) -> Operation {
+        Operation { id, permission: self, summary }
+    }
+}
+
+macro_rules! methods {
+    ($($name:ident: $method:ident),*) => {$(
+        #[doc = concat!("Adds a `", stringify!($method), "` route.")]
+        pub fn $name<H: Handler<T, S>, T: 'static>(self, path: &str, handler: H, operation: Operation) -> Self {
+            let route = Route { method: Method::$method, path: path.to_owned(), operation };
+            self.add(route, on(MethodFilter::$method, handler))
+        }
+    )*};
+}
+
+impl<S: Clone + Send + Sync + 'static> Routes<S> {
+    /// No routes.
+    pub fn new() -> Self {
+        Routes { router: Router::new(), routes: Vec::new() }
+    }
+
+    methods!(get: GET, post: POST, put: PUT, patch: PATCH, delete: DELETE);
+
+    fn add(mut self, route: Route, handler: axum::routing::MethodRouter<S>) -> Self {
+        self.router = self.router.route(&route.path, handler.route_layer(from_fn_with_state(route.operation, authorize)));
+        self.routes.push(route);
+        self
+    }
+
+    /// Adds other routes. Panics if both have the same method and path.
+    pub fn merge(mut self, other: Routes<S>) -> Self {
+        self.routes.extend(other.routes);
+        Routes { router: self.router.merge(other.router), routes: self.routes }
+    }
+
+    /// Puts a prefix before every path.
+    pub fn under(self, prefix: &str) -> Self {
+        let routes = self.routes.into_iter().map(|route| Route { path: format!("{prefix}{}", route.path), ..route }).collect();
+        Routes { router: Router::new().nest(prefix, self.router), routes }
+    }
+
+    /// Gives the handlers their state.
+    pub fn with_state<S2>(self, state: S) -> Routes<S2> {
+        Routes { router: self.router.with_state(state), routes: self.routes }
+    }
+
+    /// The routes, in the order in which they were added.
+    pub fn list(&self) -> &[Route] {
+        &self.routes
+    }
+}
+
+impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
+    fn default() -> Self {
+        Routes::new()
+    }
+}
+
+impl Routes {
+    /// The router for [`serve`](crate::serve).
+    pub fn into_router(self, access: Access) -> Router {
+        // A layer of the inner router would run after routing, too late to change the path.
+        Router::new().fallback_service(self.router).layer(from_fn_with_state(Arc::new(access), front))
+    }
+}
+
+/// The authenticated caller of a request.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    /// Name and roles.
+    pub principal: Principal,
+    /// The path as it was sent. Handlers see it without its prefix.
+    pub path: String,
+    reason: Arc<OnceLock<String>>,
+}
+
+impl Caller {
+    /// Records the reason for a change in the log line of the request.
+    pub fn log_reason(&self, reason: &str) {
+        self.reason.get_or_init(|| reason.to_owned());
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Caller {
+    type Rejection = AdminError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, AdminError> {
+        caller_of(&parts.extensions)
+    }
+}
+
+/// The outcome of authentication. It is an error only for routes that need a role.
+#[derive(Clone)]
+struct Authentication(Result<Caller, AdminError>);
+
+fn caller_of(extensions: &http::Extensions) -> Result<Caller, AdminError> {
+    let missing = || Err(AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "this route is served without authentication"));
+    extensions.get().map_or_else(missing, |Authentication(outcome)| outcome.clone())
+}
+
+/// Runs before routing: authenticates, ignores trailing slashes, and gives the router's own 404 and 405 a body.
+async fn front(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
+    let principal = access.authenticate(parts.extensions.get::<Peer>().and_then(|peer| peer.name.as_ref()), &parts);
+    let unauthenticated = principal.as_ref().err().cloned();
+    parts.extensions.insert(Authentication(principal.map(|principal| Caller { principal, path: path.clone(), reason: Arc::default() })));
+    if let Some(trimmed) = without_trailing_slash(&parts.uri) {
+        parts.uri = trimmed;
+    }
+    let mut response = next.run(Request::from_parts(parts, body)).await;
+    if response.extensions().get::<Routed>().is_none() {
+        response = unauthenticated.map_or_else(|| unrouted(&method, &path, &response), IntoResponse::into_response);
+    }
+    if let Some(error) = response.extensions().get::<AdminError>() {
+        tracing::debug!(%method, %path, status = error.status.as_u16(), code = error.code, message = %error.message, "admin request refused");
+    }
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+fn without_trailing_slash(uri: &Uri) -> Option<Uri> {
+    let path = uri.path().strip_suffix('/')?.trim_end_matches('/');
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    Uri::try_from(format!("{path}{query}")).ok().filter(|_| !path.is_empty())
+}
+
+/// Marks the response of a route, as opposed to one of the router.
+#[derive(Clone)]
+struct Routed;
+
+fn unrouted(method: &Method, path: &str, from_router: &Response) -> Response {
+    let Some(allow) = from_router.headers().get(ALLOW) else {
+        return AdminError::not_found(format!("no route {method} {path}; `/openapi.json` lists all")).into_response();
+    };
+    let methods: Vec<&str> = allow.to_str().unwrap_or_default().split(',').filter(|method| *method != "HEAD").collect();
+    let error = AdminError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", format!("{path} takes {}", methods.join(", ")));
+    ([(ALLOW, allow.clone())], error).into_response()
+}
+
+/// Runs before each handler: checks the permission, and logs changes.
+async fn authorize(State(operation): State<Operation>, request: Request, next: Next) -> Response {
+    let mut response = match operation.permission {
+        Permission::Public => next.run(request).await,
+        Permission::Read | Permission::Needs(_) => run_as_caller(operation, request, next).await.into_response(),
+    };
+    response.extensions_mut().insert(Routed);
+    response
+}
+
+async fn run_as_caller(operation: Operation, request: Request, next: Next) -> Result<Response, AdminError> {
+    let caller = caller_of(request.extensions())?;
+    caller.principal.may(operation.permission)?;
+    let is_read = request.method().is_safe();
+    let response = next.run(request).await;
+    if !is_read {
+        let outcome = response.extensions().get::<AdminError>().map_or("done", |error| error.code);
+        let reason = caller.reason.get().map_or("", String::as_str);
+        tracing::info!(operation = operation.id, actor = caller.principal.name, reason, outcome, "admin request");
+    }
+    Ok(response)
+}

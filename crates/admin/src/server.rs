@@ -1,0 +1,118 @@
+//! Accepts connections and serves a router on them.
+//!
+//! `axum::serve` is not used: it has no connection limit and no header timeout, and it spawns tasks that nobody owns.
+
+use std::future::{Future, pending};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use http::Request;
+use hyper::body::Incoming;
+use hyper::rt::Executor;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use tidegate_runtime::Tasks;
+use tidegate_runtime::mesh::{Accept, Io, Peer};
+use tokio::sync::Semaphore;
+use tower_service::Service;
+
+/// The limits of a listener.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Names the listener's tasks and log lines.
+    name: &'static str,
+    /// Open connections. Further ones are closed at once.
+    connections: usize,
+    /// Time for the head of a request, and between two requests.
+    idle_timeout: Duration,
+}
+
+impl Limits {
+    /// The admin listener of a control node, for people and their tools.
+    pub const ADMIN: Limits = Limits { name: "admin-connection", connections: 1_000, idle_timeout: Duration::from_secs(30) };
+}
+
+/// Serves until `tasks` is asked to stop or the listener is closed.
+pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: Limits, tasks: Tasks) {
+    let permits = Arc::new(Semaphore::new(limits.connections));
+    loop {
+        // Both branches are cancel-safe: accepting loses no connection, and a stop is a state that lasts.
+        let accepted = tokio::select! {
+            biased;
+            () = tasks.shutdown().requested() => return,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((io, peer)) => {
+                let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
+                let connection = connection(router.clone(), (io, peer), limits, tasks.clone());
+                tasks.spawn(limits.name, async move {
+                    connection.await;
+                    drop(permit);
+                });
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotConnected => return,
+            Err(error) => {
+                tracing::warn!(%error, kind = limits.name, "cannot accept a connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Ends with the connection, or after the current response once the stop is requested.
+async fn connection(router: Router, (io, peer): (Io, Peer), limits: Limits, tasks: Tasks) {
+    let has_request = Arc::new(AtomicBool::new(false));
+    let service = service_fn(|mut request: Request<Incoming>| {
+        has_request.store(true, Ordering::Relaxed);
+        request.extensions_mut().insert(peer.clone());
+        // A router is always ready.
+        router.clone().call(request)
+    });
+    let mut builder = auto::Builder::new(Streams(tasks.clone()));
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(limits.idle_timeout);
+    builder.http2().timer(TokioTimer::new()).keep_alive_interval(limits.idle_timeout).max_concurrent_streams(STREAMS);
+    let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
+    // hyper waits for the first bytes to detect the HTTP version, without a timeout of its own.
+    let silence = async {
+        tokio::time::sleep(limits.idle_timeout).await;
+        if has_request.load(Ordering::Relaxed) {
+            pending::<()>().await;
+        }
+    };
+    // All branches are cancel-safe: the connection is pinned outside, a stop is a state that lasts, and silence is measured once.
+    let ended = tokio::select! {
+        biased;
+        ended = served.as_mut() => ended,
+        () = silence => return,
+        () = tasks.shutdown().requested() => {
+            served.as_mut().graceful_shutdown();
+            served.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, kind = limits.name, "a connection failed");
+    }
+}
+
+/// Runs each HTTP/2 stream until its response is sent or its connection ends.
+#[derive(Clone)]
+struct Streams(Tasks);
+
+impl<F> Executor<F> for Streams
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    fn execute(&self, stream: F) {
+        self.0.spawn("admin-stream", stream);
+    }
+}
+
+/// Concurrent requests on an HTTP/2 connection.
+const STREAMS: u32 = 32;
+/// Accepting fails while file descriptors are short, and a tight loop would not free any.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -1,0 +1,160 @@
+//! Extractors for what the requests of a control node have in common: read consistency, and the reason and idempotency key of a change.
+
+use std::convert::Infallible;
+
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use bytes::Bytes;
+use http::request::Parts;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tidegate_admin::{AdminError, Caller, Principal, Query, Result, flag, read_body};
+
+use super::Admin;
+
+impl FromRequestParts<Admin> for Admin {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(_: &mut Parts, admin: &Admin) -> std::result::Result<Self, Infallible> {
+        Ok(admin.clone())
+    }
+}
+
+/// How current the state has to be that a request reads.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Consistency {
+    pub(super) min_index: Option<u64>,
+    pub(super) stale: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct StaleQuery {
+    /// Read what this node has, even without a leader.
+    #[serde(default, deserialize_with = "flag")]
+    stale: bool,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Consistency {
+    type Rejection = AdminError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self> {
+        let number = |text: &str| text.parse().map_err(|_| AdminError::bad_request(format!("`x-min-index: {text}` is not a whole number")));
+        let min_index = header(parts, "x-min-index").map(number).transpose()?;
+        let Query(StaleQuery { stale }) = Query::from_request_parts(parts, state).await?;
+        Ok(Consistency { min_index, stale })
+    }
+}
+
+/// A request for a change, with its body.
+pub(super) struct Write<B>(pub(super) WriteContext, pub(super) B);
+
+/// Who makes a change, and why.
+pub(super) struct WriteContext {
+    pub(super) principal: Principal,
+    /// For the audit log; empty if the caller gave none.
+    pub(super) reason: String,
+    /// The idempotency key; random if the caller gave none.
+    pub(super) request_id: String,
+    /// BLAKE3 of method, path and body. It is stored with the idempotency key, so its input must not change between versions.
+    pub(super) digest: Bytes,
+    /// For the state that the change is checked against.
+    pub(super) consistency: Consistency,
+}
+
+impl WriteContext {
+    /// Rejects a change without a reason.
+    pub(super) fn needs_reason(&self) -> Result<()> {
+        if self.reason.trim().is_empty() {
+            let help = "say why: a `reason` in the body or the query, or the header `x-reason`";
+            return Err(AdminError::bad_request(format!("a change without a reason; {help}")));
+        }
+        Ok(())
+    }
+}
+
+impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
+    type Rejection = AdminError;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self> {
+        let (mut parts, body) = request.into_parts();
+        let caller = Caller::from_request_parts(&mut parts, state).await?;
+        let body = read_body(body, B::LIMIT).await?;
+        let Query(Reason { reason: in_query }) = Query::from_request_parts(&mut parts, state).await?;
+        let reason = header(&parts, "x-reason").map(str::to_owned).or(in_query).or_else(|| reason_in(&body)).unwrap_or_default();
+        caller.log_reason(&reason);
+        let request_id = match header(&parts, "idempotency-key") {
+            Some(key) if key.is_empty() || key.len() > MAX_KEY => {
+                return Err(AdminError::bad_request(format!("`Idempotency-Key` has 1 to {MAX_KEY} characters")));
+            }
+            // With the caller's name in it, two callers never have the same id.
+            Some(key) => format!("{}/{key}", caller.principal.name),
+            None => format!("auto/{:032x}", fastrand::u128(..)),
+        };
+        let mut hasher = blake3::Hasher::new();
+        for part in [parts.method.as_str().as_bytes(), caller.path.as_bytes(), &body] {
+            hasher.update(&(part.len() as u64).to_be_bytes());
+            hasher.update(part);
+        }
+        let digest = Bytes::copy_from_slice(hasher.finalize().as_bytes());
+        let consistency = Consistency::from_request_parts(&mut parts, state).await?;
+        Ok(Write(WriteContext { principal: caller.principal, reason, request_id, digest, consistency }, B::parse(body)?))
+    }
+}
+
+/// The body of a [`Write`].
+pub(super) trait WriteBody: Sized {
+    /// In bytes. The default is enough for 10,000 resources.
+    const LIMIT: usize = 16 << 20;
+
+    fn parse(body: Bytes) -> Result<Self>;
+}
+
+/// JSON, whatever the content type says: `curl -d` calls it a form. An empty body is an empty object.
+impl<T: DeserializeOwned + JsonSchema> WriteBody for T {
+    fn parse(body: Bytes) -> Result<Self> {
+        let body: &[u8] = if body.is_empty() { b"{}" } else { &body };
+        serde_json::from_slice(body).map_err(|error| AdminError::bad_request(format!("the body cannot be read: {error}")))
+    }
+}
+
+/// The body of a change that takes nothing but its reason. Anything else in it is ignored.
+pub(super) struct ReasonOnly;
+
+impl WriteBody for ReasonOnly {
+    fn parse(_: Bytes) -> Result<Self> {
+        Ok(ReasonOnly)
+    }
+}
+
+/// A backup as the request body.
+pub(super) struct BackupFile(pub(super) Bytes);
+
+impl WriteBody for BackupFile {
+    /// Enough for a million keys.
+    const LIMIT: usize = 1 << 30;
+
+    fn parse(body: Bytes) -> Result<Self> {
+        Ok(BackupFile(body))
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Reason {
+    /// The reason for the change, for the audit log.
+    reason: Option<String>,
+}
+
+fn reason_in(body: &[u8]) -> Option<String> {
+    // A body that is not JSON (a backup) has no reason in it.
+    if body.first() != Some(&b'{') {
+        return None;
+    }
+    serde_json::from_slice::<Reason>(body).ok()?.reason
+}
+
+fn header<'a>(parts: &'a Parts, name: &str) -> Option<&'a str> {
+    parts.headers.get(name)?.to_str().ok()
+}
+
+/// Longest `Idempotency-Key`.
+const MAX_KEY: usize = 200;
