@@ -272,8 +272,8 @@ pub(crate) struct Wanted {
     pub(crate) framing: Framing,
     /// Custom tools, whose calls the caller gets as texts although the upstream calls functions.
     pub(crate) custom: Vec<Box<str>>,
-    /// The prompt as a JSON string, if the answer must begin with it.
-    pub(crate) echo: Option<Box<str>>,
+    /// The prompt, if the response must begin with it.
+    pub(crate) echo: Option<completions::Echo>,
 }
 
 impl Wanted {
@@ -347,6 +347,20 @@ impl StreamWriter {
     /// Whether the caller can get the chunks of an upstream that speaks chat completions.
     pub(crate) fn takes_chunks(&self) -> bool {
         matches!(self, Self::Chat(writer) if writer.takes_chunks())
+    }
+
+    /// An estimate of the bytes that the writer keeps in memory for later events.
+    pub(crate) fn buffered(&self, facts: &Facts) -> u64 {
+        /// The state of a tool call, without its arguments.
+        const CALL_BYTES: u64 = 256;
+
+        let calls = u64::from(facts.tool_calls) * CALL_BYTES;
+        match self {
+            Self::Responses(writer) => (facts.output_bytes + calls).max(writer.buffered() as u64),
+            Self::Messages(_) | Self::Gemini(_) => facts.output_bytes + calls,
+            Self::Chat(_) | Self::Completions(_) => calls,
+            Self::ForwardedResponses(_) | Self::ForwardedMessages(_) | Self::ForwardedGemini(_) => calls,
+        }
     }
 
     /// Appends an event of an upstream that answers in the caller's own API, after it was read.

@@ -28,6 +28,7 @@ pub(crate) use self::{
 use crate::{
     error::{ErrorType, RequestError},
     field::{Field, Treatment},
+    limits::{MAX_FIELD_NAME, MAX_FIELDS},
     scan::{Cursor, Kind, ScanError, Span, StringToken},
 };
 
@@ -51,12 +52,49 @@ pub struct ReadLimits {
     pub max_models: usize,
     /// Deepest nesting of the JSON, at most [`crate::scan::MAX_DEPTH`].
     pub max_depth: u32,
+    /// Most JSON values and field names.
+    pub max_values: usize,
+    /// Most JSON objects and arrays. A translation needs up to 400 bytes of memory for each.
+    pub max_containers: usize,
+}
+
+impl ReadLimits {
+    /// For a body that is built from an accepted request.
+    const NONE: Self = Self {
+        max_body: usize::MAX,
+        max_messages: usize::MAX,
+        max_models: usize::MAX,
+        max_depth: u32::MAX,
+        max_values: usize::MAX,
+        max_containers: usize::MAX,
+    };
+
+    /// Rejects a body with too many values. Call it after the first pass, which allocates nothing per value.
+    fn check_count(&self, count: crate::scan::Count) -> Result<(), RequestError> {
+        let (found, limit, what) = if count.containers > self.max_containers {
+            (count.containers, self.max_containers, "objects and arrays")
+        } else if count.values > self.max_values {
+            (count.values, self.max_values, "values and field names")
+        } else {
+            return Ok(());
+        };
+        let message =
+            format!("the request body has {found} JSON {what}; the limit is {limit}. Split the request, or send large data as text");
+        Err(RequestError::of(ErrorType::InvalidRequest, message))
+    }
 }
 
 impl Default for ReadLimits {
-    /// 32 MiB, ten thousand messages, 64 models: far above honest use, low enough to bound work.
+    /// Far above what real clients send. `docs/request-limits.md` lists them.
     fn default() -> Self {
-        Self { max_body: 32 << 20, max_messages: 10_000, max_models: 64, max_depth: crate::scan::MAX_DEPTH }
+        Self {
+            max_body: 32 << 20,
+            max_messages: 10_000,
+            max_models: 64,
+            max_depth: crate::scan::MAX_DEPTH,
+            max_values: 2_000_000,
+            max_containers: 250_000,
+        }
     }
 }
 
@@ -165,6 +203,7 @@ impl ChatCall {
         let (mut messages, mut tools) = (None, Tools::default());
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
+            check_field(key, members.len(), &body)?;
             let field =
                 if key.is_escaped() { Field::from_name(key.decode(&body).as_bytes()) } else { Field::from_name(key.inner.of(&body)) };
             let kind = cursor.kind().map_err(not_json)?;
@@ -185,6 +224,7 @@ impl ChatCall {
             };
             members.push(Member { key, value, kind, field });
         }
+        limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
         refuse_duplicates(&members, &body)?;
         let Some(messages) = messages else {
@@ -420,6 +460,23 @@ impl ChatCall {
     }
 }
 
+/// Checks the limits on top-level fields for the field at `index`.
+fn check_field(name: StringToken, index: usize, body: &[u8]) -> Result<(), RequestError> {
+    if index >= MAX_FIELDS {
+        let message = format!("the request has more than {MAX_FIELDS} top-level fields. Remove the fields that the API does not define");
+        return Err(RequestError::of(ErrorType::InvalidRequest, message));
+    }
+    if name.inner.len() > MAX_FIELD_NAME {
+        let start: String = name.decode(body).chars().take(64).collect();
+        return Err(RequestError::invalid(
+            start,
+            format!("a top-level field name is longer than {MAX_FIELD_NAME} bytes. Remove the field"),
+        ));
+    }
+    Ok(())
+}
+
+/// Compares all pairs of fields; [`check_field`] bounds their number and length.
 fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError> {
     for (index, member) in members.iter().enumerate() {
         let same = |other: &Member| match (member.field, other.field) {
@@ -428,10 +485,6 @@ fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError
             (None, None) => member.key.decode(body) == other.key.decode(body),
             _ => false,
         };
-        // The time grows with the square of the number of fields, so only this many are compared; honest requests have a dozen.
-        if index >= MAX_FIELDS {
-            return Err(RequestError::of(ErrorType::InvalidRequest, format!("more than {MAX_FIELDS} top-level fields")));
-        }
         if members[..index].iter().any(same) {
             let name: String = member.key.decode(body).chars().take(64).collect();
             return Err(RequestError::invalid(name, "the field is given twice"));
@@ -442,8 +495,6 @@ fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError
 
 /// Usual number of top-level fields in a long request; if there are more, a larger piece of memory is allocated.
 const USUAL_MEMBERS: usize = 16;
-/// Most top-level fields; the published API has about sixty.
-const MAX_FIELDS: usize = 256;
 
 fn not_json(error: ScanError) -> RequestError {
     RequestError::of(ErrorType::InvalidRequest, format!("the request body is not valid JSON: {error}"))

@@ -88,6 +88,8 @@ pub(crate) struct InputReader {
     part: Part,
     /// What cannot be understood before the next delta comes: the beginning of the arguments, or a part of an escape sequence.
     held: String,
+    /// How many tokens of [`OPENING`] `held` begins with, and the offset behind them.
+    opened: (usize, usize),
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -125,7 +127,7 @@ impl InputReader {
         }
         self.held.push_str(arguments);
         if self.part == Part::BeforeText {
-            let Some(start) = start_of_text(&self.held) else { return };
+            let Some(start) = self.start_of_text() else { return };
             self.held.drain(..start);
             self.part = Part::Text;
         }
@@ -153,15 +155,29 @@ impl InputReader {
             rest = &special[length..];
         }
     }
+
+    /// The offset in `held` at which the text begins, once the arguments have the expected form. Continues where the last call stopped.
+    fn start_of_text(&mut self) -> Option<usize> {
+        let (tokens, at) = &mut self.opened;
+        for token in &OPENING[*tokens..] {
+            let rest = self.held[*at..].trim_ascii_start();
+            *at = self.held.len() - rest.len();
+            if !rest.starts_with(token) {
+                return None;
+            }
+            *at += token.len();
+            *tokens += 1;
+        }
+        Some(*at)
+    }
 }
 
-/// The offset at which the text begins, if the arguments have the expected form so far.
-fn start_of_text(arguments: &str) -> Option<usize> {
-    let mut rest = arguments;
-    for token in ["{", "\"input\"", ":", "\""] {
-        rest = rest.trim_ascii_start().strip_prefix(token)?;
-    }
-    Some(arguments.len() - rest.len())
+/// The tokens that come before the text in the arguments.
+const OPENING: [&str; 4] = ["{", "\"input\"", ":", "\""];
+
+/// Whether `name` is one of `names`, which are sorted and written as in JSON.
+pub(crate) fn is_in(names: &[Box<str>], name: JsonStr<'_>) -> bool {
+    names.binary_search_by(|known| (**known).cmp(name.inner())).is_ok()
 }
 
 /// The text that a model meant when its arguments have another form: their only string, or all of them.

@@ -155,12 +155,23 @@ pub struct Cursor<'a> {
     notes: Option<Notes>,
     /// The outline that the first reader left.
     ahead: Ahead<'a>,
+    count: Count,
+}
+
+/// How much JSON a cursor has read. A value that it skips along an outline is not counted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Count {
+    /// Values of any kind, and field names.
+    pub values: usize,
+    /// Objects and arrays.
+    pub containers: usize,
 }
 
 impl<'a> Cursor<'a> {
     /// A cursor before the first value.
     pub fn open(bytes: &'a [u8]) -> Result<Self, ScanError> {
-        Ok(Self { bytes, at: 0, depth: 0, deepest: MAX_DEPTH, survey: Some(Survey::of(bytes)?), notes: None, ahead: Ahead::default() })
+        let (survey, ahead) = (Some(Survey::of(bytes)?), Ahead::default());
+        Ok(Self { bytes, at: 0, depth: 0, deepest: MAX_DEPTH, survey, notes: None, ahead, count: Count::default() })
     }
 
     /// Makes a cursor that has read nothing yet write an outline.
@@ -193,7 +204,12 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     fn with(bytes: &'a [u8], ahead: Ahead<'a>, at: usize) -> Self {
-        Self { bytes, at, depth: 0, deepest: MAX_DEPTH, survey: None, notes: None, ahead }
+        Self { bytes, at, depth: 0, deepest: MAX_DEPTH, survey: None, notes: None, ahead, count: Count::default() }
+    }
+
+    /// How much the cursor has read so far.
+    pub fn count(&self) -> Count {
+        self.count
     }
 
     /// The document.
@@ -292,6 +308,7 @@ impl<'a> Cursor<'a> {
     /// Consumes the string whose opening quote is the next byte.
     #[inline(always)]
     fn string_here(&mut self) -> Result<StringToken, ScanError> {
+        self.count.values += 1;
         let start = self.at + 1;
         // Keys and short values usually end within the same word of 64 bytes, and every document has dozens of them.
         let nearby = match &self.survey {
@@ -380,6 +397,8 @@ impl<'a> Cursor<'a> {
         if let Some(notes) = &mut self.notes {
             notes.open(self.at);
         }
+        self.count.values += 1;
+        self.count.containers += 1;
         self.depth += 1;
         self.at += 1;
         Ok(())
@@ -470,6 +489,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn scalar(&mut self) -> Result<(), ScanError> {
+        self.count.values += 1;
         let rest = self.bytes.get(self.at..).unwrap_or_default();
         let word = match rest.first() {
             Some(b't') => b"true".as_slice(),

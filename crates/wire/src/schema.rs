@@ -5,8 +5,56 @@
 //! the top of a tool's schema. Rules that only narrow the answer are moved into the description, where the model reads them. If a schema cannot be
 //! rewritten, the caller's request is served in another way.
 
+use std::{
+    collections::{HashMap, HashSet},
+    ptr,
+};
+
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
+
+use crate::{
+    error::RequestError,
+    limits::{MAX_SCHEMA_EXPANSION, MAX_SCHEMA_VALUES},
+    scan::Cursor,
+};
+
+/// A schema exceeds a limit. The text continues a sentence whose subject is the schema.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TooComplex {
+    #[error("has {0} JSON values and field names; the limit is {MAX_SCHEMA_VALUES}. Remove unused definitions or shorten long enums")]
+    Size(usize),
+    #[error(
+        "would grow to more than {MAX_SCHEMA_EXPANSION} times its size when the `$ref`s of its top-level alternatives are inlined. \
+         Refer to definitions that do not contain each other"
+    )]
+    Expansion,
+}
+
+impl TooComplex {
+    pub(crate) fn in_tool(self, index: usize) -> RequestError {
+        RequestError::invalid(format!("tools[{index}]"), format!("the schema of `tools[{index}]` {self}"))
+    }
+
+    pub(crate) fn in_response_format(self) -> RequestError {
+        RequestError::invalid("response_format", format!("the response schema {self}"))
+    }
+}
+
+/// Parses a schema into a tree, unless the tree would be too large. `None` if `serde_json` does not accept the text.
+pub(crate) fn parse(schema: &str) -> Result<Option<Value>, TooComplex> {
+    // A value takes at least one byte, so a short schema needs no counting.
+    if schema.len() > MAX_SCHEMA_VALUES {
+        let mut cursor = Cursor::resume(schema.as_bytes(), 0);
+        if cursor.skip().is_err() {
+            return Ok(None);
+        }
+        if cursor.count().values > MAX_SCHEMA_VALUES {
+            return Err(TooComplex::Size(cursor.count().values));
+        }
+    }
+    Ok(serde_json::from_str(schema).ok())
+}
 
 /// The result of closing a schema, which means that objects allow no other keys than those listed.
 pub(crate) enum Closed {
@@ -21,13 +69,13 @@ pub(crate) enum Closed {
 }
 
 /// Closes a schema at every level: in properties, items, choices and definitions.
-pub(crate) fn closed(schema: &str) -> Closed {
-    let Ok(Value::Object(mut root)) = serde_json::from_str(schema) else { return Closed::Impossible };
+pub(crate) fn closed(schema: &str) -> Result<Closed, TooComplex> {
+    let Some(Value::Object(mut root)) = parse(schema)?.filter(|root| !is_recursive(root)) else { return Ok(Closed::Impossible) };
     let mut closing = Closing { loosened: false };
-    if is_recursive(&root) || closing.close(&mut root).is_none() {
-        return Closed::Impossible;
-    }
-    Closed::Possible { schema: Value::Object(root).to_string(), loosened: closing.loosened }
+    Ok(match closing.close(&mut root) {
+        Some(()) => Closed::Possible { schema: Value::Object(root).to_string(), loosened: closing.loosened },
+        None => Closed::Impossible,
+    })
 }
 
 /// Keywords that only narrow what is valid, and that the grammar does not know.
@@ -191,49 +239,52 @@ fn describe(schema: &mut Map<String, Value>, lost: &[(String, Value)]) {
 }
 
 /// Whether a definition refers to itself, directly or through others.
-fn is_recursive(root: &Map<String, Value>) -> bool {
-    fn references<'v>(value: &'v Value, found: &mut Vec<&'v str>) {
-        match value {
-            Value::Object(members) => {
-                found.extend(members.get("$ref").and_then(Value::as_str));
-                members
-                    .iter()
-                    .filter(|(name, _)| !matches!(name.as_str(), "$defs" | "definitions"))
-                    .for_each(|(_, value)| references(value, found));
+///
+/// A depth-first search that visits each value once. It keeps its own stack, because the nesting limit does not bound a chain of `$ref`s.
+fn is_recursive(root: &Value) -> bool {
+    enum Step<'v> {
+        Enter(&'v Value),
+        Leave(&'v Value),
+    }
+    enum Visit {
+        OnPath,
+        Done,
+    }
+
+    // Keyed by address: many different `$ref`s can point to one value.
+    let mut visits = HashMap::new();
+    let mut steps: Vec<_> = root.as_object().into_iter().flat_map(Map::values).map(Step::Enter).collect();
+    while let Some(step) = steps.pop() {
+        let value = match step {
+            Step::Enter(value) if value.is_object() || value.is_array() => value,
+            Step::Enter(_) => continue,
+            Step::Leave(value) => {
+                visits.insert(ptr::from_ref(value), Visit::Done);
+                continue;
             }
-            Value::Array(values) => values.iter().for_each(|value| references(value, found)),
-            _ => {}
-        }
+        };
+        match visits.get(&ptr::from_ref(value)) {
+            Some(Visit::OnPath) => return true,
+            Some(Visit::Done) => continue,
+            None if ptr::eq(value, root) => return true,
+            None => visits.insert(ptr::from_ref(value), Visit::OnPath),
+        };
+        steps.push(Step::Leave(value));
+        let fields = value.as_object().into_iter().flatten().filter(|(name, _)| !matches!(name.as_str(), "$defs" | "definitions"));
+        let children = fields.map(|(_, child)| child).chain(value.as_array().into_iter().flatten());
+        steps.extend(children.chain(referenced(value, root)).map(Step::Enter));
     }
-
-    fn leads_back<'v>(name: &'v str, root: &'v Map<String, Value>, path: &mut Vec<&'v str>, done: &mut Vec<&'v str>) -> bool {
-        if name == "#" || path.contains(&name) {
-            return true;
-        }
-        if done.contains(&name) {
-            return false;
-        }
-        let mut found = Vec::new();
-        let mut parts = name.trim_start_matches("#/").split('/');
-        let definition = parts.next().and_then(|part| root.get(part));
-        if let Some(definition) = parts.try_fold(definition, |value, part| value.map(|value| value.get(part))).flatten() {
-            references(definition, &mut found);
-        }
-        path.push(name);
-        let back = found.into_iter().any(|next| leads_back(next, root, path, done));
-        path.pop();
-        done.push(name);
-        back
-    }
-
-    let mut found = Vec::new();
-    root.values().for_each(|value| references(value, &mut found));
-    found.into_iter().any(|name| leads_back(name, root, &mut Vec::new(), &mut Vec::new()))
+    false
 }
 
-/// A schema of arguments without a choice at its top: it has the keys of every alternative, and describes the choice in words. `None` if there is
-/// no such choice, as nearly always.
-pub(crate) fn without_choice(schema: &str) -> Option<String> {
+/// The part of `root` that the `$ref` of `schema` points to.
+fn referenced<'v>(schema: &Value, root: &'v Value) -> Option<&'v Value> {
+    root.pointer(schema.get("$ref")?.as_str()?.strip_prefix('#')?)
+}
+
+/// Removes `anyOf`, `oneOf` and `allOf` from the top level of a tool's schema. The result has the properties of every alternative, and its
+/// description states the choice. `None` if there is no such keyword, which is the usual case.
+pub(crate) fn without_choice(schema: &str) -> Result<Option<String>, TooComplex> {
     #[derive(serde::Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Probe {
@@ -242,50 +293,87 @@ pub(crate) fn without_choice(schema: &str) -> Option<String> {
         all_of: Option<IgnoredAny>,
     }
 
-    let probe: Probe = serde_json::from_str(schema).ok()?;
-    probe.any_of.or(probe.one_of).or(probe.all_of)?;
-    let Ok(Value::Object(mut root)) = serde_json::from_str(schema) else { return None };
-    let mut lost = Vec::new();
+    if serde_json::from_str::<Probe>(schema).ok().and_then(|probe| probe.any_of.or(probe.one_of).or(probe.all_of)).is_none() {
+        return Ok(None);
+    }
+    let Some(mut root) = parse(schema)? else { return Ok(None) };
+    let mut choices: Vec<(&'static str, Vec<Value>)> = Vec::new();
     for name in ["anyOf", "oneOf", "allOf"] {
-        let Some(Value::Array(alternatives)) = root.shift_remove(name) else { continue };
-        let alternatives: Vec<Value> = alternatives.into_iter().map(|one| resolved(one, &root)).collect();
-        let mut needed: Option<Vec<Value>> = None;
-        for alternative in &alternatives {
-            let keys = alternative.get("properties").and_then(Value::as_object).into_iter().flatten();
-            let properties = root.entry("properties").or_insert_with(|| Map::new().into());
-            for (key, value) in keys {
-                properties.as_object_mut()?.entry(key.clone()).or_insert_with(|| value.clone());
-            }
-            let own: Vec<Value> = alternative.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
-            needed = Some(match needed {
-                None => own,
-                Some(all) if name == "allOf" => all.into_iter().chain(own).collect(),
-                Some(common) => common.into_iter().filter(|key| own.contains(key)).collect(),
-            });
+        if let Some(Value::Array(alternatives)) = root.as_object_mut().and_then(|root| root.shift_remove(name)) {
+            choices.push((name, alternatives));
         }
-        let required = root.entry("required").or_insert_with(|| Vec::<Value>::new().into()).as_array_mut()?;
-        for key in needed.into_iter().flatten() {
-            if !required.contains(&key) {
-                required.push(key);
-            }
+    }
+    let mut budget = schema.len().saturating_mul(MAX_SCHEMA_EXPANSION);
+    let choices = choices.into_iter().map(|(name, alternatives)| Choice::inline(name, alternatives, &root, &mut budget));
+    let choices = choices.collect::<Result<Vec<_>, _>>()?;
+    let Value::Object(mut root) = root else { return Ok(None) };
+    let mut lost = Vec::new();
+    for choice in choices {
+        if choice.merge_into(&mut root).is_none() {
+            return Ok(None);
         }
-        lost.push((name.to_owned(), alternatives.into()));
+        lost.push((choice.keyword.to_owned(), choice.alternatives.into()));
     }
     root.insert("type".to_owned(), "object".into());
     root.entry("properties").or_insert_with(|| Map::new().into());
     describe(&mut root, &lost);
-    Some(Value::Object(root).to_string())
+    Ok(Some(Value::Object(root).to_string()))
 }
 
-/// `schema`, or the definition that it refers to.
-fn resolved(schema: Value, root: &Map<String, Value>) -> Value {
-    let Some(path) = schema.get("$ref").and_then(Value::as_str).and_then(|reference| reference.strip_prefix("#/")) else { return schema };
-    let mut parts = path.split('/');
-    let first = parts.next().and_then(|part| root.get(part));
-    match parts.try_fold(first, |value, part| value.map(|value| value.get(part))).flatten() {
-        Some(found) => found.clone(),
-        None => schema,
+/// An `anyOf`, `oneOf` or `allOf` whose alternatives have their `$ref`s inlined.
+struct Choice {
+    keyword: &'static str,
+    alternatives: Vec<Value>,
+}
+
+impl Choice {
+    /// Replaces each alternative that is a `$ref` by its definition, and drops further references to the same definition. `budget` is the number of
+    /// bytes that may still be copied.
+    fn inline(keyword: &'static str, given: Vec<Value>, root: &Value, budget: &mut usize) -> Result<Self, TooComplex> {
+        let mut inlined = HashSet::new();
+        let mut alternatives = Vec::with_capacity(given.len());
+        for alternative in given {
+            match referenced(&alternative, root).filter(|definition| !ptr::eq(*definition, root)) {
+                None => alternatives.push(alternative),
+                Some(definition) if inlined.insert(ptr::from_ref(definition)) => {
+                    *budget = budget.checked_sub(definition.to_string().len()).ok_or(TooComplex::Expansion)?;
+                    alternatives.push(definition.clone());
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(Self { keyword, alternatives })
     }
+
+    /// Adds the properties of all alternatives to `root`, and requires those that every valid value has. `None` if `properties` or `required` of
+    /// `root` has the wrong type.
+    fn merge_into(&self, root: &mut Map<String, Value>) -> Option<()> {
+        for alternative in &self.alternatives {
+            let properties = root.entry("properties").or_insert_with(|| Map::new().into());
+            for (key, value) in alternative.get("properties").and_then(Value::as_object).into_iter().flatten() {
+                properties.as_object_mut()?.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        }
+        let mut required_by: HashMap<&str, usize> = HashMap::new();
+        for alternative in &self.alternatives {
+            for name in required(alternative).collect::<HashSet<_>>() {
+                *required_by.entry(name).or_default() += 1;
+            }
+        }
+        let listed = root.entry("required").or_insert_with(|| Vec::<Value>::new().into()).as_array_mut()?;
+        for name in listed.iter().filter_map(Value::as_str) {
+            required_by.remove(name);
+        }
+        let needed = if self.keyword == "allOf" { 1 } else { self.alternatives.len() };
+        let names = self.alternatives.iter().flat_map(required);
+        listed.extend(names.filter(|name| required_by.remove(name).is_some_and(|count| count >= needed)).map(Value::from));
+        Some(())
+    }
+}
+
+/// The names in the `required` keyword of a schema.
+pub(crate) fn required(schema: &Value) -> impl Iterator<Item = &str> {
+    schema.get("required").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
 }
 
 #[cfg(test)]
@@ -295,7 +383,7 @@ mod tests {
     use super::*;
 
     fn close(schema: &Value) -> Option<(Value, bool)> {
-        match closed(&schema.to_string()) {
+        match closed(&schema.to_string()).unwrap() {
             Closed::Possible { schema, loosened } => Some((serde_json::from_str(&schema).unwrap(), loosened)),
             Closed::Impossible => None,
         }
@@ -356,14 +444,14 @@ mod tests {
     fn a_choice_of_arguments_keeps_every_key() {
         let schema = json!({"oneOf": [{"$ref": "#/$defs/text"}, {"properties": {"url": {"type": "string"}, "to": {"type": "string"}},
             "required": ["url", "to"]}], "$defs": {"text": {"properties": {"text": {"type": "string"}}, "required": ["text", "to"]}}});
-        let plain: Value = serde_json::from_str(&without_choice(&schema.to_string()).unwrap()).unwrap();
+        let plain: Value = serde_json::from_str(&without_choice(&schema.to_string()).unwrap().unwrap()).unwrap();
         assert_eq!(plain["type"], "object");
         let keys: Vec<&str> = plain["properties"].as_object().unwrap().keys().map(String::as_str).collect();
         assert_eq!((keys, &plain["required"]), (vec!["text", "url", "to"], &json!(["to"])));
         assert!(plain.get("oneOf").is_none() && plain["description"].as_str().unwrap().contains("oneOf"), "{plain}");
         let only_required =
             json!({"type": "object", "properties": {"a": {"type": "string"}}, "anyOf": [{"required": ["a"]}, {"required": ["b"]}]});
-        let plain: Value = serde_json::from_str(&without_choice(&only_required.to_string()).unwrap()).unwrap();
+        let plain: Value = serde_json::from_str(&without_choice(&only_required.to_string()).unwrap().unwrap()).unwrap();
         assert_eq!((&plain["required"], plain.get("anyOf")), (&json!([]), None));
     }
 }

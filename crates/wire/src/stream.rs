@@ -13,6 +13,7 @@ use crate::{
     facts::{Closing, Facts, FinishReason, Stamp},
     failure::{Failure, FailureKind},
     json,
+    limits::MAX_BUFFERED_OUTPUT,
     prefetch::prefetch,
     sse::{Event, SseParser, TooLong},
     target::AnswerForm,
@@ -105,6 +106,10 @@ impl StreamReader {
         // The answer is about as long as the chunk; one reservation instead of one per event.
         out.reserve(chunk.len() + 128);
         framing.push(&chunk, |event| decoder.push_event(event, &mut Position { choice: 0, stamp, facts, writer, out }))?;
+        if writer.stream.buffered(facts) > MAX_BUFFERED_OUTPUT {
+            let message = format!("the upstream's stream has more than {MAX_BUFFERED_OUTPUT} bytes of output to buffer");
+            return Err(Failure::seen(FailureKind::Malformed, message));
+        }
         Ok(self.progress())
     }
 

@@ -11,7 +11,7 @@ mod stream;
 
 pub(crate) use self::{
     answer::answer,
-    request::{echo, read},
+    request::{Echo, echo, read},
     stream::{StreamWriter, write_stream_error},
 };
 

@@ -26,6 +26,8 @@ pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
             }
         }
     }
+    // Each call in the response is looked up by binary search.
+    names.sort_unstable();
     Ok(names)
 }
 
@@ -44,8 +46,8 @@ impl ChatCall {
         let mut edits = Edits::default();
         let spoken = self.put_functions(&mut edits).map_err(not_json)?;
         let body: Bytes = edits.apply(&self.body).concat().into();
-        let limits = ReadLimits { max_body: usize::MAX, max_messages: usize::MAX, max_models: usize::MAX, max_depth: u32::MAX };
-        Ok(Some((Self { native: self.native.clone(), ..Self::read(body, &limits)? }, spoken)))
+
+        Ok(Some((Self { native: self.native.clone(), ..Self::read(body, &ReadLimits::NONE)? }, spoken)))
     }
 
     fn put_functions(&self, edits: &mut Edits) -> Result<bool, ScanError> {

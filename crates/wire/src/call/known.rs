@@ -5,7 +5,7 @@
 //! without a word.
 
 use super::validate::Value;
-use crate::{error::RequestError, field::Field, scan::Kind};
+use crate::{error::RequestError, field::Field, limits::MAX_FIELDS, scan::Kind};
 
 /// The known members of one object, and which of them are objects with known members themselves.
 struct Known {
@@ -112,6 +112,8 @@ impl Known {
             let place = Some(&"data_region").filter(|region| self.names.contains(region) && asks_for_a_place(&name));
             match slip.or(place) {
                 Some(meant) => result = Err(refused(&full, &format!("{path}.{meant}"))),
+                // The response header has room for the first few names only.
+                None if unknown.len() >= MAX_FIELDS => {}
                 None => unknown.push(full),
             }
         })?;

@@ -92,10 +92,12 @@ impl Source {
         let mut members = Vec::with_capacity(super::USUAL_MEMBERS);
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
+            super::check_field(key, members.len(), &body)?;
             let field = Field::from_name(key.decode(&body).as_bytes());
             let kind = cursor.kind().map_err(not_json)?;
             members.push(Member { key, value: cursor.skip().map_err(not_json)?, kind, field });
         }
+        limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
         refuse_duplicates(&members, &body)?;
         Ok(Self { body, members })
@@ -136,7 +138,8 @@ impl ChatCall {
         limits: &ReadLimits,
     ) -> Result<Self, RequestError> {
         // The length of the original request was already checked.
-        let mut call = Self::read(chat, &ReadLimits { max_body: usize::MAX, max_depth: crate::scan::MAX_DEPTH, ..*limits })?;
+        let mut call =
+            Self::read(chat, &ReadLimits { max_messages: limits.max_messages, max_models: limits.max_models, ..ReadLimits::NONE })?;
         call.native = Some(Box::new(Native::new(api, source, lost, context)));
         Ok(call)
     }

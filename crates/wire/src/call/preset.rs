@@ -1,10 +1,15 @@
 //! Merges a preset into a request: the preset supplies what the request does not say.
 
+use std::collections::HashSet;
+
+use serde_json::value::RawValue;
+
 use super::{ChatCall, ReadLimits, not_json};
 use crate::{
     error::RequestError,
     field::Field,
     json,
+    limits::MAX_OPTIONS,
     scan::{Cursor, Kind, Span},
 };
 
@@ -69,8 +74,8 @@ impl ChatCall {
             }
         }
         body.push(b'}');
-        let limits = ReadLimits { max_body: usize::MAX, max_messages: usize::MAX, max_models: usize::MAX, max_depth: u32::MAX };
-        Ok(Self::read(body.into(), &limits)?.changed_from(native))
+
+        Ok(Self::read(body.into(), &ReadLimits::NONE)?.changed_from(native))
     }
 }
 
@@ -106,27 +111,42 @@ fn keep_policy(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), Requ
 /// Writes the request's tools, then those tools of the preset that the request does not have. Tools are the same if they have the same function
 /// name, or, without a name, the same definition.
 fn unite_tools(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), RequestError> {
-    let parse = |tools: &[u8]| -> Result<Vec<serde_json::Value>, RequestError> {
+    let parse = |tools| -> Result<Vec<&RawValue>, RequestError> {
         serde_json::from_slice(tools).map_err(|_| RequestError::invalid("tools", "`tools` must be an array"))
     };
-    let identity = |tool: &serde_json::Value| match tool["function"]["name"].as_str() {
-        Some(name) => name.to_owned(),
-        None => tool.to_string(),
-    };
-    let known: Vec<String> = parse(ours)?.iter().map(identity).collect();
+    let known: HashSet<String> = parse(ours)?.into_iter().map(identity).collect();
     let mut comma = !known.is_empty();
     let body = ours.strip_suffix(b"]").unwrap_or(ours);
     out.extend_from_slice(body.trim_ascii_end());
     for tool in parse(theirs)? {
-        if known.contains(&identity(&tool)) {
+        if known.contains(&identity(tool)) {
             continue;
         }
         if comma {
             out.push(b',');
         }
         comma = true;
-        out.extend_from_slice(tool.to_string().as_bytes());
+        out.extend_from_slice(tool.get().as_bytes());
     }
     out.push(b']');
     Ok(())
+}
+
+/// The function name of a tool, or else its definition. Whitespace is ignored in a definition that is small enough to parse into a tree.
+fn identity(tool: &RawValue) -> String {
+    #[derive(serde::Deserialize)]
+    struct Tool {
+        function: Function,
+    }
+    #[derive(serde::Deserialize)]
+    struct Function {
+        name: String,
+    }
+
+    let text = tool.get();
+    match serde_json::from_str::<Tool>(text) {
+        Ok(tool) => tool.function.name,
+        Err(_) if text.len() > MAX_OPTIONS => text.to_owned(),
+        Err(_) => serde_json::from_str::<serde_json::Value>(text).map_or_else(|_| text.to_owned(), |tool| tool.to_string()),
+    }
 }

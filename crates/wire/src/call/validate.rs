@@ -4,6 +4,7 @@ use super::{Body, Member, ReadLimits, RequestFacts, ResponseFormat, Text, Tools,
 use crate::{
     error::{ErrorType, RequestError},
     field::Field,
+    limits::{MAX_CHOICES, MAX_OPTIONS},
     scan::{Cursor, Kind, Members, ScanError, Span, StringToken},
 };
 
@@ -41,7 +42,13 @@ pub(super) struct Value<'a> {
 
 impl<'a> Value<'a> {
     fn read(self, facts: &mut RequestFacts, limits: &ReadLimits) -> Result<(), RequestError> {
+        if self.span.len() > MAX_OPTIONS && matches!(self.field, Field::Provider | Field::Reasoning | Field::StreamOptions) {
+            return Err(self.invalid(&format!("is larger than {MAX_OPTIONS} bytes. Send only the options that the API defines")));
+        }
         match self.field {
+            Field::N if self.span.text(self.body).parse::<f64>().is_ok_and(|choices| choices > f64::from(MAX_CHOICES)) => {
+                return Err(self.invalid(&format!("asks for more than {MAX_CHOICES} choices. Send several requests")));
+            }
             Field::Model => facts.model = Some(self.short_string()?),
             Field::Models => facts.models = self.strings(limits.max_models)?,
             Field::Stream => facts.stream = self.boolean()?,

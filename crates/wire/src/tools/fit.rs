@@ -47,13 +47,19 @@ type Object = Map<String, Value>;
 
 impl Walk<'_> {
     fn schema(&mut self, schema: &Value, value: &Value) -> Fit {
+        if !self.spend(1) {
+            return Fit::Unknown;
+        }
         let keywords = match schema {
             Value::Object(keywords) => keywords,
             Value::Bool(any) => return (*any).into(),
             _ => return Fit::Unknown,
         };
         // Each keyword may have to read each member.
-        if self.depth == DEEPEST || !self.spend(1 + keywords.len() * size(value)) {
+        if self.depth == DEEPEST
+            || !self.spend(keywords.len() * size(value))
+            || (value.is_object() && !self.spend(keywords.len() * text_steps(value)))
+        {
             return Fit::Unknown;
         }
         self.depth += 1;
@@ -67,6 +73,10 @@ impl Walk<'_> {
     }
 
     fn referred(&mut self, reference: &Value, value: &Value) -> Fit {
+        // Resolving a pointer allocates for each of its segments.
+        if !self.spend(reference.as_str().map_or(0, str::len) / 8) {
+            return Fit::Unknown;
+        }
         let root = self.root;
         let target = reference.as_str().and_then(|reference| root.pointer(reference.strip_prefix('#')?));
         target.map_or(Fit::Unknown, |target| self.schema(target, value))
@@ -75,6 +85,7 @@ impl Walk<'_> {
     /// Checks one keyword. A keyword that does not apply to this kind of value, or that has no effect, is always fulfilled.
     fn keyword(&mut self, beside: &Object, keyword: &str, rule: &Value, value: &Value) -> Fit {
         match (keyword, value) {
+            ("type", _) if !self.spend(size(rule) - 1) => Fit::Unknown,
             ("type", _) => is_of_type(rule, value),
             ("enum", _) => self.each(rule, |walk, values| any(values, |one| walk.same(one, value))),
             ("const", _) => self.same(rule, value),
@@ -136,6 +147,9 @@ impl Walk<'_> {
             ("required", Value::Array(names)) => self.has_all(names, members),
             ("minProperties", _) => count(rule, members.len(), |length, bound| length >= bound),
             ("maxProperties", _) => count(rule, members.len(), |length, bound| length <= bound),
+            ("dependencies" | "dependentRequired" | "dependentSchemas", _) if !self.spend(size(rule)) || !self.spend(text_steps(rule)) => {
+                Fit::Unknown
+            }
             ("dependencies" | "dependentRequired" | "dependentSchemas", Value::Object(rules)) => {
                 all(rules.iter().filter(|(name, _)| members.contains_key(*name)), |(_, rule)| match rule {
                     Value::Array(names) => self.has_all(names, members),
@@ -181,7 +195,7 @@ impl Walk<'_> {
 
     /// Whether two values are equal as JSON, in which `1` equals `1.0`.
     fn same(&mut self, one: &Value, other: &Value) -> Fit {
-        if !self.spend(size(one).min(size(other))) {
+        if !self.spend(size(one).min(size(other))) || (size(one) == size(other) && !self.spend(text_steps(one))) {
             return Fit::Unknown;
         }
         match (one, other) {
@@ -198,7 +212,7 @@ impl Walk<'_> {
     }
 
     fn has_all(&mut self, names: &[Value], members: &Object) -> Fit {
-        if !self.spend(names.len()) {
+        if !self.spend(names.len()) || !self.spend(names.iter().filter_map(Value::as_str).map(str::len).sum::<usize>() / BYTES_PER_STEP) {
             return Fit::Unknown;
         }
         names.iter().filter_map(Value::as_str).all(|name| members.contains_key(name)).into()
@@ -209,9 +223,10 @@ impl Walk<'_> {
         if self.spend(text.len() / BYTES_PER_STEP) { count(rule, text.chars().count(), holds) } else { Fit::Unknown }
     }
 
+    /// Whether the budget covers `steps`. A refusal costs one step, so that no loop runs for free.
     fn spend(&mut self, steps: usize) -> bool {
         let left = u32::try_from(steps).ok().and_then(|steps| self.steps.checked_sub(steps));
-        *self.steps = left.unwrap_or(*self.steps);
+        *self.steps = left.unwrap_or(self.steps.saturating_sub(1));
         left.is_some()
     }
 }
@@ -279,6 +294,16 @@ fn size(value: &Value) -> usize {
         Value::Object(members) => members.len().max(1),
         _ => 1,
     }
+}
+
+/// The steps for hashing or comparing a string, or the field names of an object. Pay for the [`size`] of the value first.
+fn text_steps(value: &Value) -> usize {
+    let bytes = match value {
+        Value::String(text) => text.len(),
+        Value::Object(fields) => fields.keys().map(String::len).sum(),
+        _ => 0,
+    };
+    bytes / BYTES_PER_STEP
 }
 
 /// Steps for all calls of one answer: they take a few milliseconds at most. A usual call needs a few hundred.

@@ -6,6 +6,7 @@ use super::{COMPLETION, custom, parts};
 use crate::{
     api::Wanted,
     canonical::{Choice, Json, Piece},
+    custom::is_in,
     facts::{Facts, Stamp},
     json,
 };
@@ -96,7 +97,7 @@ fn write_message(choice: &Choice<'_>, wanted: &Wanted, json: &mut Json<'_>) {
         json.array_at("tool_calls");
         for call in &choice.calls {
             json.open_object();
-            if custom::is_in(&wanted.custom, call.name) {
+            if is_in(&wanted.custom, call.name) {
                 custom::call(call, json);
             } else {
                 parts::call(call, json);

@@ -1,11 +1,13 @@
 //! Calls of custom tools, which take a text, from upstreams that called functions instead.
 
+use std::collections::BTreeMap;
+
 use bytes::{BufMut, BytesMut};
 
 use super::stream::{StreamWriter, UNFINISHED, close_call, open_call};
 use crate::{
     canonical::{Call, Delta, Json, JsonStr, Piece},
-    custom::InputReader,
+    custom::{InputReader, is_in},
     facts::Stamp,
 };
 
@@ -14,28 +16,18 @@ use crate::{
 pub(super) struct CustomCalls {
     /// The names as they are written in JSON.
     names: Box<[Box<str>]>,
-    open: Vec<OpenCall>,
-}
-
-#[derive(Debug)]
-struct OpenCall {
-    choice: u32,
-    index: u32,
-    input: InputReader,
+    /// The unfinished calls, by choice and index.
+    open: BTreeMap<(u32, u32), InputReader>,
 }
 
 impl CustomCalls {
     pub(super) fn of(names: &[Box<str>]) -> Self {
-        Self { names: names.into(), open: Vec::new() }
+        Self { names: names.into(), open: BTreeMap::new() }
     }
 
     pub(super) fn are_offered(&self) -> bool {
         !self.names.is_empty()
     }
-}
-
-pub(super) fn is_in(names: &[Box<str>], name: JsonStr<'_>) -> bool {
-    names.iter().any(|custom| **custom == *name.inner())
 }
 
 /// Writes the members of a whole call into an open object.
@@ -67,11 +59,11 @@ impl StreamWriter {
             }
             Delta::CallArguments { index, arguments } => self.continue_custom(stamp, choice, *index, *arguments, out),
             Delta::Finish { .. } => {
-                let ended: Vec<OpenCall> = self.custom.open.extract_if(.., |call| call.choice == choice).collect();
-                for mut call in ended {
+                let ended: Vec<_> = self.custom.open.extract_if((choice, 0)..=(choice, u32::MAX), |_, _| true).collect();
+                for ((_, index), mut input) in ended {
                     let mut rest = BytesMut::new();
-                    call.input.finish(&mut rest);
-                    self.write_input(stamp, choice, call.index, &rest, out);
+                    input.finish(&mut rest);
+                    self.write_input(stamp, choice, index, &rest, out);
                 }
                 false
             }
@@ -80,7 +72,7 @@ impl StreamWriter {
     }
 
     fn begin_custom(&mut self, stamp: &Stamp, choice: u32, index: u32, id: &str, name: JsonStr<'_>, out: &mut BytesMut) {
-        self.custom.open.push(OpenCall { choice, index, input: InputReader::default() });
+        self.custom.open.insert((choice, index), InputReader::default());
         self.open(stamp, choice, out);
         let mut json = Json::new(out);
         open_call(index, &mut json);
@@ -96,9 +88,9 @@ impl StreamWriter {
     }
 
     fn continue_custom(&mut self, stamp: &Stamp, choice: u32, index: u32, arguments: Piece<'_>, out: &mut BytesMut) -> bool {
-        let Some(call) = self.custom.open.iter_mut().rfind(|call| (call.choice, call.index) == (choice, index)) else { return false };
+        let Some(input) = self.custom.open.get_mut(&(choice, index)) else { return false };
         let mut text = BytesMut::new();
-        call.input.push(arguments, &mut text);
+        input.push(arguments, &mut text);
         self.write_input(stamp, choice, index, &text, out);
         true
     }

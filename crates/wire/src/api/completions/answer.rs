@@ -20,8 +20,9 @@ pub(crate) fn answer(stamp: &Stamp, wanted: &Wanted, choices: &[Choice<'_>]) -> 
         json.open_object();
         json.key("text");
         json.open_string();
-        if let Some(prompt) = &wanted.echo {
-            json.buffer().extend_from_slice(inner(prompt).as_bytes());
+        let echo = wanted.echo.as_ref().filter(|echo| echo.covers(index));
+        if let Some(echo) = echo {
+            json.buffer().extend_from_slice(echo.text.as_bytes());
         }
         choice.text.iter().for_each(|piece| piece.write_inner(&mut json));
         if let Some(refusal) = choice.refusal {
@@ -31,7 +32,7 @@ pub(crate) fn answer(stamp: &Stamp, wanted: &Wanted, choices: &[Choice<'_>]) -> 
         json.key("index");
         json.integer(index);
         json.key("logprobs");
-        let mut offset = wanted.echo.as_deref().map_or(0, characters);
+        let mut offset = echo.map_or(0, |echo| echo.characters);
         match choice.logprobs.as_ref().and_then(|chat| logprobs::in_lists(chat, &mut offset)) {
             Some(lists) => json.raw(&lists),
             None => json.null(),
@@ -55,14 +56,4 @@ pub(super) fn begin(stamp: &Stamp, json: &mut Json<'_>) {
     json.integer(stamp.created);
     json.string_at("model", &stamp.model);
     json.string_at("provider", &stamp.provider);
-}
-
-/// A JSON string without its quotes.
-pub(super) fn inner(literal: &str) -> &str {
-    literal.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or_default()
-}
-
-/// How long a JSON string is, in characters.
-pub(super) fn characters(literal: &str) -> usize {
-    serde_json::from_str::<String>(literal).map_or(0, |text| text.chars().count())
 }

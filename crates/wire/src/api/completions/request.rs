@@ -8,6 +8,7 @@ use crate::{
     call::{ChatCall, ReadLimits, Source, Untranslatable},
     canonical::{Json, JsonStr},
     error::RequestError,
+    limits::MAX_ECHO,
     scan::Kind,
 };
 
@@ -27,7 +28,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
     let mut chat = BytesMut::with_capacity(source.body.len() + 128);
     let mut json = Json::new(&mut chat);
     json.open_object();
-    let (mut prompt, mut choices, mut best_of) = (None, "1", None);
+    let (mut prompt, mut choices, mut best_of, mut echoes) = (None, "1", None, false);
     for (name, kind, value) in source.given() {
         let value = value.get();
         match &*name {
@@ -37,7 +38,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
                 return Err(RequestError::invalid("suffix", "nothing can be filled in here: the text goes on from the end of the prompt"));
             }
             ECHO if kind != Kind::Bool => return Err(RequestError::invalid(ECHO, "`echo` must be a boolean")),
-            ECHO => {}
+            ECHO => echoes = value == "true",
             "best_of" => best_of = Some(value),
             "n" => {
                 choices = value;
@@ -63,6 +64,12 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
         return Err(RequestError::invalid("best_of", "no answers are compared here: ask for all of them with `n`, and choose"));
     }
     let prompt = prompt.ok_or_else(|| RequestError::invalid(PROMPT, "`prompt` is required"))?;
+    if echoes && count_of(choices) > 1 && prompt.inner().len().saturating_mul(count_of(choices)) > MAX_ECHO {
+        let message = format!(
+            "`echo` repeats the prompt in each of the `n` choices, which is more than {MAX_ECHO} bytes. Lower `n` or remove `echo`"
+        );
+        return Err(RequestError::invalid(ECHO, message));
+    }
     json.array_at("messages");
     json.open_object();
     json.string_at("role", "user");
@@ -87,14 +94,36 @@ fn read_prompt(value: &str) -> Result<JsonStr<'_>, RequestError> {
     }
 }
 
-/// The prompt as a JSON string, if the answer must begin with it.
-pub(crate) fn echo(call: &ChatCall) -> Option<Box<str>> {
+/// The number of choices that the value of `n` asks for.
+fn count_of(n: &str) -> usize {
+    n.parse::<f64>().map_or(1, |n| (n as usize).max(1))
+}
+
+/// The prompt that each choice begins with.
+#[derive(Debug, Clone)]
+pub(crate) struct Echo {
+    /// As written in JSON, without the quotes.
+    pub(super) text: Box<str>,
+    pub(super) characters: usize,
+    choices: usize,
+}
+
+impl Echo {
+    /// Whether the request asked for this choice. Other choices get no prompt, so a provider cannot multiply it.
+    pub(super) fn covers(&self, choice: usize) -> bool {
+        choice < self.choices
+    }
+}
+
+/// The prompt, if the response must begin with it.
+pub(crate) fn echo(call: &ChatCall) -> Option<Echo> {
     if call.api() != Api::Completions {
         return None;
     }
     let sent = call.as_sent();
     let source: Asked<'_> = serde_json::from_slice(sent).ok()?;
-    source.echo?.then(|| read_prompt(source.prompt?.get()).ok()).flatten().map(|prompt| prompt.literal().into())
+    let prompt = source.echo?.then(|| read_prompt(source.prompt?.get()).ok()).flatten()?;
+    Some(Echo { text: prompt.inner().into(), characters: prompt.decode().chars().count(), choices: call.field("n").map_or(1, count_of) })
 }
 
 #[derive(serde::Deserialize)]

@@ -1,11 +1,10 @@
 //! A streamed answer: chunks with pieces of text.
 
+use std::collections::{BTreeMap, btree_map::Entry};
+
 use bytes::{BufMut, BytesMut};
 
-use super::{
-    answer::{begin, characters, inner},
-    logprobs,
-};
+use super::{Echo, answer::begin, logprobs};
 use crate::{
     api::{End, Wanted, chat},
     canonical::{Delta, Json},
@@ -17,16 +16,16 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct StreamWriter {
     /// The prompt, if each choice must begin with it.
-    echo: Option<Box<str>>,
+    echo: Option<Echo>,
     /// Whether usage comes in a chunk without any choice.
     usage_apart: bool,
     /// For each choice that has begun: the offset, in characters, up to which probabilities were sent for its text.
-    described: Vec<(u32, usize)>,
+    described: BTreeMap<u32, usize>,
 }
 
 impl StreamWriter {
     pub(crate) fn new(wanted: &Wanted) -> Self {
-        Self { echo: wanted.echo.clone(), usage_apart: wanted.usage_apart, described: Vec::new() }
+        Self { echo: wanted.echo.clone(), usage_apart: wanted.usage_apart, described: BTreeMap::new() }
     }
 
     pub(crate) fn write(&mut self, stamp: &Stamp, choice: u32, delta: &Delta<'_>, out: &mut BytesMut) {
@@ -34,21 +33,21 @@ impl StreamWriter {
         if !matches!(delta, Delta::Text(_) | Delta::Refusal(_) | Delta::Logprobs(_) | Delta::Finish { .. }) {
             return;
         }
-        let place = match self.described.iter().position(|(begun, _)| *begun == choice) {
-            Some(place) => place,
-            None => {
-                self.described.push((choice, self.echo.as_deref().map_or(0, characters)));
-                if let Some(prompt) = &self.echo {
-                    chunk(stamp, choice, out, |json| json.buffer().extend_from_slice(inner(prompt).as_bytes()), None, None);
+        let offset = match self.described.entry(choice) {
+            Entry::Occupied(offset) => offset.into_mut(),
+            Entry::Vacant(offset) => {
+                let echo = self.echo.as_ref().filter(|echo| echo.covers(choice as usize));
+                if let Some(echo) = echo {
+                    chunk(stamp, choice, out, |json| json.buffer().extend_from_slice(echo.text.as_bytes()), None, None);
                 }
-                self.described.len() - 1
+                offset.insert(echo.map_or(0, |echo| echo.characters))
             }
         };
         match delta {
             Delta::Text(text) => chunk(stamp, choice, out, |json| text.write_inner(json), None, None),
             Delta::Refusal(text) => chunk(stamp, choice, out, |json| json.buffer().extend_from_slice(text.inner().as_bytes()), None, None),
             Delta::Logprobs(probabilities) => {
-                let lists = logprobs::in_lists(probabilities, &mut self.described[place].1);
+                let lists = logprobs::in_lists(probabilities, offset);
                 chunk(stamp, choice, out, |_| {}, lists.as_deref(), None);
             }
             Delta::Finish { reason, .. } => chunk(stamp, choice, out, |_| {}, None, Some(reason.as_str())),

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 
 use super::{
     finish_reason, parts, signature,
-    stream::{Seal, begin_candidate, end_candidate, end_parts, take_seal},
+    stream::{Seal, begin_candidate, end_candidate, end_parts, take_seals},
 };
 use crate::{
     canonical::{Choice, DetailBody, Json, Piece},
@@ -53,7 +53,7 @@ fn write_parts(choice: &Choice<'_>, thoughts: Thoughts, json: &mut Json<'_>) {
         }
     }
     let ids: Vec<&str> = choice.calls.iter().map(|call| &*call.id).collect();
-    let seals_of_calls: Vec<_> = ids.iter().map(|call| take_seal(&mut seals, call, &ids)).collect();
+    let seals_of_calls = take_seals(&mut seals, &ids);
     if !choice.text.is_empty() {
         parts::text(&choice.text, json);
     }

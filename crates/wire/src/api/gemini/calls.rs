@@ -9,6 +9,7 @@ use crate::{
     canonical::{Json, JsonStr, Piece},
     dialect::gemini::OWN_CALL_ID,
     error::RequestError,
+    keyed_queue::KeyedQueue,
     scan::Checked,
 };
 
@@ -74,14 +75,51 @@ fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Piece<'a>, RequestError> 
     Ok(text.map_or(Piece::Json(raw.get()), Piece::Literal))
 }
 
-/// The call that a result belongs to: the one with its id, otherwise the first call with its name that has no result yet.
-pub(super) fn answered<'c, 'a>(calls: &'c mut [Call<'a>], id: Option<Cow<'_, str>>, name: Option<Cow<'_, str>>) -> Option<&'c Call<'a>> {
-    let open = |call: &Call<'_>| !call.answered;
-    let by_id = calls.iter().position(|call| open(call) && id.as_deref() == Some(&*call.id));
-    let by_name = || calls.iter().position(|call| open(call) && name.as_deref() == Some(&*call.name.decode()));
-    let call = calls.get_mut(by_id.or_else(by_name)?)?;
-    call.answered = true;
-    Some(call)
+/// The calls of the model's latest turn, which the following results answer.
+#[derive(Default)]
+pub(super) struct OpenCalls<'a> {
+    calls: Vec<Call<'a>>,
+    /// All calls before this position have a result.
+    next: usize,
+    /// Built when the first result arrives out of order.
+    index: Option<Box<Index<'a>>>,
+}
+
+/// Positions of calls. An entry may belong to a call that already has a result.
+struct Index<'a> {
+    by_id: KeyedQueue<Cow<'a, str>, usize>,
+    by_name: KeyedQueue<Cow<'a, str>, usize>,
+}
+
+impl<'a> OpenCalls<'a> {
+    pub(super) fn new(calls: Vec<Call<'a>>) -> Self {
+        Self { calls, next: 0, index: None }
+    }
+
+    /// Assigns a result to the first call without a result that has its id, or else to the first that has its name.
+    pub(super) fn answer(&mut self, id: Option<Cow<'a, str>>, name: Option<Cow<'a, str>>) -> Option<&Call<'a>> {
+        while self.calls.get(self.next)?.answered {
+            self.next += 1;
+        }
+        let next = &self.calls[self.next];
+        let is_next = match (&id, &name) {
+            (Some(id), _) => *id == next.id,
+            (None, name) => name.as_deref() == Some(next.name.inner()) && !next.name.inner().contains('\\'),
+        };
+        let at = if is_next { self.next } else { self.look_up(id, name)? };
+        self.calls[at].answered = true;
+        Some(&self.calls[at])
+    }
+
+    fn look_up(&mut self, id: Option<Cow<'a, str>>, name: Option<Cow<'a, str>>) -> Option<usize> {
+        let calls = &self.calls;
+        let index = self.index.get_or_insert_with(|| {
+            let by_id = calls.iter().map(|call| call.id.clone().into()).zip(0..).collect();
+            Box::new(Index { by_id, by_name: calls.iter().map(|call| call.name.decode()).zip(0..).collect() })
+        });
+        let first_open = |queue: &mut KeyedQueue<_, usize>, key| std::iter::from_fn(|| queue.pop(&key)).find(|at| !calls[*at].answered);
+        id.and_then(|id| first_open(&mut index.by_id, id)).or_else(|| first_open(&mut index.by_name, name?))
+    }
 }
 
 impl Call<'_> {

@@ -6,7 +6,7 @@
 use smallvec::SmallVec;
 
 use super::{
-    calls::{self, Call},
+    calls::{self, Call, OpenCalls},
     history::History,
     media,
     object::{elements, members, string},
@@ -66,7 +66,7 @@ pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslat
     if contents.peek().is_none() {
         return Err(top.invalid("must not be empty"));
     }
-    let mut messages = Messages { json, lost, turn: Turn::default(), calls: Vec::new(), history: History::default() };
+    let mut messages = Messages { json, lost, turn: Turn::default(), calls: OpenCalls::default(), history: History::default() };
     for (index, content) in contents.enumerate() {
         messages.content(content, index, &At::Element(&top, index))?;
     }
@@ -104,7 +104,7 @@ struct Messages<'w, 'b, 'a> {
     lost: &'w mut Untranslatable,
     turn: Turn<'a>,
     /// The calls of the latest turn that had any.
-    calls: Vec<Call<'a>>,
+    calls: OpenCalls<'a>,
     history: History,
 }
 
@@ -176,7 +176,9 @@ impl<'a> Messages<'_, '_, 'a> {
 
     fn result(&mut self, raw: Checked<'a>, at: &At<'_>) -> Result<(), RequestError> {
         let calls::Response { id, name, output, parts } = calls::read_response(raw, at, self.lost)?;
-        let call = calls::answered(&mut self.calls, id, name)
+        let call = self
+            .calls
+            .answer(id, name)
             .ok_or_else(|| at.invalid("answers no `functionCall` of the model's turn before it, by `id` or by `name`"))?;
         self.json.open_object();
         self.json.string_at("role", "tool");
@@ -269,7 +271,7 @@ impl<'a> Messages<'_, '_, 'a> {
             json.array_at("tool_calls");
             calls.iter().for_each(|call| call.write(json));
             json.close_array();
-            self.calls = calls;
+            self.calls = OpenCalls::new(calls);
         }
         json.close_object();
     }

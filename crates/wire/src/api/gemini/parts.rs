@@ -89,10 +89,11 @@ pub(super) fn grounding(annotations: &[Annotation<'_>], text: &str, json: &mut J
     }
     json.close_array();
     json.array_at("groundingSupports");
+    let starts: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
     for (index, (_, page)) in pages().enumerate() {
         json.open_object();
         json.object_at("segment");
-        let byte = |character: u64| text.char_indices().nth(usize::try_from(character).ok()?).map(|(at, _)| at).or(Some(text.len()));
+        let byte = |character: u64| starts.get(usize::try_from(character).ok()?).copied().or(Some(text.len()));
         if let (true, Some(start), Some(end)) = (page.range.1 > 0 && !text.is_empty(), byte(page.range.0), byte(page.range.1)) {
             json.key("startIndex");
             json.integer(start);

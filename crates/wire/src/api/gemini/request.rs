@@ -159,7 +159,8 @@ impl<'a> Writer<'_, 'a> {
                 "responseMimeType" => media_type = Some(string(value, &at)?.decode()),
                 "responseSchema" => answer_schema = Some(schema::closed(&value, &at)?),
                 "responseJsonSchema" | "_responseJsonSchema" => {
-                    answer_schema = Some(serde_json::from_str(&value).map_err(|_| at.invalid("must be a JSON Schema"))?);
+                    let parsed = crate::schema::parse(&value).map_err(|error| at.invalid(error))?;
+                    answer_schema = Some(parsed.ok_or_else(|| at.invalid("must be a JSON Schema"))?);
                 }
                 "responseModalities" => self.modalities(value, &at)?,
                 "thinkingConfig" => self.thinking(value, &at)?,

@@ -1,9 +1,11 @@
 //! Translates schemas from Google's form, which is that of OpenAPI with a few additions, into JSON Schema.
 
+use std::collections::HashSet;
+
 use serde_json::{Map, Value, json};
 
 use super::object::camel;
-use crate::{api::at::At, error::RequestError};
+use crate::{api::at::At, error::RequestError, schema};
 
 /// The schema as JSON Schema.
 pub(super) fn translated(raw: &str, at: &At<'_>) -> Result<String, RequestError> {
@@ -23,9 +25,8 @@ pub(super) fn is_strict(schema: &Value) -> bool {
     let choices = schema.get("anyOf").and_then(Value::as_array).into_iter().flatten();
     let is_closed = match schema.get("properties").and_then(Value::as_object) {
         Some(properties) => {
-            let required = schema.get("required").and_then(Value::as_array);
-            let is_required = |name: &String| required.is_some_and(|required| required.iter().any(|known| known == name));
-            schema.get("additionalProperties") == Some(&Value::Bool(false)) && properties.keys().all(is_required)
+            let required: HashSet<&str> = schema::required(schema).collect();
+            schema.get("additionalProperties") == Some(&Value::Bool(false)) && properties.keys().all(|name| required.contains(&**name))
         }
         None => schema.get("type").is_none_or(|kind| kind != "object"),
     };
@@ -33,8 +34,8 @@ pub(super) fn is_strict(schema: &Value) -> bool {
 }
 
 fn read(raw: &str, at: &At<'_>) -> Result<Value, RequestError> {
-    match serde_json::from_str(raw) {
-        Ok(Value::Object(schema)) => Ok(Value::Object(translate(schema))),
+    match schema::parse(raw).map_err(|error| at.invalid(error))? {
+        Some(Value::Object(schema)) => Ok(Value::Object(translate(schema))),
         _ => Err(at.invalid("must be an object")),
     }
 }
@@ -106,11 +107,14 @@ fn one(schema: Value) -> Value {
 fn order(properties: &mut Map<String, Value>, names: &[Value]) {
     let mut rest = std::mem::take(properties);
     for name in names.iter().filter_map(Value::as_str) {
-        if let Some((name, schema)) = rest.shift_remove_entry(name) {
-            properties.insert(name, schema);
+        // The entry stays in `rest`, because removing it would shift all entries behind it.
+        if let Some(schema) = rest.get_mut(name) {
+            properties.entry(name).or_insert_with(|| schema.take());
         }
     }
-    properties.extend(rest);
+    for (name, schema) in rest {
+        properties.entry(name).or_insert(schema);
+    }
 }
 
 fn allow_null(schema: &mut Map<String, Value>) {

@@ -4,6 +4,8 @@
 //! written when all of it is known. A seal without readable text is put on the call that follows it, or, if no call follows, on the last part:
 //! that is where Google puts its own seals, and where clients look for them.
 
+use std::collections::{BTreeMap, HashSet};
+
 use bytes::BytesMut;
 use smallvec::SmallVec;
 
@@ -13,6 +15,7 @@ use crate::{
     canonical::{Call, Delta, Detail, DetailBody, Json, JsonStr, Piece},
     error::ErrorBody,
     facts::{FinishReason, Stamp},
+    keyed_queue::KeyedQueue,
 };
 
 /// Writes one stream.
@@ -27,7 +30,7 @@ pub(crate) struct StreamWriter {
 /// What is held back until the end of a candidate.
 #[derive(Debug, Default)]
 struct Candidate {
-    calls: Vec<OpenCall>,
+    calls: BTreeMap<u32, OpenCall>,
     seals: Vec<Seal>,
     ended: Option<(FinishReason, String)>,
     /// The upstream's explanation, as a JSON string.
@@ -37,8 +40,6 @@ struct Candidate {
 /// The texts are as written in JSON: the name with its quotes, the arguments with only the opening quote.
 #[derive(Debug)]
 struct OpenCall {
-    /// The number of the call in the upstream's deltas.
-    number: u32,
     id: String,
     name: String,
     arguments: BytesMut,
@@ -180,11 +181,11 @@ impl StreamWriter {
 
     fn call_begins(&mut self, choice: u32, number: u32, id: &str, name: JsonStr<'_>) {
         let arguments = BytesMut::from(&b"\""[..]);
-        self.candidate(choice).calls.push(OpenCall { number, id: id.to_owned(), name: name.literal().to_owned(), arguments });
+        self.candidate(choice).calls.insert(number, OpenCall { id: id.to_owned(), name: name.literal().to_owned(), arguments });
     }
 
     fn call_arguments(&mut self, choice: u32, number: u32, arguments: Piece<'_>) {
-        if let Some(call) = self.candidate(choice).calls.iter_mut().rfind(|call| call.number == number) {
+        if let Some(call) = self.candidate(choice).calls.get_mut(&number) {
             arguments.write_inner(&mut Json::new(&mut call.arguments));
         }
     }
@@ -193,13 +194,13 @@ impl StreamWriter {
     fn calls(&mut self, stamp: &Stamp, choice: u32, out: &mut BytesMut) {
         let candidate = self.candidate(choice);
         let (calls, mut seals) = (std::mem::take(&mut candidate.calls), std::mem::take(&mut candidate.seals));
-        let ids: Vec<&str> = calls.iter().map(|call| &*call.id).collect();
-        let seals_of_calls: Vec<_> = ids.iter().map(|call| take_seal(&mut seals, call, &ids)).collect();
+        let ids: Vec<&str> = calls.values().map(|call| &*call.id).collect();
+        let seals_of_calls = take_seals(&mut seals, &ids);
         let waiting = seals.pop();
         if !calls.is_empty() || !seals.is_empty() {
             self.part(stamp, choice, out, |json| {
                 seals.iter().for_each(|seal| parts::empty(false, Some(&seal.signature), json));
-                for (call, seal) in calls.into_iter().zip(&seals_of_calls) {
+                for (call, seal) in calls.into_values().zip(&seals_of_calls) {
                     call.write(seal.as_ref().map(|seal| &*seal.signature), json);
                 }
             });
@@ -208,12 +209,19 @@ impl StreamWriter {
     }
 }
 
-/// The seal that belongs to a call: its own, otherwise the first seal that belongs to no other call.
-pub(super) fn take_seal(seals: &mut Vec<Seal>, call: &str, calls: &[&str]) -> Option<Seal> {
-    let own = seals.iter().position(|seal| seal.call.as_deref() == Some(call));
-    let nobodys = || seals.iter().position(|seal| !calls.iter().any(|call| seal.call.as_deref() == Some(call)));
-    let place = own.or_else(nobodys)?;
-    Some(seals.remove(place))
+/// Takes one signature out of `seals` for each call id: its own, or else the first that belongs to none of the calls.
+pub(super) fn take_seals(seals: &mut Vec<Seal>, calls: &[&str]) -> Vec<Option<Seal>> {
+    if seals.is_empty() || calls.is_empty() {
+        return calls.iter().map(|_| None).collect();
+    }
+    let ids: HashSet<&str> = calls.iter().copied().collect();
+    let mut by_owner: KeyedQueue<_, _> = seals.iter().map(|seal| seal.call.as_deref().filter(|id| ids.contains(id))).zip(0..).collect();
+    let places: Vec<Option<usize>> = calls.iter().map(|id| by_owner.pop(&Some(id)).or_else(|| by_owner.pop(&None))).collect();
+    drop(by_owner);
+    let mut left: Vec<Option<Seal>> = seals.drain(..).map(Some).collect();
+    let taken = places.into_iter().map(|place| left[place?].take()).collect();
+    seals.extend(left.into_iter().flatten());
+    taken
 }
 
 impl OpenCall {

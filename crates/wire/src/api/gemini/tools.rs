@@ -1,6 +1,6 @@
 //! Functions, tools that Google runs itself, and which functions may or must be called.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::HashSet};
 
 use super::{
     object::{elements, members, string},
@@ -57,7 +57,8 @@ pub(super) fn write(
 ) -> Result<(), RequestError> {
     // Chat completions can force one function by its name. If several are allowed, only these are offered.
     let (is_forced, named) = (choice.mode == "ANY", choice.allowed.as_slice());
-    let is_offered = |name: &str| (is_forced && named.len() == 1) || named.is_empty() || named.iter().any(|allowed| allowed == name);
+    let allowed: HashSet<&str> = named.iter().map(|name| &**name).collect();
+    let is_offered = |name: &str| (is_forced && named.len() == 1) || named.is_empty() || allowed.contains(name);
     if let Some(raw) = raw {
         let top = At::Top("tools");
         let mut searches = false;

@@ -1,5 +1,7 @@
 //! Writes a stream as blocks, one after the other; each block has a start, deltas and an end.
 
+use std::collections::BTreeMap;
+
 use bytes::BytesMut;
 
 use super::{stop_reason, usage};
@@ -18,7 +20,7 @@ pub(crate) struct StreamWriter {
     blocks: u32,
     open: Open,
     /// Calls that began while another one was open. This API has only one open block at a time, but upstreams may return to an earlier call.
-    waiting: Vec<Waiting>,
+    waiting: BTreeMap<u32, Waiting>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,7 +37,6 @@ enum Open {
 /// The texts are as written in JSON: the name with its quotes, the arguments without.
 #[derive(Debug)]
 struct Waiting {
-    number: u32,
     id: String,
     name: String,
     arguments: BytesMut,
@@ -141,7 +142,7 @@ impl StreamWriter {
                 json.integer(index);
             });
         }
-        for Waiting { number, id, name, arguments } in std::mem::take(&mut self.waiting) {
+        for (number, Waiting { id, name, arguments }) in std::mem::take(&mut self.waiting) {
             self.begin_block(Open::Call(number), out, |json| write_call(&id, &name, json));
             if !arguments.is_empty() {
                 self.delta(out, "input_json_delta", |json| json.inner_at("partial_json", &arguments));
@@ -195,7 +196,7 @@ impl StreamWriter {
     fn call_begins(&mut self, number: u32, id: &str, name: JsonStr<'_>, out: &mut BytesMut) {
         let name = name.literal();
         if matches!(self.open, Open::Call(_)) {
-            self.waiting.push(Waiting { number, id: id.to_owned(), name: name.to_owned(), arguments: BytesMut::new() });
+            self.waiting.insert(number, Waiting { id: id.to_owned(), name: name.to_owned(), arguments: BytesMut::new() });
         } else {
             self.begin_block(Open::Call(number), out, |json| write_call(id, name, json));
         }
@@ -207,7 +208,7 @@ impl StreamWriter {
                 json.key("partial_json");
                 arguments.write(json);
             });
-        } else if let Some(waiting) = self.waiting.iter_mut().rfind(|waiting| waiting.number == number) {
+        } else if let Some(waiting) = self.waiting.get_mut(&number) {
             arguments.write_inner(&mut Json::new(&mut waiting.arguments));
         }
     }

@@ -54,6 +54,11 @@ pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result
     if results.iter().any(|ranked| ranked.index >= asked.documents.len() || ranked.score().is_none()) {
         return Err(malformed("a result without a score, or of no document"));
     }
+    // Each result is written with a copy of its document.
+    let mut seen = vec![false; asked.documents.len()];
+    if results.iter().any(|ranked| std::mem::replace(&mut seen[ranked.index], true)) {
+        return Err(malformed("two results for one document"));
+    }
     results.sort_by(|one, other| other.score().unwrap_or_default().total_cmp(&one.score().unwrap_or_default()));
     if results.len() < asked.top {
         return Err(malformed(&format!("{} results instead of {}", results.len(), asked.top)));

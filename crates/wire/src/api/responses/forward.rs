@@ -45,7 +45,7 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
         dropped: SmallVec::new(),
         changed: SmallVec::new(),
     };
-    writer.write().map_err(|error| RequestError::invalid("input", error.to_string()))?;
+    writer.write()?;
     let Writer { edits, dropped, changed, .. } = writer;
     Ok(UpstreamRequest {
         path: path(target).to_owned(),
@@ -71,7 +71,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn write(&mut self) -> Result<(), ScanError> {
+    fn write(&mut self) -> Result<(), RequestError> {
         let members = &self.source.members;
         let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
         let (mut names_model, mut stores, mut names_user, mut includes) = (false, false, false, false);
@@ -102,7 +102,9 @@ impl Writer<'_> {
                     self.change("max_output_tokens", "the model may write 16 tokens, the least that can be asked for");
                     self.edits.replace(member.value, LEAST_OUTPUT.to_string());
                 }
-                "input" if member.kind == Kind::Array => self.input(member.value)?,
+                "input" if member.kind == Kind::Array => {
+                    self.input(member.value).map_err(|error| RequestError::invalid("input", error.to_string()))?
+                }
                 "tools" if member.kind == Kind::Array && !self.target.quirks.schema_choices => self.tools(member.value)?,
                 _ => {}
             }
@@ -158,7 +160,9 @@ impl Writer<'_> {
     }
 
     fn change(&mut self, field: &'static str, instead: &'static str) {
-        self.changed.push(Change { field, instead });
+        if !self.changed.iter().any(|change| change.field == field) {
+            self.changed.push(Change { field, instead });
+        }
     }
 
     fn include(&mut self, span: Span, raw: &str) {
@@ -218,16 +222,19 @@ impl Writer<'_> {
     }
 
     /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor refuses for functions.
-    fn tools(&mut self, span: Span) -> Result<(), ScanError> {
+    fn tools(&mut self, span: Span) -> Result<(), RequestError> {
+        let unread = |error: ScanError| RequestError::invalid("tools", error.to_string());
         let body = &self.source.body;
         if memchr::memmem::find(span.of(body), b"Of\"").is_none() {
             return Ok(());
         }
-        for tool in body.objects(span.start)? {
-            let tool = body.members(tool)?;
+        for (index, tool) in body.objects(span.start).map_err(unread)?.into_iter().enumerate() {
+            let tool = body.members(tool).map_err(unread)?;
             let schema = tool.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "parameters"));
-            if let Some((schema, plain)) = schema.and_then(|schema| Some((schema.value, without_choice(schema.value.text(body))?))) {
-                self.edits.replace(schema, plain);
+            if let Some(schema) = schema
+                && let Some(plain) = without_choice(schema.value.text(body)).map_err(|error| error.in_tool(index))?
+            {
+                self.edits.replace(schema.value, plain);
                 self.change("tools", "a choice at the top of a schema is told in words");
             }
         }

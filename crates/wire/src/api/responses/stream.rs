@@ -5,7 +5,7 @@
 
 mod ending;
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::{BufMut, BytesMut};
 
@@ -14,7 +14,7 @@ use super::{Context, begin, error};
 use crate::{
     api::{End, Wanted, seal},
     canonical::{Annotation, Call, Choice, Delta, Detail, Json, JsonStr, Media, Piece, Source},
-    custom::InputReader,
+    custom::{InputReader, is_in},
     dialect::openai_responses::REASONING_FORMAT,
     error::ErrorBody,
     facts::{Facts, FinishReason, Stamp},
@@ -47,7 +47,7 @@ enum Open {
     Nothing,
     Message(Message),
     Thought(Thought),
-    Calls(Vec<OpenCall>),
+    Calls(BTreeMap<u32, OpenCall>),
 }
 
 /// The index of an item in the output, and its id.
@@ -82,8 +82,6 @@ struct Thought {
 #[derive(Debug)]
 struct OpenCall {
     place: OutputItem,
-    /// The number of the call in the upstream's deltas.
-    number: u32,
     words: &'static CallWords,
     /// The members that are known from the beginning, as JSON.
     head: BytesMut,
@@ -125,6 +123,14 @@ static CUSTOM: CallWords = CallWords {
 };
 
 impl StreamWriter {
+    /// Bytes that are kept for the last event, except for the text and arguments of the open item.
+    pub(crate) fn buffered(&self) -> usize {
+        match &self.open {
+            Open::Message(message) => self.output.len() + message.annotations.len() + message.logprobs.len(),
+            Open::Nothing | Open::Thought(_) | Open::Calls(_) => self.output.len(),
+        }
+    }
+
     pub(crate) fn new(wanted: &Wanted) -> Self {
         Self {
             events: Events { wanted: true, sequence: 0 },
@@ -384,9 +390,9 @@ impl StreamWriter {
     fn call_begins(&mut self, stamp: &Stamp, number: u32, id: &str, name: JsonStr<'_>, out: &mut BytesMut) {
         if !matches!(self.open, Open::Calls(_)) {
             self.end_item(out);
-            self.open = Open::Calls(Vec::new());
+            self.open = Open::Calls(BTreeMap::new());
         }
-        let is_custom = self.context.custom.iter().any(|custom| **custom == *name.inner());
+        let is_custom = is_in(&self.context.custom, name);
         let (words, input) = if is_custom { (&CUSTOM, Some(InputReader::default())) } else { (&FUNCTION, None) };
         let place = self.place(stamp, words.id);
         let mut head = BytesMut::with_capacity(128);
@@ -394,7 +400,8 @@ impl StreamWriter {
         json.string_at("type", words.kind);
         json.string_at("id", &place.id);
         json.string_at("call_id", id);
-        match self.context.namespaced.iter().find(|tool| tool.flat == name.inner()) {
+        let namespaced = &self.context.namespaced;
+        match namespaced.get(namespaced.partition_point(|tool| &*tool.flat < name.inner())).filter(|tool| tool.flat == name.inner()) {
             Some(tool) => {
                 json.string_at("name", &tool.name);
                 json.string_at("namespace", &tool.namespace);
@@ -411,13 +418,13 @@ impl StreamWriter {
             json.close_object();
         });
         if let Open::Calls(calls) = &mut self.open {
-            calls.push(OpenCall { place, number, words, head, said: BytesMut::new(), input });
+            calls.insert(number, OpenCall { place, words, head, said: BytesMut::new(), input });
         }
     }
 
     fn call_arguments(&mut self, number: u32, arguments: Piece<'_>, out: &mut BytesMut) {
         let Self { events, open: Open::Calls(calls), .. } = self else { return };
-        let Some(call) = calls.iter_mut().rfind(|call| call.number == number) else { return };
+        let Some(call) = calls.get_mut(&number) else { return };
         let start = call.said.len();
         match &mut call.input {
             Some(input) => input.push(arguments, &mut call.said),

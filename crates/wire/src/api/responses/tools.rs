@@ -1,5 +1,7 @@
 //! Tools: functions and custom tools, which take a text, with or without a namespace, and the web search that several vendors run themselves.
 
+use std::collections::HashSet;
+
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -9,6 +11,7 @@ use crate::{
     canonical::{Json, JsonStr, Text},
     custom::{self, Format},
     error::RequestError,
+    limits::MAX_REPEATED_NAME,
     scan::Checked,
 };
 
@@ -94,20 +97,23 @@ struct Location<'a> {
 /// Writes `tools` and `web_search_options` into the open chat request. If several of the `lists` define the same tool, the last one wins.
 pub(super) fn write(lists: &[(String, Checked<'_>)], json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<Offered, RequestError> {
     let offered = Offered { namespaced: Vec::new(), custom: Vec::new() };
-    let mut writer = Writer { json, lost, offered, names: Vec::new(), defined: 0, search: None };
+    let mut writer = Writer { json, lost, offered, names: Vec::new(), defined: HashSet::new(), search: None };
     writer.json.array_at("tools");
     for (path, list) in lists.iter().rev() {
+        writer.defined.extend(writer.names.drain(..));
         let path = At::Top(path);
         let tools = list.elements().map_err(|_| path.invalid("must be an array"))?;
         for (index, tool) in tools.enumerate() {
             writer.tool(tool, None, &At::Element(&path, index))?;
         }
-        writer.defined = writer.names.len();
     }
     writer.json.close_array();
     if let Some(search) = writer.search {
         write_search(&search, writer.json);
     }
+    // Each call in the response is looked up by binary search.
+    writer.offered.custom.sort_unstable();
+    writer.offered.namespaced.sort_by(|one, other| one.flat.cmp(&other.flat));
     Ok(writer.offered)
 }
 
@@ -115,10 +121,10 @@ struct Writer<'w, 'b, 'a> {
     json: &'w mut Json<'b>,
     lost: &'w mut Untranslatable,
     offered: Offered,
-    /// The names of the tools that were written so far.
+    /// The names of the tools that were written from the current list.
     names: Vec<Box<str>>,
-    /// How many of these names come from later lists.
-    defined: usize,
+    /// The names from later lists, which take precedence.
+    defined: HashSet<Box<str>>,
     search: Option<Tool<'a>>,
 }
 
@@ -139,6 +145,11 @@ impl<'a> Writer<'_, '_, 'a> {
             }
             "namespace" if namespace.is_none() => {
                 let name = tool.name.ok_or_else(|| RequestError::invalid(format!("{path}.name"), "a namespace needs a `name`"))?;
+                if name.inner().len() > MAX_REPEATED_NAME {
+                    return Err(
+                        At::Member(path, "name").invalid(format_args!("is longer than {MAX_REPEATED_NAME} bytes. Shorten the name"))
+                    );
+                }
                 self.lost.for_openai = true;
                 for (index, inner) in tool.tools.into_iter().flatten().enumerate() {
                     self.tool(raw.part(inner), named(Some(name)), &At::Element(&At::Member(path, "tools"), index))?;
@@ -159,7 +170,7 @@ impl<'a> Writer<'_, '_, 'a> {
     fn begin(&mut self, name: JsonStr<'_>, namespace: Option<JsonStr<'_>>) -> Option<Box<str>> {
         let full = namespace.map(|namespace| (namespace.decode().into_owned(), name.decode().into_owned()));
         let flat: Box<str> = full.as_ref().map_or_else(|| name.inner().into(), |(namespace, name)| flat_name(namespace, name).into());
-        if self.names[..self.defined].contains(&flat) {
+        if self.defined.contains(&flat) {
             return None;
         }
         self.names.push(flat.clone());

@@ -3,31 +3,26 @@
 //! Ids of other vendors contain other characters, some servers begin to count at zero in every answer, and some leave the id empty. A call and its
 //! result always get the same new id.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::HashSet};
 
-use crate::call::fold;
+use crate::{call::fold, keyed_queue::KeyedQueue};
 
 /// The calls of a conversation so far.
 #[derive(Default)]
 pub(super) struct CallNames {
     /// Hashes of the ids that were written.
-    written: Vec<u64>,
-    /// The calls of the latest message that had any, in order.
-    open: Vec<Open>,
-}
-
-struct Open {
-    /// Hash of the caller's id.
-    given: u64,
-    /// The id that was written, if it is another one than the caller's id with accepted characters.
-    renamed: Option<String>,
-    answered: bool,
+    written: HashSet<u64>,
+    /// The highest suffix that was tried. No suffix is tried twice, so the search for unused ids is linear over the conversation.
+    suffix: usize,
+    /// The calls of the latest message with calls that have no result yet, by the hash of the client's id. The value is the new id of a call whose
+    /// own id was empty or taken.
+    open: KeyedQueue<u64, Option<String>>,
 }
 
 impl CallNames {
     /// Another message with calls begins. Results belong to the calls of the latest message.
     pub(super) fn begin(&mut self) {
-        self.open.clear();
+        self.open = KeyedQueue::default();
     }
 
     /// The id that is written for a call with the caller's `id`.
@@ -35,33 +30,25 @@ impl CallNames {
         let mut name = in_accepted_characters(id);
         let mut renamed = None;
         if name.is_empty() || self.written.contains(&fold(name.as_bytes())) {
-            let mut number = self.written.len() + 1;
+            self.suffix = self.suffix.max(self.written.len());
             let free = loop {
-                let candidate = format!("{}_{number}", if name.is_empty() { "call" } else { &*name });
+                self.suffix += 1;
+                let candidate = format!("{}_{}", if name.is_empty() { "call" } else { &*name }, self.suffix);
                 if !self.written.contains(&fold(candidate.as_bytes())) {
                     break candidate;
                 }
-                number += 1;
             };
             renamed = Some(free.clone());
             name = Cow::Owned(free);
         }
-        self.written.push(fold(name.as_bytes()));
-        self.open.push(Open { given: fold(id.as_bytes()), renamed, answered: false });
+        self.written.insert(fold(name.as_bytes()));
+        self.open.push(fold(id.as_bytes()), renamed);
         name
     }
 
     /// The id of the call that a result belongs to: the first call with the caller's `id` that has no result yet.
     pub(super) fn of_result<'i>(&mut self, id: &'i str) -> Cow<'i, str> {
-        let given = fold(id.as_bytes());
-        let open = self.open.iter_mut().find(|open| open.given == given && !open.answered);
-        match open {
-            Some(open) => {
-                open.answered = true;
-                open.renamed.clone().map_or_else(|| in_accepted_characters(id), Cow::Owned)
-            }
-            None => in_accepted_characters(id),
-        }
+        self.open.pop(&fold(id.as_bytes())).flatten().map_or_else(|| in_accepted_characters(id), Cow::Owned)
     }
 }
 

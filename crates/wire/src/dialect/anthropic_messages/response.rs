@@ -127,12 +127,13 @@ impl<'a> Message<'a> {
     fn into_choice(self) -> Choice<'a> {
         let mut choice = Choice::default();
         let mut answered = false;
+        let mut counted = Counted::default();
         for block in &self.content {
             let index = u32::try_from(choice.details.len()).unwrap_or(u32::MAX);
             match &*block.kind {
                 "text" => {
                     let Some(text) = block.text else { continue };
-                    annotate(&mut choice, text, block.citations.as_deref().unwrap_or_default());
+                    annotate(&mut choice, &mut counted, text, block.citations.as_deref().unwrap_or_default());
                     choice.text.push(Piece::Literal(text));
                 }
                 "thinking" => {
@@ -175,12 +176,20 @@ pub(super) fn normal_finish(native: JsonStr<'_>, answered: bool) -> FinishReason
     }
 }
 
-fn annotate<'a>(choice: &mut Choice<'a>, text: JsonStr<'a>, citations: &[Citation<'a>]) {
+/// The length of the first pieces of a choice's text, so that each piece is measured once.
+#[derive(Default)]
+struct Counted {
+    pieces: usize,
+    characters: u64,
+}
+
+fn annotate<'a>(choice: &mut Choice<'a>, counted: &mut Counted, text: JsonStr<'a>, citations: &[Citation<'a>]) {
     if citations.is_empty() {
         return;
     }
     let characters = |piece: &Piece<'_>| piece.decode().chars().count() as u64;
-    let start: u64 = choice.text.iter().map(characters).sum();
+    let start = counted.characters + choice.text[counted.pieces..].iter().map(characters).sum::<u64>();
+    *counted = Counted { pieces: choice.text.len(), characters: start };
     let end = start + characters(&Piece::Literal(text));
     choice.annotations.extend(citations.iter().filter_map(|citation| citation.annotation((start, end))));
 }

@@ -6,6 +6,7 @@ use crate::{
     canonical::{NamedSchema, OutputShape, Parameters, Request, in_words},
     error::RequestError,
     quirks::Quirks,
+    schema::TooComplex,
     schema::{Closed, closed},
 };
 
@@ -46,7 +47,9 @@ impl<'r, 'a> Output<'r, 'a> {
         let output = match shape {
             // A schema that is not strict is often only an example. A tool accepts it as it is.
             OutputShape::Schema(schema) if native && (schema.strict == Some(true) || !can_force) => {
-                Output::native(schema, parameters, quirks).unwrap_or_else(|| fallback(Some(schema)))
+                Output::native(schema, parameters, quirks)
+                    .map_err(TooComplex::in_response_format)?
+                    .unwrap_or_else(|| fallback(Some(schema)))
             }
             OutputShape::Schema(schema) => fallback(Some(schema)),
             OutputShape::Object => fallback(None),
@@ -62,15 +65,15 @@ impl<'r, 'a> Output<'r, 'a> {
     }
 
     /// The API's own constraint, if it can express `schema`.
-    fn native(schema: &'r NamedSchema<'a>, parameters: &mut Parameters<'_>, quirks: &Quirks) -> Option<Output<'r, 'a>> {
+    fn native(schema: &'r NamedSchema<'a>, parameters: &mut Parameters<'_>, quirks: &Quirks) -> Result<Option<Output<'r, 'a>>, TooComplex> {
         if !quirks.closed_schemas {
-            return Some(Output::Native(Cow::Borrowed(schema.schema())));
+            return Ok(Some(Output::Native(Cow::Borrowed(schema.schema()))));
         }
-        let Closed::Possible { schema, loosened } = closed(schema.schema()) else { return None };
+        let Closed::Possible { schema, loosened } = closed(schema.schema())? else { return Ok(None) };
         if loosened {
             parameters.change("response_format", "bounds of the schema are asked for in words");
         }
-        Some(Output::Native(Cow::Owned(schema)))
+        Ok(Some(Output::Native(Cow::Owned(schema))))
     }
 
     /// The sentence to add to the system prompt, if the answer is obtained like that.

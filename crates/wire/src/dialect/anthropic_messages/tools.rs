@@ -1,11 +1,14 @@
 //! Writes tool definitions, and which tools may or must be called.
 
+use std::collections::HashSet;
+
 use serde::de::IgnoredAny;
 
 use super::{ANSWER_TOOL, content, request::Encoder, structured::Output};
 use crate::{
     canonical::{Json, JsonStr, NamedSchema, ToolChoice},
     error::RequestError,
+    schema::TooComplex,
     schema::{Closed, closed, without_choice},
 };
 
@@ -40,8 +43,9 @@ impl<'a> Encoder<'_, 'a> {
             json.key("input_schema");
             let schema = function.parameters.map(serde_json::value::RawValue::get);
             let strict = function.strict == Some(true) && self.parameters.supports("structured_outputs");
-            if !(strict && self.write_strict_schema(json, schema)) {
-                self.write_object_schema(json, schema, "tools");
+            let too_complex = |error: TooComplex| error.in_tool(index);
+            if !(strict && self.write_strict_schema(json, schema).map_err(too_complex)?) {
+                self.write_object_schema(json, schema, "tools").map_err(too_complex)?;
             }
             content::write_cache(json, tool.cache_control.as_ref())?;
             json.close_object();
@@ -61,7 +65,7 @@ impl<'a> Encoder<'_, 'a> {
                 None => json.string("Gives the whole answer to the user as structured data."),
             }
             json.key("input_schema");
-            self.write_object_schema(json, schema.map(NamedSchema::schema), "response_format");
+            self.write_object_schema(json, schema.map(NamedSchema::schema), "response_format").map_err(TooComplex::in_response_format)?;
             json.close_object();
         }
         json.close_array();
@@ -71,13 +75,9 @@ impl<'a> Encoder<'_, 'a> {
     /// Names of the tools that were called earlier. The API refuses calls and results of tools that are not defined, but callers often offer no
     /// tools when they want the final answer.
     fn called_before(&self) -> Vec<JsonStr<'a>> {
-        let mut names: Vec<JsonStr<'a>> = Vec::new();
-        for call in self.request.turns().flat_map(|(_, message)| message.tool_calls()) {
-            if !names.iter().any(|name| name.inner() == call.function.name.inner()) {
-                names.push(call.function.name);
-            }
-        }
-        names
+        let mut seen = HashSet::new();
+        let names = self.request.turns().flat_map(|(_, message)| message.tool_calls()).map(|call| call.function.name);
+        names.filter(|name| seen.insert(name.inner())).collect()
     }
 
     /// Writes `tool_choice`, which can also ask for one call at a time.
@@ -117,13 +117,13 @@ impl<'a> Encoder<'_, 'a> {
     }
 
     /// Writes the schema of a strict tool, if it can be rewritten into a form that the API accepts. Returns whether it could.
-    fn write_strict_schema(&mut self, json: &mut Json<'_>, schema: Option<&str>) -> bool {
+    fn write_strict_schema(&mut self, json: &mut Json<'_>, schema: Option<&str>) -> Result<bool, TooComplex> {
         if !self.target.quirks.closed_schemas {
-            self.write_object_schema(json, schema, "tools");
+            self.write_object_schema(json, schema, "tools")?;
         } else {
-            let Some(Closed::Possible { schema, loosened }) = schema.map(closed) else {
+            let Some(Closed::Possible { schema, loosened }) = schema.map(closed).transpose()? else {
                 self.parameters.change("tools", "a tool is not strict, because its schema cannot be");
-                return false;
+                return Ok(false);
             };
             if loosened {
                 self.parameters.change("tools", "bounds of a schema are told in words");
@@ -132,12 +132,25 @@ impl<'a> Encoder<'_, 'a> {
         }
         json.key("strict");
         json.boolean(true);
-        true
+        Ok(true)
     }
 
     /// Writes a tool's schema. At its top, the API demands `"type": "object"`, which callers often leave out, and allows no choice such as
     /// `anyOf`.
-    fn write_object_schema(&mut self, json: &mut Json<'_>, schema: Option<&str>, field: &'static str) {
+    fn write_object_schema(&mut self, json: &mut Json<'_>, schema: Option<&str>, field: &'static str) -> Result<(), TooComplex> {
+        let has_choice = |schema: &&str| !self.target.quirks.schema_choices && schema.starts_with('{') && schema.contains("Of\"");
+        match schema.filter(has_choice).map(without_choice).transpose()?.flatten() {
+            Some(plain) => {
+                self.parameters.change(field, "a choice at the top of a schema is told in words");
+                json.raw(&plain);
+            }
+            None => Self::write_typed_schema(json, schema),
+        }
+        Ok(())
+    }
+
+    /// Writes a schema as it is, with the type `object` if it has none.
+    fn write_typed_schema(json: &mut Json<'_>, schema: Option<&str>) {
         #[derive(serde::Deserialize)]
         struct Probe {
             #[serde(rename = "type")]
@@ -148,13 +161,7 @@ impl<'a> Encoder<'_, 'a> {
             return json.raw(ANY_OBJECT);
         };
         // This additional parse is needed only if the schema contains something that might be a choice.
-        if !self.target.quirks.schema_choices
-            && schema.contains("Of\"")
-            && let Some(plain) = without_choice(schema)
-        {
-            self.parameters.change(field, "a choice at the top of a schema is told in words");
-            return json.raw(&plain);
-        }
+
         let Ok(probe) = serde_json::from_str::<Probe>(schema) else { return json.raw(schema) };
         if probe.kind.is_some() {
             return json.raw(schema);

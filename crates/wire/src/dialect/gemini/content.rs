@@ -6,6 +6,8 @@ use super::{OWN_CALL_ID, REASONING_FORMAT, media};
 use crate::{
     canonical::{Content, Json, JsonStr, Message, Part, Request, Role, ToolCall},
     error::RequestError,
+    keyed_queue::KeyedQueue,
+    limits::MAX_REPEATED_NAME,
     quirks::{CallIds, Quirks, ResultMedia},
 };
 
@@ -29,6 +31,8 @@ pub(super) struct Conversation<'j, 'b, 'r, 'a> {
     speaker: Option<Speaker>,
     /// The calls of the latest assistant message that had any; results are put into the same order.
     calls: &'r [ToolCall<'a>],
+    /// The positions in `calls`, by id.
+    places: KeyedQueue<&'r str, usize>,
     /// Results that wait until all have come: the index of their call, the index of their message, and the message.
     results: SmallVec<[(usize, usize, &'r Message<'a>); 4]>,
     quirks: &'j Quirks,
@@ -57,6 +61,7 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
             quirks,
             speaker: None,
             calls: &[],
+            places: KeyedQueue::default(),
             results: SmallVec::new(),
             media: Vec::new(),
             moves_media: false,
@@ -125,6 +130,9 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
             return Ok(());
         }
         self.calls = calls;
+        self.places = calls.iter().enumerate().filter_map(|(at, call)| Some((call.id.as_deref()?, at))).collect();
+        // Each signature is written once, even if several calls have the same id.
+        let mut signatures: KeyedQueue<_, _> = own().filter_map(|detail| Some((detail.id.as_deref()?, detail.data?))).collect();
         for (at, call) in calls.iter().enumerate() {
             let id =
                 call.id.as_deref().ok_or_else(|| RequestError::invalid(format!("messages[{index}].tool_calls[{at}].id"), "is required"))?;
@@ -136,7 +144,7 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
             self.json.key("args");
             self.json.raw(&call.function.arguments_object());
             self.json.close_object();
-            match own().find(|detail| detail.id.as_deref() == Some(id)).and_then(|detail| detail.data) {
+            match signatures.pop(&id) {
                 Some(signature) => self.json.literal_at("thoughtSignature", signature),
                 // Of several parallel calls, only the first has a signature.
                 None if at == 0 && self.quirks.signs_calls && index >= self.current_turn => {
@@ -186,13 +194,15 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
     }
 
     fn hold_result(&mut self, index: usize, message: &'r Message<'a>) -> Result<(), RequestError> {
-        let place = message
-            .tool_call_id
-            .as_deref()
-            .and_then(|id| self.calls.iter().position(|call| call.id.as_deref() == Some(id)))
-            .ok_or_else(|| {
-                RequestError::invalid(format!("messages[{index}].tool_call_id"), "does not name a call of the assistant message before it")
-            })?;
+        let place = message.tool_call_id.as_deref().and_then(|id| self.places.peek(&id).copied()).ok_or_else(|| {
+            RequestError::invalid(format!("messages[{index}].tool_call_id"), "does not name a call of the assistant message before it")
+        })?;
+        // Every result repeats the name, and a call can have any number of results.
+        if self.calls[place].function.name.inner().len() > MAX_REPEATED_NAME {
+            let message =
+                format!("a tool result answers a call whose function name is longer than {MAX_REPEATED_NAME} bytes. Shorten the name");
+            return Err(RequestError::invalid(format!("messages[{index}].tool_call_id"), message));
+        }
         self.results.push((place, index, message));
         Ok(())
     }

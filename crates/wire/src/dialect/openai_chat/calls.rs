@@ -3,9 +3,11 @@
 //! Hosts leave out one of these members, give every call the number 0, write arguments as an object, or repeat id and name in each delta of a
 //! call, which the libraries would join.
 
+use std::collections::BTreeMap;
+
 use super::choices::{Edits, replace};
 use crate::{
-    call::members,
+    call::{fold, members},
     dialect::gemini::own_call_id,
     facts::{Facts, Stamp},
     json,
@@ -14,11 +16,25 @@ use crate::{
 
 /// The calls that an answer has begun, over all chunks of a stream.
 #[derive(Debug, Default)]
-pub(super) struct Begun(Vec<Call>);
+pub(super) struct Begun {
+    calls: Vec<Call>,
+    /// Positions in `calls`.
+    index: BTreeMap<Key, usize>,
+}
+
+/// The ways to find a call. Ids are hashed.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    LastOfChoice(u32),
+    LastWithNumber { choice: u32, theirs: u64 },
+    LastWithId { choice: u32, id: u64 },
+    FirstWithId(u64),
+}
 
 #[derive(Debug, Default)]
 struct Call {
-    choice: u32,
+    /// The position among the calls of its choice.
+    number: usize,
     /// The number that the host gave the call.
     theirs: Option<u64>,
     /// The id that the host gave the call, as written in JSON.
@@ -67,7 +83,7 @@ impl Begun {
         edits: &mut Edits,
     ) -> Result<Option<Span>, ScanError> {
         let bytes = cursor.bytes();
-        let before = self.0.len();
+        let before = self.calls.len();
         let (mut count, mut continued) = (0, None);
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
@@ -84,17 +100,13 @@ impl Begun {
                 Pieces::Whole => None,
                 Pieces::Streamed => self.known(&piece, choice, bytes, before),
             };
-            let at = at.unwrap_or_else(|| {
-                let theirs = piece.index.and_then(|index| index.text(bytes).parse().ok());
-                self.0.push(Call { choice, theirs, ..Call::default() });
-                self.0.len() - 1
-            });
-            let number = self.0[..at].iter().filter(|call| call.choice == choice).count();
+            let at = at.unwrap_or_else(|| self.begin(choice, piece.index.and_then(|index| index.text(bytes).parse().ok())));
+            let number = self.calls[at].number;
             let own_id = || json::quoted(&own_call_id(stamp, choice, u32::try_from(number).unwrap_or(u32::MAX)));
             let (id, name) = (string_in(piece.id, bytes), string_in(piece.name, bytes));
-            let is_taken = self.0[..at].iter().any(|call| call.id == id);
+            let is_taken = !id.is_empty() && !self.calls[at].has_id && self.register_id(at, choice, id);
             let mut missing = Vec::new();
-            let call = &mut self.0[at];
+            let call = &mut self.calls[at];
             if pieces == Pieces::Streamed && call.theirs != u64::try_from(number).ok() {
                 put(piece.index, "index", number.to_string().into_bytes(), &mut missing, edits);
             }
@@ -137,20 +149,37 @@ impl Begun {
         Ok(continued.filter(|_| count == 1).map(|(arguments, _)| arguments.unquoted()))
     }
 
+    /// Adds a call and returns its position.
+    fn begin(&mut self, choice: u32, theirs: Option<u64>) -> usize {
+        let at = self.calls.len();
+        let number = self.index.insert(Key::LastOfChoice(choice), at).map_or(0, |last| self.calls[last].number + 1);
+        self.index.extend(theirs.map(|theirs| (Key::LastWithNumber { choice, theirs }, at)));
+        self.calls.push(Call { number, theirs, ..Call::default() });
+        at
+    }
+
+    /// Indexes the call at `at` by its id. Returns whether an earlier call has the same id.
+    fn register_id(&mut self, at: usize, choice: u32, id: &[u8]) -> bool {
+        let hash = fold(id);
+        let last = self.index.entry(Key::LastWithId { choice, id: hash }).or_insert(at);
+        *last = at.max(*last);
+        let first = self.index.entry(Key::FirstWithId(hash)).or_insert(at);
+        *first = at.min(*first);
+        *first < at
+    }
+
     /// The call that the delta continues, if any. Calls from index `before` on began in the same array.
     fn known(&self, piece: &Piece, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
         let theirs: Option<u64> = piece.index.and_then(|index| index.text(bytes).parse().ok());
         let (id, is_named) = (string_in(piece.id, bytes), !string_in(piece.name, bytes).is_empty());
-        let same = |call: &Call| {
-            call.choice == choice
-                && match theirs {
-                    Some(_) => call.theirs == theirs,
-                    None => id.is_empty() || call.id == id,
-                }
+        let key = match theirs {
+            Some(theirs) => Key::LastWithNumber { choice, theirs },
+            None if id.is_empty() => Key::LastOfChoice(choice),
+            None => Key::LastWithId { choice, id: fold(id) },
         };
-        self.0.iter().rposition(same).filter(|&at| {
+        self.index.get(&key).copied().filter(|&at| {
             // A delta with a name and another id, or with a further name, begins another call, even if it has the same number.
-            !is_named || (id == self.0[at].id && !id.is_empty()) || (id.is_empty() && theirs.is_some() && at < before)
+            !is_named || (id == self.calls[at].id && !id.is_empty()) || (id.is_empty() && theirs.is_some() && at < before)
         })
     }
 }

@@ -11,6 +11,7 @@ use super::request::remove;
 use crate::{
     call::{Body, ChatCall, Member, fold, is_empty},
     canonical::Function,
+    error::RequestError,
     field::Field,
     json,
     quirks::{CallIds, Quirks, ResultMedia, ThoughtsMember},
@@ -61,7 +62,8 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
 }
 
 /// Rewrites tool schemas that have a choice such as `anyOf` at their top, and returns whether there were any.
-pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, ScanError> {
+pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, RequestError> {
+    let unread = |error: ScanError| RequestError::invalid(Field::Tools.name(), error.to_string());
     let body = call.outlined();
     let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
     // `anyOf`, `oneOf` and `allOf` are rare, so this search is usually all that is done.
@@ -70,10 +72,10 @@ pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bo
         Ok(body.members(at)?.iter().find(|member| member.kind == Kind::Object && member.key.is(body, name)).map(|member| member.value))
     };
     let mut found = false;
-    for tool in body.objects(tools.value.start)? {
-        let Some(function) = object(tool, "function")? else { continue };
-        let Some(schema) = object(function.start, "parameters")? else { continue };
-        if let Some(plain) = without_choice(schema.text(body)) {
+    for (index, tool) in body.objects(tools.value.start).map_err(unread)?.into_iter().enumerate() {
+        let Some(function) = object(tool, "function").map_err(unread)? else { continue };
+        let Some(schema) = object(function.start, "parameters").map_err(unread)? else { continue };
+        if let Some(plain) = without_choice(schema.text(body)).map_err(|error| error.in_tool(index))? {
             edits.replace(schema, plain);
             found = true;
         }

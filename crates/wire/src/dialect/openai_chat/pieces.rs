@@ -14,6 +14,8 @@ use crate::{
     canonical::{Annotation, Call, Choice, DataUrl, Delta, Detail, DetailBody, JsonStr, Media, Piece, ReasoningDetail, Source, Text},
     completion::Completion,
     facts::{Facts, FinishReason, Stamp},
+    failure::{Failure, FailureKind},
+    limits::MAX_CHOICES,
 };
 
 #[derive(Deserialize)]
@@ -111,14 +113,19 @@ struct Page<'a> {
 }
 
 /// Sends the deltas of finished chunks (`data: {…}` and an empty line each) to the writer of another API. Their facts were already noted.
-pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut StreamWriter, out: &mut BytesMut) {
+pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut StreamWriter, out: &mut BytesMut) -> Result<(), Failure> {
     for chunk in chunks.split(|byte| *byte == b'\n').filter_map(|line| line.strip_prefix(b"data: ")) {
         // A chunk that still cannot be read has unknown members that were not corrected; it is skipped.
         let Ok(answer) = serde_json::from_slice::<Answer<'_>>(chunk) else { continue };
         for choice in &answer.choices {
+            // Writers keep state for every choice up to the highest index.
+            if choice.index >= MAX_CHOICES {
+                return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's stream has more than {MAX_CHOICES} choices")));
+            }
             choice.for_each(|delta| writer.write(stamp, choice.index, delta, out));
         }
     }
+    Ok(())
 }
 
 /// Writes a whole answer for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.

@@ -44,7 +44,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     };
     writer.write();
     let unread = |error: ScanError| RequestError::invalid(Field::Messages.name(), error.to_string());
-    if !target.quirks.schema_choices && history::spell_out_choices(call, &mut writer.edits).map_err(unread)? {
+    if !target.quirks.schema_choices && history::spell_out_choices(call, &mut writer.edits)? {
         writer.change(Field::Tools.name(), "a choice at the top of a schema is told in words");
     }
     if target.quirks.one_system && history::one_system(call, &mut writer.edits).map_err(unread)? {

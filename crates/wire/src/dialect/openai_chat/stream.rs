@@ -37,7 +37,7 @@ impl StreamDecoder {
         if !at.writer.stream.takes_chunks() {
             let mut chunks = BytesMut::with_capacity(event.data.len() + 256);
             let result = self.push_chunk(event, &mut Position { out: &mut chunks, ..at.again() });
-            pieces::hand_over(&chunks, at.stamp, &mut at.writer.stream, at.out);
+            pieces::hand_over(&chunks, at.stamp, &mut at.writer.stream, at.out)?;
             return result;
         }
         self.push_chunk(event, at)

@@ -15,7 +15,7 @@ pub(super) fn take_turns(call: &ChatCall, edits: &mut Edits) -> Result<bool, Sca
     for start in body.objects(call.messages().span.start)? {
         let message = body.members(start)?;
         let value = |name: &str| message.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
-        let begins = turns.iter().all(|turn| turn.speaker == Speaker::System);
+        let begins = turns.last().is_none_or(|turn| turn.speaker == Speaker::System);
         let role = value("role").unwrap_or_default();
         let speaker = match role {
             "\"system\"" | "\"developer\"" if begins => Speaker::System,

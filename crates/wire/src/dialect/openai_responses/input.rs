@@ -1,6 +1,6 @@
 //! Writes the conversation: messages, calls, their results and sealed thoughts, as one list of items.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::HashSet};
 
 use super::REASONING_FORMAT;
 use crate::{
@@ -21,7 +21,7 @@ pub(super) enum Sealed {
 
 /// Writes the items into the array that is open in `json`.
 pub(super) fn write(request: &Request<'_>, sealed: Sealed, json: &mut Json<'_>) -> Result<(), RequestError> {
-    let mut texts = Vec::new();
+    let mut texts = HashSet::new();
     for (index, message) in request.messages.iter().enumerate() {
         match message.role {
             Role::System => said(json, "system", index, message)?,
@@ -133,7 +133,7 @@ fn answered(json: &mut Json<'_>, message: &Message<'_>) {
 }
 
 /// Writes the calls. Adds the ids of custom tools' calls to `texts`, because their results are items of another type.
-fn calls<'m>(json: &mut Json<'_>, index: usize, message: &'m Message<'_>, texts: &mut Vec<&'m str>) -> Result<(), RequestError> {
+fn calls<'m>(json: &mut Json<'_>, index: usize, message: &'m Message<'_>, texts: &mut HashSet<&'m str>) -> Result<(), RequestError> {
     for (at, call) in message.tool_calls().iter().enumerate() {
         let id =
             call.id.as_deref().ok_or_else(|| RequestError::invalid(format!("messages[{index}].tool_calls[{at}].id"), "is required"))?;
@@ -142,7 +142,7 @@ fn calls<'m>(json: &mut Json<'_>, index: usize, message: &'m Message<'_>, texts:
         json.string_at("call_id", &taken_id(id));
         json.literal_at("name", call.function.name);
         if let Some(input) = call.input {
-            texts.push(id);
+            texts.insert(id);
             json.literal_at("input", input);
         } else {
             json.key("arguments");
@@ -153,11 +153,11 @@ fn calls<'m>(json: &mut Json<'_>, index: usize, message: &'m Message<'_>, texts:
     Ok(())
 }
 
-fn result(json: &mut Json<'_>, index: usize, message: &Message<'_>, texts: &[&str]) -> Result<(), RequestError> {
+fn result(json: &mut Json<'_>, index: usize, message: &Message<'_>, texts: &HashSet<&str>) -> Result<(), RequestError> {
     let id = message.tool_call_id.as_deref();
     let id = id.ok_or_else(|| RequestError::invalid(format!("messages[{index}].tool_call_id"), "is required for role tool"))?;
     json.open_object();
-    json.string_at("type", if texts.contains(&id) { "custom_tool_call_output" } else { "function_call_output" });
+    json.string_at("type", if texts.contains(id) { "custom_tool_call_output" } else { "function_call_output" });
     json.string_at("call_id", &taken_id(id));
     match &message.content {
         Some(Content::Text(text)) => json.literal_at("output", *text),

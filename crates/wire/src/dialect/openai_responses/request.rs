@@ -112,7 +112,12 @@ impl<'a> Encoder<'_, 'a> {
             }
             json.key("parameters");
             let schema = function.parameters.map_or("{\"type\":\"object\",\"properties\":{}}", RawValue::get);
-            match (!self.target.quirks.schema_choices).then(|| without_choice(schema)).flatten() {
+            match (!self.target.quirks.schema_choices)
+                .then(|| without_choice(schema))
+                .transpose()
+                .map_err(|error| error.in_tool(index))?
+                .flatten()
+            {
                 Some(plain) => {
                     self.parameters.change("tools", "a choice at the top of a schema is told in words");
                     json.raw(&plain);

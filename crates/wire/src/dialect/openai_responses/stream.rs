@@ -13,6 +13,7 @@ use super::{
 use crate::{
     canonical::{Detail, DetailBody, JsonStr, Piece, Position, Text},
     failure::{Failure, FailureKind, reported_in_body},
+    keyed_queue::KeyedQueue,
     sse,
 };
 
@@ -20,7 +21,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct StreamDecoder {
     /// The items that are growing: one at a time at OpenAI, perhaps more at other vendors.
-    growing: Vec<Growing>,
+    growing: KeyedQueue<u32, Growing>,
     /// Number of calls that have begun, which is the index of the next one.
     calls: u32,
     /// Number of blocks of thought that have begun.
@@ -31,8 +32,6 @@ pub(crate) struct StreamDecoder {
 /// An item that was written at least in part.
 #[derive(Debug, Clone, Copy)]
 struct Growing {
-    /// Its index among the answer's items.
-    place: u32,
     /// The index that the caller knows for this call or block of thought; 0 for a message.
     index: u32,
     /// Whether some of its content was written, and not only its beginning.
@@ -74,7 +73,7 @@ impl StreamDecoder {
         match event.kind.as_deref().unwrap_or_default() {
             "response.output_text.delta" => {
                 if let Some(text) = delta {
-                    self.grows(place).said = true;
+                    self.note_delta(place);
                     at.text(Piece::Literal(text));
                 }
                 if let Some(logprobs) = event.logprobs.and_then(logprobs) {
@@ -83,7 +82,7 @@ impl StreamDecoder {
             }
             kind @ ("response.function_call_arguments.delta" | "response.custom_tool_call_input.delta") => {
                 if let Some(said) = delta
-                    && let Some(call) = self.growing.iter_mut().find(|item| item.place == place)
+                    && let Some(call) = self.growing.peek(&place)
                 {
                     call.said = true;
                     let is_function = kind == "response.function_call_arguments.delta";
@@ -103,7 +102,7 @@ impl StreamDecoder {
             }
             "response.refusal.delta" => {
                 if let Some(text) = delta {
-                    self.grows(place).said = true;
+                    self.note_delta(place);
                     at.refusal(text);
                 }
             }
@@ -115,7 +114,7 @@ impl StreamDecoder {
             "response.output_item.added" => {
                 if let Some(call) = event.item.as_ref().and_then(Item::call) {
                     let index = self.next_call();
-                    self.growing.push(Growing { place, index, said: false });
+                    self.growing.push(place, Growing { index, said: false });
                     at.call_begins(index, &call.id, call.name);
                 }
             }
@@ -149,24 +148,24 @@ impl StreamDecoder {
 
     /// Writes a delta of a readable thought; the deltas of one item are one block.
     fn thought(&mut self, at: &mut Position<'_>, place: u32, body: DetailBody<'_>) {
-        let known = self.growing.iter().find(|item| item.place == place).map(|item| item.index);
+        let known = self.growing.peek(&place).map(|item| item.index);
         let index = known.unwrap_or_else(|| {
             let index = self.next_detail();
-            self.growing.push(Growing { place, index, said: true });
+            self.growing.push(place, Growing { index, said: true });
             index
         });
         at.detail(&Detail { body, format: REASONING_FORMAT, index });
     }
 
     fn item_ends(&mut self, at: &mut Position<'_>, place: u32, item: &Item<'_>) {
-        let known = self.growing.iter().position(|growing| growing.place == place).map(|at| self.growing.swap_remove(at));
+        let known = self.growing.pop(&place);
         let said = known.is_some_and(|known| known.said);
         match &*item.kind {
             "reasoning" => {
                 let summary = item.summary().filter(|_| !said);
                 if let Some(text) = summary.as_deref().and_then(|summary| serde_json::from_str(summary).ok()) {
                     self.thought(at, place, DetailBody::Summary { text });
-                    self.growing.retain(|growing| growing.place != place);
+                    while self.growing.pop(&place).is_some() {}
                 }
                 if let Some(data) = item.encrypted_content {
                     let id = item.id.as_ref().map(|id| id.0.clone());
@@ -206,13 +205,12 @@ impl StreamDecoder {
         Ok(())
     }
 
-    /// The message at this index; it begins with its first delta.
-    fn grows(&mut self, place: u32) -> &mut Growing {
-        let at = self.growing.iter().position(|item| item.place == place).unwrap_or_else(|| {
-            self.growing.push(Growing { place, index: 0, said: false });
-            self.growing.len() - 1
-        });
-        &mut self.growing[at]
+    /// Records that the item at `place` has sent text in deltas.
+    fn note_delta(&mut self, place: u32) {
+        match self.growing.peek(&place) {
+            Some(item) => item.said = true,
+            None => self.growing.push(place, Growing { index: 0, said: true }),
+        }
     }
 
     fn next_call(&mut self) -> u32 {

@@ -12,7 +12,7 @@ impl StreamWriter {
             Open::Nothing => {}
             Open::Message(message) => self.end_message(&message, out),
             Open::Thought(thought) => self.end_thought(&thought, out),
-            Open::Calls(calls) => calls.into_iter().for_each(|call| self.end_call(call, out)),
+            Open::Calls(calls) => calls.into_values().for_each(|call| self.end_call(call, out)),
         }
     }
 

@@ -1,0 +1,35 @@
+//! Fixed limits on requests and responses. `docs/request-limits.md` lists them for users.
+//!
+//! Work on client or provider data is linear in its size. A limit is needed in two cases: one value is copied many times, or a few bytes of JSON
+//! become a large struct in memory. The limits that a caller of this crate can set are in [`ReadLimits`](crate::ReadLimits).
+
+/// Top-level fields of a request. The published API has about 60.
+pub(crate) const MAX_FIELDS: usize = 256;
+
+/// Bytes in the name of a top-level field. Each name is compared with every other name.
+pub(crate) const MAX_FIELD_NAME: usize = 256;
+
+/// Bytes in an object of options, such as `provider` or `reasoning`. These objects are parsed again for each endpoint.
+pub(crate) const MAX_OPTIONS: usize = 64 << 10;
+
+/// Values and field names in a JSON Schema that is rewritten. The parsed tree takes up to 400 bytes for each.
+pub(crate) const MAX_SCHEMA_VALUES: usize = 100_000;
+
+/// Size of the definitions that are inlined into a schema, as a multiple of the size of the schema. Each definition is inlined once, so only
+/// definitions that contain each other can exceed it.
+pub(crate) const MAX_SCHEMA_EXPANSION: usize = 4;
+
+/// Bytes in a name that a translation repeats: a namespace for each of its tools, or a function for each of its results. Vendors allow 64 to 128.
+pub(crate) const MAX_REPEATED_NAME: usize = 512;
+
+/// Choices in one response (`n`). OpenAI allows 128.
+pub(crate) const MAX_CHOICES: u32 = 1024;
+
+/// Bytes of an echoed prompt, summed over all choices.
+pub(crate) const MAX_ECHO: usize = 32 << 20;
+
+/// Size of the citations of a Gemini response, as a multiple of the size of its grounding metadata. Each citation repeats a URL and a quote.
+pub(crate) const MAX_CITATION_EXPANSION: usize = 32;
+
+/// Bytes of output that a translated stream keeps in memory until it ends.
+pub(crate) const MAX_BUFFERED_OUTPUT: u64 = 64 << 20;
