@@ -2,12 +2,12 @@
 
 mod cases;
 mod certificate;
+mod chart;
 mod fleet;
 pub(crate) mod instructions;
 mod launch;
 mod measure;
 mod packages;
-mod picture;
 mod proxies;
 mod report;
 mod results;
@@ -217,8 +217,8 @@ fn publish(results: &Results, arguments: &Arguments, out: &Path) -> Result<()> {
         json!({"machine": machine, "rounds": arguments.rounds, "seconds": arguments.seconds, "verdicts": verdicts, "samples": results});
     write(out, "results.json", &serde_json::to_string_pretty(&all).context("write the results")?)?;
     write(out, "results.md", &report)?;
-    if let Some(picture) = picture::svg(results) {
-        write(out, "results.svg", &picture)?;
+    if let Some(chart) = chart::svg(results) {
+        write(out, "results.svg", &chart)?;
     }
     console::result(&report);
     console::progress(format!("written: {}/results.{{json,md,svg}}", out.display()));

@@ -50,7 +50,7 @@ pub(crate) struct Arguments {
 }
 
 type Relay = Client<HttpConnector, Incoming>;
-type Answer = Response<Either<Incoming, Full<Bytes>>>;
+type RelayResponse = Response<Either<Incoming, Full<Bytes>>>;
 
 /// Serves until the process ends.
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
@@ -105,7 +105,7 @@ async fn connection(stream: TcpStream, client: Relay, upstream: SocketAddr) {
     let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
-async fn relay(client: &Relay, mut request: Request<Incoming>, upstream: SocketAddr) -> Answer {
+async fn relay(client: &Relay, mut request: Request<Incoming>, upstream: SocketAddr) -> RelayResponse {
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     let Ok(uri) = Uri::builder().scheme("http").authority(upstream.to_string()).path_and_query(path).build() else {
         return failure(StatusCode::BAD_REQUEST);
@@ -118,7 +118,7 @@ async fn relay(client: &Relay, mut request: Request<Incoming>, upstream: SocketA
     }
 }
 
-fn failure(status: StatusCode) -> Answer {
+fn failure(status: StatusCode) -> RelayResponse {
     let mut response = Response::new(Either::Right(Full::new(Bytes::new())));
     *response.status_mut() = status;
     response

@@ -3,8 +3,8 @@
 //! It parses the head, finds the model name in the body and writes bytes that were prepared before. It must never be the
 //! bottleneck, so it checks nothing and allocates little. Not a fake provider for tests of behaviour; that is `provider-sim`.
 
-mod answers;
 mod http2;
+mod responses;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use crate::http1::{BodyReader, Framing, Head};
 use crate::scenario::{Scenario, Stream as Shape};
 use crate::sse::wall_micros;
 
-use answers::{Chunk, Stream};
+use responses::{Chunk, Stream};
 
 /// Largest request body, bytes; the largest figure uses 1 MB.
 const LARGEST_BODY: usize = 64 * 1024 * 1024;
@@ -87,7 +87,7 @@ struct Prepared {
 
 impl Default for Prepared {
     fn default() -> Self {
-        Self { json: Dialect::ALL.map(answers::json), streams: Dialect::ALL.map(Stream::new) }
+        Self { json: Dialect::ALL.map(responses::json), streams: Dialect::ALL.map(Stream::new) }
     }
 }
 

@@ -386,7 +386,7 @@ impl Fleet {
             self.agreed = Agreed { leader_time_ms: agreed.leader_time_ms(), moved: now };
         }
         let now_ms = self.agreed.now_ms(now);
-        let mut said: BTreeMap<EndpointId, Vec<tidegate_routing::RegionSays>> = BTreeMap::new();
+        let mut said: BTreeMap<EndpointId, Vec<tidegate_routing::RegionReport>> = BTreeMap::new();
         for (_, cell, leader_time_ms) in agreed.cells().filter(|(region, _, _)| *region != self.region) {
             let age_ms = now_ms.saturating_sub(leader_time_ms);
             if let Some(says) = digest::says(cell, age_ms) {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use tidegate_routing::ModelIndex;
 use tidegate_wire::{Api, InPath};
 
-use crate::declared::auth::Caller;
-use crate::declared::state::RoutingState;
+use crate::active_config::auth::Caller;
+use crate::active_config::state::RoutingState;
 use crate::hints::Hints;
 pub(crate) use live::{Live, Seen};
 

@@ -21,16 +21,16 @@ use tidegate_runtime::tls::{CertificateFiles, CertificateStore, Reloader, Server
 use tidegate_runtime::{Clock, Shutdown, Tasks};
 use tokio::sync::Notify;
 
+use crate::active_config::auth::{FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::management::Management;
+use crate::active_config::problems::{FileDifference, StatusProblems};
+use crate::active_config::state::{RoutingState, StateProblem};
 use crate::api::alarms::AlarmGauges;
 use crate::api::gauges::ScrapedGauges;
 use crate::api::{since, status};
 use crate::config::{EdgeConfig, ListenerConfig, MeshConfig, StoreConfig};
-use crate::declared::auth::{Cuts, FailureLimiter, Freshness, Keys};
-use crate::declared::management::Management;
-use crate::declared::state::{RoutingState, StateProblem};
-use crate::declared::troubles::{FileDifference, Troubles};
 use crate::health::affinity::AffinityTable;
-use crate::health::lessons::EndpointLessons;
+use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
 use crate::health::region_health::RegionHealth;
 use crate::health::tool_calls::{self, Judge};
@@ -51,7 +51,7 @@ use crate::shared::Shared;
 use crate::spend::ledger::{self, Ledger};
 use crate::spend::quota::{self, QuotaMetrics, Quotas, Spent};
 use crate::spend::share_link::ShareLink;
-use crate::spend::sums::SumsView;
+use crate::spend::totals::TotalsSource;
 use crate::worker::{Threads, Workers};
 
 /// A running edge.
@@ -218,32 +218,33 @@ impl Edge {
                 settling.spawn("settle-unfinished", settle_unfinished(Arc::clone(&gate), left));
             }
         }
-        let sums = match &config.quota.store {
+        let totals = match &config.quota.store {
             StoreConfig::Redis(options) => {
                 let region = Arc::new(RegionLedger::new(options, &config.region)?);
                 match ledger.region_export(Arc::clone(&region), &config.ledger, config.generations_ttl)? {
                     // Ends with the edge, after the journal's end was passed on.
                     Some(export) => {
                         passing_on.spawn("region-ledger", export.run(passing_on.shutdown().clone()));
-                        SumsView::Region(region)
+                        TotalsSource::Region(region)
                     }
                     None => {
                         tracing::warn!("without `ledger.directory` nothing reaches the region's ledger: this edge answers for itself only");
-                        SumsView::Local(Arc::clone(&ledger))
+                        TotalsSource::Local(Arc::clone(&ledger))
                     }
                 }
             }
-            StoreConfig::Memory => SumsView::Local(Arc::clone(&ledger)),
+            StoreConfig::Memory => TotalsSource::Local(Arc::clone(&ledger)),
         };
         let probing = probing::payer(state.snapshot.settings(), &config.quota);
-        let spent = Spent { own: &ledger.sums_shared(), region: sums.region(), retention: config.ledger.retention, state: &state, probing };
+        let spent =
+            Spent { own: &ledger.shared_totals(), region: totals.region(), retention: config.ledger.retention, state: &state, probing };
         let now = clock.unix_micros();
         quota::restore(gate.store().as_ref(), quota::budgets(&keys, &spent, now), &spent, now).await;
         let (tool_judge, tool_cases) = Judge::new();
         let shared = Arc::new(Shared {
-            lessons: EndpointLessons::default(),
+            learned_quirks: LearnedQuirks::default(),
             tool_judge,
-            sums,
+            totals,
             ledger,
             quotas,
             content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.waiting_answers, metrics.content_dropped.clone())?,
@@ -259,13 +260,13 @@ impl Edge {
             keys: ArcSwap::from_pointee(keys),
             limits_changed: Notify::new(),
             file: ArcSwap::default(),
-            troubles: Troubles::default(),
+            problems: StatusProblems::default(),
             health_news: Notify::new(),
             region_health: RegionHealth::default(),
             observers: Observers::default(),
             contact: following.as_ref().map_or_else(Freshness::own_authority, |(link, _)| Freshness::following(link.key_grace)),
             routed: following.as_ref().map_or_else(Freshness::own_authority, |(link, _)| Freshness::following(link.key_grace)),
-            cuts: Cuts::default(),
+            revoked_keys: RevokedKeys::default(),
             management: Management::new(following.is_some()),
             missed: Missed::default(),
             state: ArcSwap::from_pointee(state),
@@ -392,8 +393,8 @@ impl Edge {
     /// Shows in `/status` how the file that this edge was started with differs from what runs.
     pub fn differs_from_file(&self, difference: FileDifference) {
         match difference.refused {
-            Some(_) => self.shared.troubles.file.holds(self.shared.clock.unix_seconds()),
-            None => self.shared.troubles.file.ends(),
+            Some(_) => self.shared.problems.file.holds(self.shared.clock.unix_seconds()),
+            None => self.shared.problems.file.ends(),
         }
         self.shared.file.store(Arc::new(difference));
     }

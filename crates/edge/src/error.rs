@@ -14,11 +14,11 @@ use tidegate_quota::RefusalKind;
 use tidegate_routing::NoRoute;
 use tidegate_wire::{ErrorType, RequestError, Task};
 
-use crate::declared::auth::{AuthFailure, WINDOW};
-use crate::declared::management::ManageError;
+use crate::active_config::auth::{AuthFailure, WINDOW};
+use crate::active_config::management::ManageError;
 use crate::net::unreadable::Unreadable;
 use crate::spend::quota::Refused;
-use crate::spend::sums::SumsUnavailable;
+use crate::spend::totals::TotalsUnavailable;
 
 pub(crate) use attempts::FailedAttempts;
 pub(crate) use fault::Fault;
@@ -96,7 +96,7 @@ pub(crate) enum EdgeError {
     /// A limit of the caller refuses, or its use cannot be counted.
     Quota(Box<Refused>),
     /// The ledger's sums cannot be read at the moment.
-    SumsUnavailable,
+    TotalsUnavailable,
     /// Nothing may serve the request.
     NoRoute {
         why: Box<NoRoute>,
@@ -138,9 +138,9 @@ impl From<Box<Refused>> for EdgeError {
     }
 }
 
-impl From<SumsUnavailable> for EdgeError {
-    fn from(_: SumsUnavailable) -> Self {
-        Self::SumsUnavailable
+impl From<TotalsUnavailable> for EdgeError {
+    fn from(_: TotalsUnavailable) -> Self {
+        Self::TotalsUnavailable
     }
 }
 
@@ -234,8 +234,8 @@ impl EdgeError {
                 Fault { param: Some("provider".to_owned()), ..Fault::of(ErrorType::InvalidRequest, format!("`provider`: {reason}.")) }
             }
             Self::Quota(refused) => quota(refused),
-            Self::SumsUnavailable => Fault {
-                retry_after: Some(SUMS_WAIT),
+            Self::TotalsUnavailable => Fault {
+                retry_after: Some(TOTALS_RETRY),
                 ..Fault::of(ErrorType::ProviderOverloaded, "What was used cannot be read at the moment. Try again shortly.")
             },
             Self::NoRoute { why, models, metadata } => {
@@ -357,4 +357,4 @@ fn listed(models: &[String]) -> String {
 /// An edge that lost the control plane tries to find it again every few seconds.
 const UNDECIDED_WAIT: Duration = Duration::from_secs(5);
 /// The store of sums is usually back by then.
-const SUMS_WAIT: Duration = Duration::from_secs(2);
+const TOTALS_RETRY: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 pub(crate) mod affinity;
 pub(crate) mod failure;
-pub(crate) mod lessons;
+pub(crate) mod learned_quirks;
 pub(crate) mod observers;
 pub(crate) mod region_health;
 pub(crate) mod tool_calls;

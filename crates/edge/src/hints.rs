@@ -42,7 +42,7 @@ impl Hints {
     }
 
     /// The time a caller grants, within the configured deadline.
-    pub(crate) fn patience(&self, most: Duration) -> Duration {
+    pub(crate) fn timeout(&self, most: Duration) -> Duration {
         let asked = self.timeout.filter(|seconds| seconds.is_finite() && *seconds > 0.0);
         asked.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map_or(most, |asked| asked.min(most))
     }
@@ -140,9 +140,9 @@ mod tests {
     #[test]
     fn a_caller_can_shorten_the_deadline_but_not_stretch_it() {
         let most = Duration::from_secs(600);
-        assert_eq!(read(&[("x-request-timeout", "2.5")]).patience(most), Duration::from_millis(2500));
+        assert_eq!(read(&[("x-request-timeout", "2.5")]).timeout(most), Duration::from_millis(2500));
         for ignored in ["9999", "-1", "soon", "inf", "1e300"] {
-            assert_eq!(read(&[("x-request-timeout", ignored)]).patience(most), most, "{ignored}");
+            assert_eq!(read(&[("x-request-timeout", ignored)]).timeout(most), most, "{ignored}");
         }
     }
 

@@ -18,16 +18,16 @@
 //! | `records` | what is kept of requests that have ended |
 //! | `spend` | limits, bills, and the ledger |
 //! | `health` | what is known of providers |
-//! | `declared` | keys and their owners, models and endpoints |
+//! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
 //! | `net` | connections with callers and providers |
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod active_config;
 mod api;
 pub mod config;
 mod context;
-mod declared;
 mod edge;
 mod error;
 mod health;
@@ -44,9 +44,9 @@ pub mod simulation;
 mod spend;
 mod worker;
 
+pub use active_config::auth::{self, limits_of};
+pub use active_config::problems::FileDifference;
+pub use active_config::state::{StateProblem, check};
 pub use api::openapi::document as openapi_document;
-pub use declared::auth::{self, limits_of};
-pub use declared::state::{StateProblem, check};
-pub use declared::troubles::FileDifference;
 pub use edge::{Bound, Edge, Services, StartError};
 pub use mesh::control_link;

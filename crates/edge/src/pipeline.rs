@@ -24,21 +24,21 @@ use tidegate_routing::{AttemptEnd, ModelIndex, Next, Plan, Timestamp};
 use tidegate_wire::{Api, ChatCall, Closing, Completion, Facts, Framing, InPath, prefetch};
 use tokio::time::Instant;
 
+use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Live, RequestContext};
-use crate::declared::state::RoutingState;
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::AttemptDetails;
-use crate::health::tool_calls::{AnswerToolCalls, is_sampled};
+use crate::health::tool_calls::{ResponseToolCalls, is_sampled};
 use crate::hints::Hints;
 use crate::net::deadline::before;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
 use crate::net::stages::next_stage_with;
 use crate::pipeline::admission::{Admitted, read_body};
-use crate::pipeline::attempt::{Answer, AttemptInput, Committed};
+use crate::pipeline::attempt::{AttemptInput, Committed, UpstreamResponse};
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::pipeline::generation::{Admission, Generation};
-use crate::pipeline::intent::Circumstances;
+use crate::pipeline::intent::ResolveContext;
 use crate::pipeline::prefetching::prefetching;
 use crate::pipeline::relay::{Attempts, Relay};
 use crate::pipeline::trace::RequestTrace;
@@ -83,9 +83,9 @@ pub(crate) async fn call(
         Box::pin(begin(worker, connection, arrived, request)).await?;
     next_stage_with(body_bytes).await;
     let mut reply = if streamed {
-        stream_answer(attempts, worker, api, framing).await
+        stream_response(attempts, worker, api, framing).await
     } else {
-        whole_answer(prefetching(attempts, |attempts| prefetch(&**attempts)).await)
+        whole_response(prefetching(attempts, |attempts| prefetch(&**attempts)).await)
     };
     if let Some(limit_headers) = limit_headers {
         reply.headers.extend(*limit_headers);
@@ -124,14 +124,14 @@ async fn begin(
     let requested = hints.metadata_field.and_then(|_| intent::requested(&call));
     let (call, preset) = intent::with_preset(call, &state)?;
     let unknown = intent::unknown(&call, &state)?;
-    let around = Circumstances {
+    let around = ResolveContext {
         state: &state,
         caller: &caller,
         affinity: &shared.affinity,
-        lessons: &shared.lessons,
+        learned_quirks: &shared.learned_quirks,
         clock: &shared.clock,
         session_header: hints.session.as_deref(),
-        patience: hints.patience(state.config.defaults.deadline),
+        timeout: hints.timeout(state.config.defaults.deadline),
         now: received,
         seed: fastrand::u64(..),
     };
@@ -147,7 +147,7 @@ async fn begin(
         models: &models,
         prompt_tokens,
         id: &arrived.id,
-        patience: deadline - received,
+        timeout: deadline - received,
     };
     // Dropping `held` releases the reservation, if the request goes no further.
     let held = shared.quotas.reserve(&demand).await?;
@@ -180,7 +180,7 @@ async fn begin(
     let (streamed, body_bytes) = (context.streamed, call.as_sent().len());
     let captured = (shared.content.is_on() && context.caller.stores_content()).then(|| Box::new(Captured::of(call.body().clone())));
     let user = call.user().map(|user| context.caller.hashed_user(user));
-    let ask = Box::new(AttemptInput { user, anthropic_beta, call, without_thoughts: AtomicBool::new(false) });
+    let ask = Box::new(AttemptInput { user, anthropic_beta, call, without_reasoning: AtomicBool::new(false) });
     let admission = Admission {
         conversation: resolved.conversation,
         session_named: resolved.session_named,
@@ -218,7 +218,7 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Box<AttemptIn
                 let (tried, failure) = (&failed.0, &failed.1.failure);
                 let (shared, context) = (&generation.worker.shared, &generation.context);
                 let target = context.state.target(tried.endpoint);
-                shared.lessons.learn_from(target, &ask.call, context.caller.salt, failure, shared.clock.unix_seconds());
+                shared.learned_quirks.learn_from(target, &ask.call, context.caller.salt, failure, shared.clock.unix_seconds());
                 attempt::note(&mut generation, &mut failures, failed);
             }
         }
@@ -226,10 +226,10 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Box<AttemptIn
 }
 
 /// Whether the tool calls of an answer will be judged. For a stream, this was decided before its first event.
-fn calls_are_sampled(generation: &Generation, call: &ChatCall, answer: &Answer) -> bool {
+fn calls_are_sampled(generation: &Generation, call: &ChatCall, answer: &UpstreamResponse) -> bool {
     match answer {
-        Answer::Stream(stream) => stream.sampled,
-        Answer::Complete(complete) => {
+        UpstreamResponse::Stream(stream) => stream.sampled,
+        UpstreamResponse::Complete(complete) => {
             complete.0.facts().tool_calls > 0 && generation.target().is_some_and(|target| is_sampled(call, target, generation.now()))
         }
     }
@@ -246,28 +246,28 @@ fn slugs(state: &RoutingState, models: &[ModelIndex]) -> Vec<String> {
 }
 
 /// A stream: the head goes out with the first token, or with the first keep-alive comment when the token takes long.
-async fn stream_answer(mut attempts: Attempts, worker: &Worker, api: Api, framing: Framing) -> Reply {
+async fn stream_response(mut attempts: Attempts, worker: &Worker, api: Api, framing: Framing) -> Reply {
     let keep_alive = worker.shared.config.limits.keep_alive_comment;
     let relay = match before(Instant::now() + keep_alive, attempts.as_mut()).await {
         None => Relay::waiting(attempts, keep_alive, api),
-        Some(Ok(Committed { generation, answer: Answer::Stream(stream) })) => {
+        Some(Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) })) => {
             let changed = generation.changed();
             return Reply::stream(Relay::of(generation, *stream, keep_alive), framing).with_changes(changed);
         }
-        Some(other) => return whole_answer(other),
+        Some(other) => return whole_response(other),
     };
     Reply::stream(relay, framing)
 }
 
 /// A whole answer, or an error before the first byte.
-fn whole_answer(outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Reply {
+fn whole_response(outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Reply {
     match outcome {
-        Ok(Committed { mut generation, answer: Answer::Complete(complete) }) => {
+        Ok(Committed { mut generation, answer: UpstreamResponse::Complete(complete) }) => {
             let (completion, details) = *complete;
             let changed = generation.changed();
             Reply::json(finish(&mut generation, completion, details)).with_changes(changed)
         }
-        Ok(Committed { mut generation, answer: Answer::Stream(_) }) => {
+        Ok(Committed { mut generation, answer: UpstreamResponse::Stream(_) }) => {
             // The caller asked for a whole answer; the provider's stream is dropped unused.
             generation.end_attempt(AttemptEnd::Malformed, AttemptDetails::default());
             refuse(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
@@ -298,7 +298,7 @@ fn finish(generation: &mut Generation, mut completion: Completion, details: Atte
     let metadata = field.map(|_| explain::metadata(generation, None));
     let closing = Closing { cost: Some(cost.as_cost()), metadata: metadata.as_deref(), metadata_field: field.unwrap_or_default() };
     let (bytes, facts) = completion.write(&closing);
-    generation.judge(&facts, || Some(AnswerToolCalls::Within(bytes.clone())));
+    generation.judge(&facts, || Some(ResponseToolCalls::Within(bytes.clone())));
     generation.delivered(&facts, &bytes);
     let committed = generation.committed();
     generation.worker.shared.metrics.response_bytes.inc_by(bytes.len() as u64);

@@ -8,13 +8,13 @@ use tidegate_runtime::clock::Clock;
 use tidegate_runtime::telemetry::Telemetry;
 use tokio::sync::Notify;
 
+use crate::active_config::auth::{FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::management::Management;
+use crate::active_config::problems::{FileDifference, StatusProblems};
+use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
-use crate::declared::auth::{Cuts, FailureLimiter, Freshness, Keys};
-use crate::declared::management::Management;
-use crate::declared::state::RoutingState;
-use crate::declared::troubles::{FileDifference, Troubles};
 use crate::health::affinity::AffinityTable;
-use crate::health::lessons::EndpointLessons;
+use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
 use crate::health::region_health::RegionHealth;
 use crate::health::tool_calls::Judge;
@@ -28,7 +28,7 @@ use crate::records::missed::Missed;
 use crate::spend::ledger::Ledger;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
-use crate::spend::sums::SumsView;
+use crate::spend::totals::TotalsSource;
 
 /// One per edge process.
 pub(crate) struct Shared {
@@ -36,7 +36,7 @@ pub(crate) struct Shared {
     /// How the configuration file of this edge differs from what runs.
     pub(crate) file: ArcSwap<FileDifference>,
     /// What is not as it should be.
-    pub(crate) troubles: Troubles,
+    pub(crate) problems: StatusProblems,
     /// The configuration that new requests route by; running ones keep the one they began with.
     pub(crate) state: ArcSwap<RoutingState>,
     /// Who may call. Kept apart from the configuration, so that nothing is rebuilt when a key changes.
@@ -46,7 +46,7 @@ pub(crate) struct Shared {
     /// How fresh the keys are.
     pub(crate) contact: Freshness,
     /// Keys whose running answers end.
-    pub(crate) cuts: Cuts,
+    pub(crate) revoked_keys: RevokedKeys,
     /// Passes the calls of management keys on to the control plane.
     pub(crate) management: Management,
     /// What a configuration on trial turned away.
@@ -58,14 +58,14 @@ pub(crate) struct Shared {
     pub(crate) generations: Arc<Generations>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) quotas: Arc<Quotas>,
-    pub(crate) sums: SumsView,
+    pub(crate) totals: TotalsSource,
     /// Judges the tool calls of answers.
     pub(crate) tool_judge: Judge,
     /// Prompts and answers of keys that opted in.
     pub(crate) content: ContentSink,
     pub(crate) affinity: AffinityTable,
     /// What endpoints were seen to refuse.
-    pub(crate) lessons: EndpointLessons,
+    pub(crate) learned_quirks: LearnedQuirks,
     pub(crate) access_log: AccessLog,
     pub(crate) auth_failures: FailureLimiter,
     pub(crate) connections: Arc<Connections>,

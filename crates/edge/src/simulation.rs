@@ -19,14 +19,14 @@ use tidegate_runtime::telemetry::Telemetry;
 use tidegate_runtime::{Clock, Tasks};
 use tokio::sync::Notify;
 
+use crate::active_config::auth::{AuthFailure, FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::management::Management;
+use crate::active_config::problems::StatusProblems;
+use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
-use crate::declared::auth::{AuthFailure, Cuts, FailureLimiter, Freshness, Keys};
-use crate::declared::management::Management;
-use crate::declared::state::RoutingState;
-use crate::declared::troubles::Troubles;
 use crate::error::EdgeError;
 use crate::health::affinity::AffinityTable;
-use crate::health::lessons::EndpointLessons;
+use crate::health::learned_quirks::LearnedQuirks;
 use crate::health::observers::Observers;
 use crate::health::region_health::RegionHealth;
 use crate::health::tool_calls::Judge;
@@ -44,7 +44,7 @@ use crate::shared::Shared;
 use crate::spend::ledger::Ledger;
 use crate::spend::quota::{self, QuotaMetrics, Quotas};
 use crate::spend::share_link::ShareLink;
-use crate::spend::sums::SumsView;
+use crate::spend::totals::TotalsSource;
 use crate::worker::Workers;
 
 /// The answer that a caller would get.
@@ -176,8 +176,8 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
     let ledger = Arc::new(ledger);
     let quota_metrics = QuotaMetrics::register(&registry).expect("a registry of its own");
     Arc::new(Shared {
-        lessons: EndpointLessons::default(),
-        sums: SumsView::Local(Arc::clone(&ledger)),
+        learned_quirks: LearnedQuirks::default(),
+        totals: TotalsSource::Local(Arc::clone(&ledger)),
         ledger,
         quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),
         content: ContentSink::open(None, 1, metrics.content_dropped.clone()).expect("nothing is stored"),
@@ -194,13 +194,13 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         keys: ArcSwap::from_pointee(Keys::empty(None)),
         limits_changed: Notify::new(),
         file: ArcSwap::default(),
-        troubles: Troubles::default(),
+        problems: StatusProblems::default(),
         health_news: Notify::new(),
         region_health: RegionHealth::default(),
         observers: Observers::default(),
         contact: Freshness::following(key_grace),
         routed: Freshness::following(key_grace),
-        cuts: Cuts::default(),
+        revoked_keys: RevokedKeys::default(),
         management: Management::new(true),
         missed: Missed::default(),
         state: ArcSwap::from_pointee(state),

@@ -5,5 +5,5 @@ pub(crate) mod ledger;
 pub(crate) mod money;
 pub(crate) mod quota;
 pub(crate) mod share_link;
-pub(crate) mod sums;
 pub(crate) mod thread_number;
+pub(crate) mod totals;

@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidegate_http::{Bounds, Framing, Rest, may_end, read_answer, read_request};
+use tidegate_http::{Bounds, Framing, Rest, may_end, read_response, read_request};
 
 const BOUNDS: Bounds = Bounds { bytes: 8 * 1024, fields: 100 };
 
@@ -13,9 +13,9 @@ fuzz_target!(|input: &[u8]| {
     let Some((cut, bytes)) = input.split_first() else { return };
     let cut = bytes.len() * usize::from(*cut) / 256;
     request(bytes, cut);
-    if let Ok(Some(answer)) = read_answer(bytes) {
-        assert!(matches!(read_answer(&bytes[..answer.length]), Ok(Some(again)) if again.framing == answer.framing), "a head ends where it says");
-        assert!(matches!(read_answer(&bytes[..answer.length - 1]), Ok(None)), "and not before");
+    if let Ok(Some(answer)) = read_response(bytes) {
+        assert!(matches!(read_response(&bytes[..answer.length]), Ok(Some(again)) if again.framing == answer.framing), "a head ends where it says");
+        assert!(matches!(read_response(&bytes[..answer.length - 1]), Ok(None)), "and not before");
         same_in_parts(answer.framing, &bytes[answer.length..], cut);
     }
     same_in_parts(Framing::chunked(), bytes, cut);

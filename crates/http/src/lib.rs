@@ -6,14 +6,14 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod answer;
 mod fields;
 mod framing;
 mod head;
 mod request;
+mod response;
 
-pub use answer::{AnswerHead, ReadAnswer, read_answer};
 pub use fields::{Fields, text};
 pub use framing::Framing;
 pub use head::{Authority, BadHead, Head, check};
 pub use request::{Body, Bounds, ConnectionOptions, ReadRequest, Rest, may_end, read_request};
+pub use response::{ReadResponse, ResponseHead, read_response};

@@ -100,7 +100,7 @@ pub fn read_request(bytes: &[u8], bounds: Bounds) -> Result<Option<ReadRequest>,
     let span = |part: &[u8]| Span::of(part, bytes);
 
     let mut spans = Spans::new();
-    let mut said = Said::default();
+    let mut said = ParsedFields::default();
     for field in request.headers.iter() {
         spans.push((span(field.name.as_bytes()), span(field.value)));
         said.take(field)?;
@@ -176,7 +176,7 @@ fn bad(reason: &'static str) -> BadHead {
 
 /// What the fields say about the body and the connection.
 #[derive(Debug, Default)]
-struct Said {
+struct ParsedFields {
     length: Option<u64>,
     chunked: bool,
     close: bool,
@@ -184,7 +184,7 @@ struct Said {
     expects: bool,
 }
 
-impl Said {
+impl ParsedFields {
     fn take(&mut self, field: &httparse::Header<'_>) -> Result<(), BadHead> {
         // The length of a name already excludes most comparisons.
         let is = |name: &str| field.name.eq_ignore_ascii_case(name);

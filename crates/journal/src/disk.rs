@@ -10,11 +10,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tidegate_runtime::unwritable::{is_full, named};
 
+use crate::checkpoint;
 use crate::config::JournalConfig;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Directory, HEAD, Position};
-use crate::sums;
 
 /// Where entries go.
 pub struct Disk {
@@ -40,7 +40,7 @@ pub struct Disk {
 enum Job {
     Sync(File),
     /// First the journal that the sums refer to, then the sums.
-    Sums(File, Vec<u8>),
+    Checkpoint(File, Vec<u8>),
 }
 
 impl Disk {
@@ -178,9 +178,9 @@ impl Disk {
     }
 
     /// Hands the sums over; false when the thread is busy with the last ones.
-    pub fn write_sums(&mut self, bytes: Vec<u8>) -> bool {
+    pub fn write_checkpoint(&mut self, bytes: Vec<u8>) -> bool {
         let Ok(file) = self.file.try_clone() else { return false };
-        self.jobs.try_send(Job::Sums(file, bytes)).is_ok()
+        self.jobs.try_send(Job::Checkpoint(file, bytes)).is_ok()
     }
 
     fn rotate(&mut self) -> io::Result<()> {
@@ -245,7 +245,7 @@ fn work(directory: &Directory, jobs: &Receiver<Job>, metrics: &LedgerMetrics) {
         let timer = metrics.fsync.start_timer();
         let done = match job {
             Job::Sync(file) => file.sync_data(),
-            Job::Sums(file, bytes) => file.sync_data().and_then(|()| sums::replace(directory.path(), &bytes)),
+            Job::Checkpoint(file, bytes) => file.sync_data().and_then(|()| checkpoint::replace(directory.path(), &bytes)),
         };
         timer.observe_duration();
         if let Err(error) = done {

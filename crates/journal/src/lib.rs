@@ -10,6 +10,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod checkpoint;
 pub mod config;
 pub mod disk;
 pub mod entry;
@@ -21,7 +22,6 @@ pub mod progress;
 pub mod recover;
 pub mod region;
 pub mod segment;
-pub mod sums;
 pub mod tail;
 
 pub use config::{ExportConfig, JournalConfig, ObjectsConfig};

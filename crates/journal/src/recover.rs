@@ -13,8 +13,8 @@ use tidegate_ledger::{ApiType, Charge, Ending, Generation, Money, Rollups, Usage
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun, Delivered, GenerationRecord, Holding};
 
+use crate::checkpoint::{self, Checkpoint};
 use crate::segment::{self, Item, Position, SegmentReader};
-use crate::sums::{self, Sums};
 
 /// What was found.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ struct Reading {
 pub fn recover(directory: &Path) -> io::Result<Recovered> {
     segment::remove_unbegun(directory)?;
     let numbers = segment::numbers(directory)?;
-    let Sums { position, rollups, open, holding, unsettled } = sums::read(directory)?.unwrap_or_default();
+    let Checkpoint { position, rollups, open, holding, unsettled } = checkpoint::read(directory)?.unwrap_or_default();
     let mut found = Recovered { rollups, end: position, ..Recovered::default() };
     let mut reading = Reading {
         open: open.into_iter().map(|(begun, delivered)| (begun.id.clone(), (begun, delivered))).collect(),

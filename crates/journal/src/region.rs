@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use prost::Message;
 use redis::{Value, cmd};
-use tidegate_ledger::{Filter, Generation, Period, Row, Sums};
+use tidegate_ledger::{Filter, Generation, Period, Row, UsageTotals};
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_quota::{RedisLink, RedisOptions, StoreError};
 use tokio::sync::Notify;
@@ -94,7 +94,7 @@ impl RegionLedger {
     }
 
     /// Sums of an owner since the beginning.
-    pub async fn total(&self, owner: &str, filter: &Filter) -> Result<Sums, StoreError> {
+    pub async fn total(&self, owner: &str, filter: &Filter) -> Result<UsageTotals, StoreError> {
         let rows = self.rows(owner, &[Period::Total]).await?;
         Ok(Row::sum(rows.iter().filter(|row| filter.wants(row))))
     }
@@ -103,7 +103,7 @@ impl RegionLedger {
         let mut command = cmd("EVAL");
         command.arg(READ).arg(periods.len());
         for period in periods {
-            command.arg(self.sums_key(owner, *period));
+            command.arg(self.totals_key(owner, *period));
         }
         let answer = self.link.run("sums", &command).await?;
         let Value::Array(hashes) = answer else { return Ok(Vec::new()) };
@@ -130,7 +130,7 @@ impl RegionLedger {
         format!("{}:record:{}", self.prefix, escaped(id))
     }
 
-    fn sums_key(&self, owner: &str, period: Period) -> String {
+    fn totals_key(&self, owner: &str, period: Period) -> String {
         let (prefix, owner) = (&self.prefix, escaped(owner));
         match period {
             Period::Hour(number) => format!("{prefix}:sums:h:{number}:{owner}"),

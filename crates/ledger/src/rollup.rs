@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::charge::Ending;
 use crate::money::Money;
 pub use addend::Addend;
-pub use running::{FreshSums, RunningSums};
+pub use running::{RecentTotals, RunningTotals};
 
 /// The period of a sum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -70,7 +70,7 @@ pub enum Facet {
 
 /// What was counted. Tokens are those that the provider counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Sums {
+pub struct UsageTotals {
     /// Generations, however they ended.
     pub requests: u64,
     /// Requests that failed.
@@ -127,7 +127,7 @@ pub struct Row {
     /// What the sum is grouped by.
     pub facets: Facets,
     /// The counts.
-    pub sums: Sums,
+    pub totals: UsageTotals,
 }
 
 /// Which sums are wanted; a field that is not set matches everything.
@@ -154,9 +154,9 @@ pub struct Rollups {
 }
 
 /// The map is searched for every record, by eight names. Callers can choose one of them, so it needs a hash of good quality.
-type Bucket = HashMap<Facets, Sums, foldhash::quality::RandomState>;
+type Bucket = HashMap<Facets, UsageTotals, foldhash::quality::RandomState>;
 
-impl Sums {
+impl UsageTotals {
     /// The counts that one generation adds.
     pub fn of<'a>(one: impl Into<Addend<'a>>) -> Self {
         let Addend { ending, usage, charge, fee, charged, upstream_cost, is_byok, .. } = one.into();
@@ -181,7 +181,7 @@ impl Sums {
     }
 }
 
-impl AddAssign for Sums {
+impl AddAssign for UsageTotals {
     fn add_assign(&mut self, other: Self) {
         // Providers' counts may be wrong, so a sum stays at its highest value and does not wrap around.
         let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
@@ -347,23 +347,23 @@ impl Rollups {
     /// Adds a generation to its hour, its day and the total.
     pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
         let one = one.into();
-        self.put_all(Facets::of(one), one.created_ms, Sums::of(one));
+        self.put_all(Facets::of(one), one.created_ms, UsageTotals::of(one));
     }
 
     /// Adds the sums of several generations with the same names and in the same hour.
-    fn put_all(&mut self, facets: Facets, created_ms: u64, sums: Sums) {
-        *self.totals.entry(facets.owner()).or_default() += sums;
+    fn put_all(&mut self, facets: Facets, created_ms: u64, totals: UsageTotals) {
+        *self.totals.entry(facets.owner()).or_default() += totals;
         let (hour, day) = (Period::hour_of(created_ms).number(), Period::day_of(created_ms).number());
-        put(self.hours.entry(hour).or_default(), facets.clone(), sums);
-        put(self.days.entry(day).or_default(), facets, sums);
+        put(self.hours.entry(hour).or_default(), facets.clone(), totals);
+        put(self.days.entry(day).or_default(), facets, totals);
     }
 
     /// Adds a sum that was read from a file or came from another edge.
     pub fn merge(&mut self, row: Row) {
         match row.period {
-            Period::Hour(hour) => put(self.hours.entry(hour).or_default(), row.facets, row.sums),
-            Period::Day(day) => put(self.days.entry(day).or_default(), row.facets, row.sums),
-            Period::Total => *self.totals.entry(row.facets).or_default() += row.sums,
+            Period::Hour(hour) => put(self.hours.entry(hour).or_default(), row.facets, row.totals),
+            Period::Day(day) => put(self.days.entry(day).or_default(), row.facets, row.totals),
+            Period::Total => *self.totals.entry(row.facets).or_default() += row.totals,
         }
     }
 
@@ -376,7 +376,7 @@ impl Rollups {
 
     /// Every sum.
     pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
-        let row = |period, (facets, sums): (&Facets, &Sums)| Row { period, facets: facets.clone(), sums: *sums };
+        let row = |period, (facets, totals): (&Facets, &UsageTotals)| Row { period, facets: facets.clone(), totals: *totals };
         let hours = self.hours.iter().flat_map(move |(hour, bucket)| bucket.iter().map(move |entry| row(Period::Hour(*hour), entry)));
         let days = self.days.iter().flat_map(move |(day, bucket)| bucket.iter().map(move |entry| row(Period::Day(*day), entry)));
         hours.chain(days).chain(self.totals.iter().map(move |entry| row(Period::Total, entry)))
@@ -393,8 +393,8 @@ impl Rollups {
     }
 
     /// The sum since the beginning over all owners that match the filter.
-    pub fn total(&self, filter: &Filter) -> Sums {
-        sum(self.totals.iter().filter(|(facets, _)| filter.wants_facets(facets)).map(|(_, sums)| *sums))
+    pub fn total(&self, filter: &Filter) -> UsageTotals {
+        sum(self.totals.iter().filter(|(facets, _)| filter.wants_facets(facets)).map(|(_, totals)| *totals))
     }
 
     /// Number of sums.
@@ -411,31 +411,31 @@ impl Rollups {
 impl Row {
     /// Adds up rows that have the same period and the same names in `by`; sorted by period, then by names.
     pub fn grouped(rows: impl IntoIterator<Item = Row>, by: &[Facet]) -> Vec<Row> {
-        let mut groups: BTreeMap<(Period, Facets), Sums> = BTreeMap::new();
+        let mut groups: BTreeMap<(Period, Facets), UsageTotals> = BTreeMap::new();
         for row in rows {
-            *groups.entry((row.period, row.facets.only(by))).or_default() += row.sums;
+            *groups.entry((row.period, row.facets.only(by))).or_default() += row.totals;
         }
-        groups.into_iter().map(|((period, facets), sums)| Row { period, facets, sums }).collect()
+        groups.into_iter().map(|((period, facets), totals)| Row { period, facets, totals }).collect()
     }
 
     /// The sum of all rows.
-    pub fn sum<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Sums {
-        sum(rows.into_iter().map(|row| row.sums))
+    pub fn sum<'a>(rows: impl IntoIterator<Item = &'a Row>) -> UsageTotals {
+        sum(rows.into_iter().map(|row| row.totals))
     }
 }
 
-fn sum(all: impl Iterator<Item = Sums>) -> Sums {
-    all.fold(Sums::default(), |mut total, sums| {
-        total += sums;
+fn sum(all: impl Iterator<Item = UsageTotals>) -> UsageTotals {
+    all.fold(UsageTotals::default(), |mut total, totals| {
+        total += totals;
         total
     })
 }
 
-fn put(bucket: &mut Bucket, mut facets: Facets, sums: Sums) {
+fn put(bucket: &mut Bucket, mut facets: Facets, totals: UsageTotals) {
     if bucket.len() >= MOST_ROWS && !bucket.contains_key(&facets) {
         facets = facets.of_other_app();
     }
-    *bucket.entry(facets).or_default() += sums;
+    *bucket.entry(facets).or_default() += totals;
 }
 
 fn wanted(buckets: &BTreeMap<u32, Bucket>, filter: &Filter, period: fn(u32) -> Period) -> Vec<Row> {
@@ -446,7 +446,7 @@ fn wanted(buckets: &BTreeMap<u32, Bucket>, filter: &Filter, period: fn(u32) -> P
     let within = buckets.range(filter.from..until);
     let of = |(number, bucket): (&u32, &Bucket)| -> Vec<Row> {
         let matching = bucket.iter().filter(|(facets, _)| filter.wants_facets(facets));
-        matching.map(|(facets, sums)| Row { period: period(*number), facets: facets.clone(), sums: *sums }).collect()
+        matching.map(|(facets, totals)| Row { period: period(*number), facets: facets.clone(), totals: *totals }).collect()
     };
     within.flat_map(of).collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidegate_routing::{
-    CourseSays, Elsewhere, EndpointId, FailureClass, Histogram, HistogramError, Increment, ObservedState, Opening, RegionEvidence,
+    CourseReport, Elsewhere, EndpointId, FailureClass, Histogram, HistogramError, Increment, ObservedState, Opening, RegionEvidence,
     RegionVerdict, RemoteEvidence, Rule, Timestamp, combine,
 };
 
@@ -110,7 +110,7 @@ const MOST_SAMPLES: f32 = 1e6;
 impl VerdictCourse {
     /// How far a control node is on the course of an endpoint, which was taken out for the share `failed` of failures, 0 to 1.
     #[must_use]
-    pub fn of(endpoint: EndpointId, said: &CourseSays, failed: f64) -> VerdictCourse {
+    pub fn of(endpoint: EndpointId, said: &CourseReport, failed: f64) -> VerdictCourse {
         VerdictCourse {
             endpoint: endpoint.0,
             returns: said.returns,
@@ -125,9 +125,9 @@ impl VerdictCourse {
 
     /// What it says.
     #[must_use]
-    pub fn says(&self) -> CourseSays {
+    pub fn says(&self) -> CourseReport {
         let length = |millis: u32| Duration::from_millis(millis.into());
-        CourseSays {
+        CourseReport {
             returns: self.returns,
             verdict: region_verdict(self.verdict),
             openings: self.openings,
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn where_a_node_is_with_an_endpoint_comes_back_from_its_message() {
-        let said = CourseSays {
+        let said = CourseReport {
             returns: u32::MAX,
             verdict: RegionVerdict::Probing,
             openings: 3,
@@ -300,7 +300,7 @@ mod tests {
         };
         let reported = VerdictCourse::of(EndpointId(7), &said, 0.75);
         assert_eq!((reported.endpoint, reported.says(), reported.failed()), (7, said, 0.75));
-        let longer = VerdictCourse::of(EndpointId(7), &CourseSays { back_for: Duration::MAX, ..said }, 2.0);
+        let longer = VerdictCourse::of(EndpointId(7), &CourseReport { back_for: Duration::MAX, ..said }, 2.0);
         assert_eq!((longer.says(), longer.failed()), (said, 1.0));
         let newer = VerdictCourse { verdict: 99, ..reported };
         assert!(!newer.says().verdict.is_out(), "what this build does not know takes nothing out");

@@ -85,9 +85,9 @@ pub enum GateError {
 /// The most settlements in the queue: at 10,000 per second a store may be away for six seconds before the journal has to reconcile.
 const QUEUE: usize = 65_536;
 /// How long a request waits for a larger share: a report to home, an agreement over three regions and the way back take half of it.
-const SHARE_PATIENCE: Duration = Duration::from_millis(1_500);
+const SHARE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a caller is told to wait while home has not answered.
-const HOME_WAIT: Duration = Duration::from_secs(2);
+const LEADER_WAIT: Duration = Duration::from_secs(2);
 /// After a failed call a key is decided locally for this long.
 const LOCAL_FOR: Micros = 1_000_000;
 
@@ -130,9 +130,9 @@ impl Gate {
         self.doubt.notified().await;
     }
 
-    /// Waits until the store has confirmed every settlement that is pending now, for `patience` at most; false when it has not.
-    pub async fn all_settled(&self, patience: Duration) -> bool {
-        let settled = tokio::time::timeout(patience, self.pending.confirmed()).await.is_ok();
+    /// Waits until the store has confirmed every settlement that is pending now, for `timeout` at most; false when it has not.
+    pub async fn all_settled(&self, timeout: Duration) -> bool {
+        let settled = tokio::time::timeout(timeout, self.pending.confirmed()).await.is_ok();
         if !settled {
             tracing::debug!(settlements = self.pending.count(), "the store has not confirmed all settlements yet");
         }
@@ -142,7 +142,7 @@ impl Gate {
     /// As [`Gate::all_settled`], for use after the store may have lost something: also waits until the store has confirmed what this edge must report
     /// again. Only then may the ledger that includes these settlements be passed on, and counters be raised to it: a settlement that arrived later
     /// would count twice.
-    pub async fn all_settled_after_loss(&self, patience: Duration) -> bool {
+    pub async fn all_settled_after_loss(&self, timeout: Duration) -> bool {
         let settled = async {
             let mut tended = self.tended.subscribe();
             // Two more calls of `tend` must end, because the one under way may have begun before the loss. `wait_for` cannot fail: this gate owns the
@@ -152,7 +152,7 @@ impl Gate {
             self.part_with_slices();
             self.pending.confirmed().await;
         };
-        let settled = tokio::time::timeout(patience, settled).await.is_ok();
+        let settled = tokio::time::timeout(timeout, settled).await.is_ok();
         if !settled {
             tracing::debug!(settlements = self.pending.count(), "the store has not confirmed again in time");
         }
@@ -209,7 +209,7 @@ impl Gate {
         let decision = match self.wallets.peek(&owner, &ask, &request.estimate, now) {
             Some(Taken::Paid { reservation, refill }) => {
                 if refill && self.work.try_send(Work::refill(owner.clone(), request)).is_err() {
-                    self.wallets.bought(&owner, None, 0, now);
+                    self.wallets.reserved(&owner, None, 0, now);
                 }
                 Decision::Allowed(reservation)
             }
@@ -236,16 +236,16 @@ impl Gate {
     /// Asks again whenever a share has changed, for a second and a half.
     async fn wait_for_share(&self, request: &ReserveRequest<'_>, refused: Decision, share: Arc<Share>) -> Decision {
         let mut decision = refused;
-        let deadline = Instant::now() + SHARE_PATIENCE;
-        let home = share.home().clone();
+        let deadline = Instant::now() + SHARE_TIMEOUT;
+        let leader = share.leader().clone();
         // Counted while this request waits, so that home knows how much is needed.
         let _waiting = Waiting::new(share, &request.estimate);
         self.metrics.waited.inc();
         while shortage(&decision, &request.estimate, self.now()).is_some() {
-            let changed = home.changed.notified();
+            let changed = leader.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            home.need();
+            leader.need();
             if tokio::time::timeout_at(deadline, changed).await.is_err() {
                 break;
             }
@@ -367,11 +367,11 @@ impl Gate {
     }
 
     async fn buy_and_take(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
-        let buying = Buying { gate: self, owner, done: false };
+        let reserving = SliceReservationGuard { gate: self, owner, done: false };
         let answer = self.buy(owner, request.limits, request.selection, &request.estimate, request.lifetime).await;
         match answer {
             Ok(Decision::Allowed(slice)) => {
-                buying.finish(Some(slice), request.lifetime);
+                reserving.finish(Some(slice), request.lifetime);
                 let now = self.now();
                 match self.wallets.take(owner, &Ask::reserve(request, now, 1), now) {
                     Some(reservation) => Decision::Allowed(reservation),
@@ -380,12 +380,12 @@ impl Gate {
                 }
             }
             Ok(decision) => {
-                buying.finish(None, request.lifetime);
+                reserving.finish(None, request.lifetime);
                 self.refused(request, &decision, now);
                 decision
             }
             Err(error) => {
-                buying.finish(None, request.lifetime);
+                reserving.finish(None, request.lifetime);
                 self.decide_alone(owner, request, &error)
             }
         }
@@ -509,7 +509,7 @@ fn unknown_budget(mut decision: Decision, usage: &Usage, now: Micros) -> Decisio
         && refusal.mode != Mode::Local
         && share.is_unknown(bucket.period_start(now), missing(refusal, share, usage))
     {
-        (refusal.kind, refusal.retry_after) = (RefusalKind::Unavailable, Some(HOME_WAIT));
+        (refusal.kind, refusal.retry_after) = (RefusalKind::Unavailable, Some(LEADER_WAIT));
     }
     decision
 }
@@ -542,23 +542,23 @@ impl<F: Fn() -> Reservation> Drop for Abandoned<'_, F> {
 }
 
 /// Lets another request buy a slice when the request that is buying is dropped.
-struct Buying<'a> {
+struct SliceReservationGuard<'a> {
     gate: &'a Gate,
     owner: &'a Owner,
     done: bool,
 }
 
-impl Buying<'_> {
+impl SliceReservationGuard<'_> {
     fn finish(mut self, slice: Option<Reservation>, lifetime: Duration) {
         self.done = true;
-        self.gate.wallets.bought(self.owner, slice, micros(lifetime), self.gate.now());
+        self.gate.wallets.reserved(self.owner, slice, micros(lifetime), self.gate.now());
     }
 }
 
-impl Drop for Buying<'_> {
+impl Drop for SliceReservationGuard<'_> {
     fn drop(&mut self) {
         if !self.done {
-            self.gate.wallets.bought(self.owner, None, 0, self.gate.now());
+            self.gate.wallets.reserved(self.owner, None, 0, self.gate.now());
         }
     }
 }

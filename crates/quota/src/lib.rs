@@ -70,8 +70,8 @@ pub use redis::{RedisAuth, RedisLink, RedisOptions, RedisStore, RedisTls, RedisT
 pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject};
 pub use settlement::{Settled, Settlement};
 pub use share::{
-    Allocator, Assign, BudgetAllocator, Due, GRANT_LEASE, GrantRow, Holder, Home, LimitName, MOST_REPORTS, Member, Quiet, SHARE_LEASE,
-    Share, ShareReport, ShareReporter, ShareView, Shared, Shares, Taken,
+    Allocator, Assign, BudgetAllocator, Due, GRANT_LEASE, GrantRow, Holder, LeaderLink, LimitName, MOST_REPORTS, Member, Quiet,
+    SHARE_LEASE, Share, ShareReport, ShareReporter, ShareView, Shared, Shares, Taken,
 };
 pub use store::{Pending, QuotaStore, Remaining, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError};
 pub use usage::Usage;

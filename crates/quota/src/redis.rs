@@ -117,15 +117,15 @@ impl RedisStore {
     async fn judge(
         &self,
         operation: &'static str,
-        patience: Duration,
+        timeout: Duration,
         calling: impl Future<Output = redis::RedisResult<redis::Value>>,
     ) -> Result<Reply, StoreError> {
         if let Err(left) = self.breaker.lock().admit(self.ticks()) {
             return Err(StoreError::Broken { millis: left / 1_000 });
         }
-        let answer = match tokio::time::timeout(patience, calling).await {
+        let answer = match tokio::time::timeout(timeout, calling).await {
             Ok(answer) => answer.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
-            Err(_) => Err(StoreError::Timeout { operation, millis: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX) }),
+            Err(_) => Err(StoreError::Timeout { operation, millis: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) }),
         };
         if self.breaker.lock().record(answer.is_ok(), self.ticks()) {
             self.lines.drop_all();

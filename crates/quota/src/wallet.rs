@@ -45,7 +45,7 @@ struct Wallet {
     pace: Pace,
     slices: VecDeque<Slice>,
     /// A request or the worker is buying a slice.
-    buying: bool,
+    reserving: bool,
     /// Little is left: every request asks the store until then.
     exact_until: Micros,
     /// The store failed for this key and is not asked until then.
@@ -117,9 +117,9 @@ impl Wallets {
         let wallet = shard.get_mut(owner)?;
         if let Some(reservation) = wallet.slices.iter_mut().find_map(|slice| slice.take(ask, now)) {
             wallet.pace.note(usage, now);
-            let calm = wallet.buying || wallet.exact_until > now || wallet.local_until > now || wallet.pace.rate() < HOT;
+            let calm = wallet.reserving || wallet.exact_until > now || wallet.local_until > now || wallet.pace.rate() < HOT;
             let refill = !calm && !wallet.slices.iter().any(|slice| slice.is_filled(now));
-            wallet.buying |= refill;
+            wallet.reserving |= refill;
             return Some(Taken::Paid { reservation, refill });
         }
         (wallet.local_until > now).then_some(Taken::Local)
@@ -140,12 +140,12 @@ impl Wallets {
         }
     }
 
-    /// Whether the caller should buy a slice now; if so, no other request does until [`Wallets::bought`].
+    /// Whether the caller should buy a slice now; if so, no other request does until [`Wallets::reserved`].
     pub(crate) fn may_buy(&self, owner: &Owner, now: Micros) -> bool {
         let mut shard = self.shard(owner).lock();
         let Some(wallet) = shard.get_mut(owner) else { return false };
-        let may = !wallet.buying && wallet.exact_until <= now && wallet.pace.rate() >= HOT;
-        wallet.buying |= may;
+        let may = !wallet.reserving && wallet.exact_until <= now && wallet.pace.rate() >= HOT;
+        wallet.reserving |= may;
         may
     }
 
@@ -155,10 +155,10 @@ impl Wallets {
     }
 
     /// A purchase came to an end, with a slice or without.
-    pub(crate) fn bought(&self, owner: &Owner, slice: Option<Reservation>, request_lifetime: Micros, now: Micros) {
+    pub(crate) fn reserved(&self, owner: &Owner, slice: Option<Reservation>, request_lifetime: Micros, now: Micros) {
         let mut shard = self.shard(owner).lock();
         let wallet = shard.entry(owner.clone()).or_default();
-        wallet.buying = false;
+        wallet.reserving = false;
         match slice {
             Some(reservation) => {
                 wallet.observe(&reservation, now);
@@ -195,7 +195,7 @@ impl Wallets {
         for shard in &self.shards {
             shard.lock().retain(|_, wallet| {
                 wallet.tend(now, duties);
-                !wallet.slices.is_empty() || wallet.buying || now < wallet.pace.seen().saturating_add(FORGET)
+                !wallet.slices.is_empty() || wallet.reserving || now < wallet.pace.seen().saturating_add(FORGET)
             });
         }
     }

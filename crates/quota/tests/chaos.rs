@@ -307,9 +307,9 @@ async fn what_was_spent_of_a_lost_slice_counts_once_also_while_a_request_of_it_r
     .await;
 }
 
-struct Hand(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn now(&self) -> u64 {
         self.0.load(Ordering::SeqCst)
     }
@@ -318,7 +318,7 @@ impl Clock for Hand {
 #[tokio::test]
 async fn a_clock_far_ahead_blocks_for_one_period_and_loses_no_budget() {
     let server = Server::start(&[]);
-    let hand = Arc::new(Hand(AtomicU64::new(SystemClock.now())));
+    let hand = Arc::new(ManualClock(AtomicU64::new(SystemClock.now())));
     let store = RedisStore::with_given_clock(options(server.address()), hand.clone()).unwrap();
     let declared =
         [Limit::new(Scope::Key, Dimension::Spend(Window::Month), 10 * DOLLAR), Limit::new(Scope::Key, Dimension::RequestsPerMinute, 60)];
@@ -341,7 +341,7 @@ async fn a_clock_far_ahead_blocks_for_one_period_and_loses_no_budget() {
 #[tokio::test]
 async fn leases_expire_after_a_minute_unless_renewed() {
     let server = Server::start(&[]);
-    let hand = Arc::new(Hand(AtomicU64::new(SystemClock.now())));
+    let hand = Arc::new(ManualClock(AtomicU64::new(SystemClock.now())));
     let store = RedisStore::with_given_clock(options(server.address()), hand.clone()).unwrap();
     let limits = set("acme", &[Limit::new(Scope::Key, Dimension::Concurrent, 2)], StoreDown::Local);
     let _crashed = allowed(store.reserve(&request(&limits, 0)).await.unwrap());

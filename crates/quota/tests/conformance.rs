@@ -23,9 +23,9 @@ use tidegate_quota::{
 use ulid::Ulid;
 
 /// A clock that a history sets.
-struct Hand(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn now(&self) -> u64 {
         self.0.load(Ordering::SeqCst)
     }
@@ -45,7 +45,7 @@ fn memory_redis_and_the_reference_decide_alike() {
             scope.spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
                 runtime.block_on(async {
-                    let hand = Arc::new(Hand(AtomicU64::new(0)));
+                    let hand = Arc::new(ManualClock(AtomicU64::new(0)));
                     let mut options = RedisOptions::new(RedisTopology::Single(address));
                     options.connections = 1;
                     options.call_timeout = Duration::from_secs(20);
@@ -73,7 +73,7 @@ struct History<'a> {
     random: fastrand::Rng,
     memory: &'a MemoryStore,
     redis: &'a RedisStore,
-    hand: &'a Hand,
+    hand: &'a ManualClock,
     reference: Reference,
     limits: Arc<LimitSet>,
     open: Vec<(Reservation, Reservation)>,
@@ -87,7 +87,7 @@ struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    fn new(seed: u64, memory: &'a MemoryStore, redis: &'a RedisStore, hand: &'a Hand) -> Self {
+    fn new(seed: u64, memory: &'a MemoryStore, redis: &'a RedisStore, hand: &'a ManualClock) -> Self {
         let mut random = fastrand::Rng::with_seed(seed);
         // Around today, so that the server keeps what the history still needs.
         let today = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_micros() as u64;
@@ -283,7 +283,7 @@ impl<'a> History<'a> {
         }
     }
 
-    fn compare(&mut self, what: &str, memory: Decision, redis: Decision, expected: &reference::Answer) {
+    fn compare(&mut self, what: &str, memory: Decision, redis: Decision, expected: &reference::ExpectedDecision) {
         assert_eq!(&answer(&memory), expected, "{what}: memory against the reference");
         assert_eq!(&answer(&redis), expected, "{what}: redis against the reference");
         if let (Decision::Allowed(memory), Decision::Allowed(redis)) = (memory, redis) {
@@ -306,12 +306,12 @@ impl<'a> History<'a> {
     }
 }
 
-fn answer(decision: &Decision) -> reference::Answer {
+fn answer(decision: &Decision) -> reference::ExpectedDecision {
     match decision {
         Decision::Allowed(reservation) => {
-            reference::Answer::Allowed(reservation.entries.iter().map(|entry| (entry.held, entry.remaining)).collect())
+            reference::ExpectedDecision::Allowed(reservation.entries.iter().map(|entry| (entry.held, entry.remaining)).collect())
         }
-        Decision::Refused(refusal) => reference::Answer::Refused {
+        Decision::Refused(refusal) => reference::ExpectedDecision::Refused {
             dimension: refusal.bucket.as_ref().unwrap().limit.dimension.as_str(),
             status: refusal.kind.status(),
             retry_after: refusal.retry_after.map(|wait| wait.as_micros() as u64),

@@ -17,7 +17,7 @@ const BEAT: u64 = 100 * MS;
 const OVERLAP: u64 = 2_000 * MS;
 
 enum Message {
-    Report { edge: usize, life: u32, home: usize, report: ShareReport },
+    Report { edge: usize, life: u32, leader: usize, report: ShareReport },
     Assign { edge: usize, life: u32, assign: Assign },
 }
 
@@ -48,14 +48,14 @@ impl Edge {
     }
 }
 
-enum Books {
+enum Allocation {
     Rate(Allocator),
     Budget(BudgetAllocator),
 }
 
 /// One home, in the order of their terms; all but the last may go on for a while.
-struct Home {
-    books: Books,
+struct Leader {
+    allocation: Allocation,
     acts_until: u64,
     /// What it is getting agreed on, and when it will be.
     proposal: Option<(u64, Vec<GrantRow>)>,
@@ -67,7 +67,7 @@ struct World {
     limit: u64,
     regions: Vec<Arc<str>>,
     edges: Vec<Edge>,
-    homes: Vec<Home>,
+    leaders: Vec<Leader>,
     /// What is agreed of grants.
     agreed: BTreeMap<Arc<str>, u64>,
     mail: BTreeMap<(u64, u64), Message>,
@@ -112,7 +112,7 @@ impl World {
             limit,
             regions,
             edges,
-            homes: Vec::new(),
+            leaders: Vec::new(),
             agreed: BTreeMap::new(),
             mail: BTreeMap::new(),
             mails: 0,
@@ -125,20 +125,20 @@ impl World {
     }
 
     fn new_home(&mut self, at: u64, quiet: Quiet) {
-        let sequence = (self.homes.len() as u64 + 1) << 32;
-        let books = match self.kind {
-            Shared::Rate => Books::Rate(Allocator::new(self.limit, self.regions.iter().cloned(), sequence, quiet)),
+        let sequence = (self.leaders.len() as u64 + 1) << 32;
+        let allocation = match self.kind {
+            Shared::Rate => Allocation::Rate(Allocator::new(self.limit, self.regions.iter().cloned(), sequence, quiet)),
             Shared::Budget => {
                 // A home that was replaced gets nothing agreed any more.
                 let granted = self.agreed.iter().map(|(cell, total)| (cell.clone(), *total));
-                Books::Budget(BudgetAllocator::new(self.limit, true, granted, sequence))
+                Allocation::Budget(BudgetAllocator::new(self.limit, true, granted, sequence))
             }
         };
-        if let Some(last) = self.homes.last_mut() {
+        if let Some(last) = self.leaders.last_mut() {
             last.acts_until = at + OVERLAP;
             last.proposal = None;
         }
-        self.homes.push(Home { books, acts_until: u64::MAX, proposal: None });
+        self.leaders.push(Leader { allocation, acts_until: u64::MAX, proposal: None });
     }
 
     fn send(&mut self, at: u64, edge: usize, message: Message) {
@@ -152,7 +152,7 @@ impl World {
     }
 
     fn step(&mut self, at: u64) {
-        self.agree(at, self.homes.len() - 1);
+        self.agree(at, self.leaders.len() - 1);
         if self.faults && at.is_multiple_of(BEAT) {
             self.fault(at);
         }
@@ -165,18 +165,18 @@ impl World {
             && entry.key().0 <= at
         {
             match entry.remove() {
-                Message::Report { edge, life, home, report } => {
-                    if at < self.edges[edge].cut_until || at >= self.homes[home].acts_until {
+                Message::Report { edge, life, leader, report } => {
+                    if at < self.edges[edge].cut_until || at >= self.leaders[leader].acts_until {
                         continue;
                     }
                     let sender = &self.edges[edge];
                     let name: Arc<str> = format!("{}#{life}", sender.name).into();
                     let member = Member { region: &self.regions[sender.region], cell: &sender.cell, edge: &name };
-                    let assign = match &mut self.homes[home].books {
-                        Books::Rate(allocator) => allocator.report(&member, &report, at),
-                        Books::Budget(allocator) => allocator.report(&member, &report, at),
+                    let assign = match &mut self.leaders[leader].allocation {
+                        Allocation::Rate(allocator) => allocator.report(&member, &report, at),
+                        Allocation::Budget(allocator) => allocator.report(&member, &report, at),
                     };
-                    self.prolonged += u64::from(home > 0 && report.amount > 0 && assign.amount == report.amount);
+                    self.prolonged += u64::from(leader > 0 && report.amount > 0 && assign.amount == report.amount);
                     self.send(at, edge, Message::Assign { edge, life, assign });
                 }
                 Message::Assign { edge: index, life, assign } => {
@@ -192,10 +192,10 @@ impl World {
 
     /// Grants are agreed on, a while after they were asked for.
     fn agree(&mut self, at: u64, newest: usize) {
-        let young = newest > 0 && at < self.homes[newest - 1].acts_until;
-        let home = &mut self.homes[newest];
-        let Books::Budget(allocator) = &mut home.books else { return };
-        match home.proposal.take() {
+        let young = newest > 0 && at < self.leaders[newest - 1].acts_until;
+        let leader = &mut self.leaders[newest];
+        let Allocation::Budget(allocator) = &mut leader.allocation else { return };
+        match leader.proposal.take() {
             Some((when, rows)) if at >= when => {
                 for GrantRow { cell, total } in rows {
                     allocator.agreed(&cell, total);
@@ -204,20 +204,20 @@ impl World {
                 let sum: u64 = self.agreed.values().sum();
                 assert!(sum <= self.limit, "{sum} granted of {}", self.limit);
             }
-            Some(waits) => home.proposal = Some(waits),
+            Some(waits) => leader.proposal = Some(waits),
             None => {
                 let rows = allocator.pending(young);
                 if !rows.is_empty() {
-                    home.proposal = Some((at + self.random.u64(5..800) * MS, rows));
+                    leader.proposal = Some((at + self.random.u64(5..800) * MS, rows));
                 }
             }
         }
     }
 
     fn report(&mut self, index: usize, at: u64) {
-        let (spent, home) = (self.spent(&self.edges[index].cell), self.homes.len() - 1);
+        let (spent, leader) = (self.spent(&self.edges[index].cell), self.leaders.len() - 1);
         // Some control nodes still believe the home before.
-        let home = if home > 0 && at < self.homes[home - 1].acts_until && self.random.bool() { home - 1 } else { home };
+        let leader = if leader > 0 && at < self.leaders[leader - 1].acts_until && self.random.bool() { leader - 1 } else { leader };
         let edge = &mut self.edges[index];
         edge.next_report = at + if self.kind == Shared::Rate { 3_000 } else { 1_000 } * MS;
         let clock = edge.clock(at);
@@ -225,7 +225,7 @@ impl World {
         self.mails += 1;
         let report = ShareReport { demand: edge.demand, spent, ..edge.holder.report(self.mails, clock) };
         let life = edge.life;
-        self.send(at, index, Message::Report { edge: index, life, home, report });
+        self.send(at, index, Message::Report { edge: index, life, leader, report });
     }
 
     fn fault(&mut self, at: u64) {
@@ -250,7 +250,7 @@ impl World {
             self.edges[index].holder = Holder::new();
             self.edges[index].life += 1;
         }
-        let settled = self.homes.len() < 2 || at >= self.homes[self.homes.len() - 2].acts_until;
+        let settled = self.leaders.len() < 2 || at >= self.leaders[self.leaders.len() - 2].acts_until;
         if self.random.u32(0..200) == 0 && settled {
             self.new_home(at, Quiet::after(at, OVERLAP));
         }
@@ -325,7 +325,7 @@ fn shares_never_exceed_the_limit_and_follow_demand_when_the_faults_end() {
             assert!(value + 10 >= due * 9 / 10, "seed {seed}: region {region} has {value}, its demand is worth {due}");
         }
         assert!(world.limit < 1_000 || world.in_use(at) >= world.limit * 95 / 100, "seed {seed}: shares lie idle");
-        changes += world.homes.len() - 1;
+        changes += world.leaders.len() - 1;
         prolonged += world.prolonged;
     }
     println!("{changes} changes of home; {prolonged} reports were answered with what the edge already held");
@@ -333,7 +333,7 @@ fn shares_never_exceed_the_limit_and_follow_demand_when_the_faults_end() {
 
 /// Two regions with one edge each, and a home that always answers.
 struct Pair {
-    home: Allocator,
+    leader: Allocator,
     holders: [Holder; 2],
     names: [Arc<str>; 2],
     confirming: [bool; 2],
@@ -343,14 +343,14 @@ struct Pair {
 impl Pair {
     fn new() -> Self {
         let names: [Arc<str>; 2] = ["a".into(), "b".into()];
-        let home = Allocator::new(1_000, names.clone(), 0, Quiet::NONE);
-        Self { home, holders: [Holder::new(), Holder::new()], names, confirming: [false; 2], sum: 0 }
+        let leader = Allocator::new(1_000, names.clone(), 0, Quiet::NONE);
+        Self { leader, holders: [Holder::new(), Holder::new()], names, confirming: [false; 2], sum: 0 }
     }
 
     fn exchange(&mut self, region: usize, demand: u64, at: u64) {
         let report = ShareReport { demand, ..self.holders[region].report(at, at) };
         let name = &self.names[region];
-        let assign = self.home.report(&Member { region: name, cell: name, edge: name }, &report, at);
+        let assign = self.leader.report(&Member { region: name, cell: name, edge: name }, &report, at);
         self.confirming[region] = self.holders[region].take(&assign, at) == Taken::Less;
     }
 
@@ -416,7 +416,7 @@ fn a_new_home_prolongs_what_is_held_and_makes_nobody_larger_before_the_old_lease
         pair.second([Some(300), Some(100)], second * 1_000 * MS);
     }
     let at = 60_000 * MS;
-    pair.home = Allocator::new(1_000, pair.names.clone(), 1 << 32, Quiet::after(at, OVERLAP));
+    pair.leader = Allocator::new(1_000, pair.names.clone(), 1 << 32, Quiet::after(at, OVERLAP));
     // The other region is cut off and keeps its old share for a while.
     for second in 60..77 {
         let at = second * 1_000 * MS;
@@ -469,7 +469,7 @@ fn grants_never_exceed_the_budget_whatever_is_spent_where() {
 fn what_one_region_does_not_use_comes_to_the_one_that_needs_it() {
     let names: [Arc<str>; 2] = ["a".into(), "b".into()];
     // A dollar: the first region is lent all of it.
-    let mut home = BudgetAllocator::new(1_000_000, true, [], 0);
+    let mut leader = BudgetAllocator::new(1_000_000, true, [], 0);
     let mut holders = [Holder::new(), Holder::new()];
     let mut spent = [0_u64; 2];
     let mut at = 0;
@@ -480,10 +480,10 @@ fn what_one_region_does_not_use_comes_to_the_one_that_needs_it() {
             let name = &names[region];
             let wanted = if wants { 10_000 } else { 0 };
             let report = ShareReport { demand: wanted, wanted, spent: spent[region], ..holders[region].report(at, at) };
-            let assign = home.report(&Member { region: name, cell: name, edge: name }, &report, at);
+            let assign = leader.report(&Member { region: name, cell: name, edge: name }, &report, at);
             holders[region].take(&assign, at);
-            for row in home.pending(false) {
-                home.agreed(&row.cell, row.total);
+            for row in leader.pending(false) {
+                leader.agreed(&row.cell, row.total);
             }
             while wants && spent[region] + 10_000 <= holders[region].value(at) && spent[0] < 100_000 + spent[1] {
                 spent[region] += 10_000;

@@ -34,14 +34,16 @@ pub(crate) use cell::{Context, EndpointCell, State, prompt_class};
 pub use histogram::{Histogram, HistogramError};
 pub use increment::{FailureClass, Increment};
 pub use log8::Log8;
-pub use observed::{Answers, Judge, Observations, ObservedState, Observer, RecentAnswers, StateTimes, UpTime, UptimeHistory, UptimeWindow};
+pub use observed::{
+    Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateTimes, UpTime, UptimeHistory, UptimeWindow,
+};
 pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
 pub use self_test::{SelfTest, SelfVerdict, Sight};
 pub use sketch::Percentiles;
 pub(crate) use slot::Slot;
 pub use verdict::{
-    Course, CourseSays, Elsewhere, Finding, Probes, RegionSays, RegionVerdict, Reporter, Rule, Seen, VerdictRules, elsewhere, judge,
+    Course, CourseReport, Elsewhere, Finding, Probes, RegionReport, RegionVerdict, Reporter, Rule, Seen, VerdictRules, elsewhere, judge,
     judge_windows,
 };
 pub use view::{CredentialView, EndpointView};
@@ -213,7 +215,7 @@ impl Health {
     }
 
     /// Attempts that worked, and attempts that failed by the endpoint's fault, since the endpoint was first used. Both counts wrap around.
-    pub fn answers(&self, endpoint: EndpointIndex) -> Answers {
+    pub fn answers(&self, endpoint: EndpointIndex) -> ResponseCounts {
         let total = |cell: &Arc<EndpointCell>| cell.with(|state| state.measured.as_ref().map(|all| all.history.total()));
         self.endpoints.get(endpoint.get()).and_then(total).unwrap_or_default()
     }

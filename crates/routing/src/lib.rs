@@ -71,10 +71,10 @@ pub use endpoint::{DataPolicy, Endpoint, EndpointSpec, Tier};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{
-    Answers, BreakerState, Course, CourseSays, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram,
-    HistogramError, Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality,
-    RecentAnswers, RegionEvidence, RegionSays, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, Rule, Seen, SelfTest, SelfVerdict,
-    Sight, StateTimes, UpTime, UptimeHistory, UptimeWindow, VerdictRules, combine, elsewhere, judge, judge_windows,
+    BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram, HistogramError,
+    Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality, RecentResponses,
+    RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen, SelfTest,
+    SelfVerdict, Sight, StateTimes, UpTime, UptimeHistory, UptimeWindow, VerdictRules, combine, elsewhere, judge, judge_windows,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
 pub use intent::{Affinity, Intent, Mode, Needs, Strategy, TierChoice};

@@ -237,13 +237,13 @@ impl LaunchContext<'_> {
                 (packages::portkey(listen)?, headers)
             }
         };
-        let mut patience = START;
+        let mut timeout = START;
         if let Some(valgrind) = self.valgrind {
             command = under_callgrind(valgrind, &command, &folder);
-            patience = START_UNDER_VALGRIND;
+            timeout = START_UNDER_VALGRIND;
         }
         let mut process = Process::start(name, &mut command, &folder)?;
-        let started_in = process.wait_for_answer(listen, &first_request(listen, &headers), patience)?;
+        let started_in = process.wait_for_answer(listen, &first_request(listen, &headers), timeout)?;
         Ok(Contender {
             kind,
             name: name.to_owned(),

@@ -45,7 +45,7 @@ impl Process {
     }
 
     /// Waits until a request to `path` is answered with 200; returns the time since the start.
-    pub(crate) fn wait_for_answer(&mut self, address: SocketAddr, request: &[u8], patience: Duration) -> Result<Duration> {
+    pub(crate) fn wait_for_answer(&mut self, address: SocketAddr, request: &[u8], timeout: Duration) -> Result<Duration> {
         loop {
             if answers(address, request) {
                 return Ok(self.started.elapsed());
@@ -54,8 +54,8 @@ impl Process {
             if let Some(status) = self.child.try_wait().context("look at the process")? {
                 bail!("{} ended with {status} before it answered; its last words:\n{}", self.name, self.last_words());
             }
-            if self.started.elapsed() > patience {
-                bail!("{} did not answer within {patience:?}; its last words:\n{}", self.name, self.last_words());
+            if self.started.elapsed() > timeout {
+                bail!("{} did not answer within {timeout:?}; its last words:\n{}", self.name, self.last_words());
             }
             thread::sleep(ASK_EVERY);
         }
@@ -100,8 +100,8 @@ fn answers(address: SocketAddr, request: &[u8]) -> bool {
     let Ok(mut stream) = TcpStream::connect_timeout(&address, Duration::from_secs(1)) else {
         return false;
     };
-    let patience = Some(Duration::from_secs(10));
-    if stream.set_read_timeout(patience).and(stream.write_all(request)).is_err() {
+    let timeout = Some(Duration::from_secs(10));
+    if stream.set_read_timeout(timeout).and(stream.write_all(request)).is_err() {
         return false;
     }
     let mut start = [0; 12];

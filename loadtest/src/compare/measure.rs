@@ -531,12 +531,12 @@ fn per_thousand(cpu_seconds: f64, completed: u64) -> f64 {
 /// Waits until a process is idle: work left over from the last turn (cancelled streams, queued requests) must not be charged to the next.
 fn wait_until_quiet(pid: u32) -> Result<()> {
     const LOOK: Duration = Duration::from_millis(60);
-    let patience = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + Duration::from_secs(10);
     let mut before = Usage::of_tree(pid).cpu;
     loop {
         interrupt::sleep_until(Instant::now() + LOOK)?;
         let now = Usage::of_tree(pid).cpu;
-        if now.saturating_sub(before) <= LOOK / 4 || Instant::now() > patience {
+        if now.saturating_sub(before) <= LOOK / 4 || Instant::now() > deadline {
             return Ok(());
         }
         before = now;

@@ -26,7 +26,7 @@ pub(super) struct Connection {
 
 /// How an exchange that was answered in full went.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Answer {
+pub(super) struct ResponseSummary {
     pub(super) status: u16,
     /// Chunks with content.
     pub(super) chunks: u32,
@@ -49,7 +49,7 @@ impl Connection {
     }
 
     /// Sends `request` in one write and reads the answer.
-    pub(super) async fn exchange(&mut self, request: &[u8], scenario: Scenario, observer: &mut impl Observer) -> Result<Answer> {
+    pub(super) async fn exchange(&mut self, request: &[u8], scenario: Scenario, observer: &mut impl Observer) -> Result<ResponseSummary> {
         self.transport.write_all(request).await.context("send the request")?;
         self.transport.flush().await.context("send the request")?;
         let head = loop {
@@ -84,11 +84,11 @@ impl Connection {
             };
             self.input.advance(used);
             if body.done() {
-                return Ok(Answer { status: head.status, chunks, keep_alive: head.keep_alive });
+                return Ok(ResponseSummary { status: head.status, chunks, keep_alive: head.keep_alive });
             }
             if self.read_some().await? == 0 {
                 if matches!(body, BodyReader::UntilClose) {
-                    return Ok(Answer { status: head.status, chunks, keep_alive: false });
+                    return Ok(ResponseSummary { status: head.status, chunks, keep_alive: false });
                 }
                 bail!("connection ended inside the answer");
             }

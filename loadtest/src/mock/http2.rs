@@ -10,7 +10,7 @@ use http::{Request, Response, header::CONTENT_TYPE};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::{LARGEST_BODY, Pace, Prepared, answers, scenario_of};
+use super::{LARGEST_BODY, Pace, Prepared, responses, scenario_of};
 use crate::dialect::Dialect;
 
 /// Serves one connection until the caller leaves.
@@ -37,8 +37,8 @@ async fn answer(mut request: Request<RecvStream>, mut respond: SendResponse<Byte
     let shape = in_path.unwrap_or_else(move || scenario_of(&body)).stream();
     let head = Response::builder().header(CONTENT_TYPE, if shape.is_some() { "text/event-stream" } else { "application/json" });
     let mut out = respond.send_response(head.body(())?, false)?;
-    let Some(shape) = shape else { return Ok(out.send_data(answers::json_answer(dialect).into(), true)?) };
-    let (before, _, after) = answers::events(dialect);
+    let Some(shape) = shape else { return Ok(out.send_data(responses::json_answer(dialect).into(), true)?) };
+    let (before, _, after) = responses::events(dialect);
     let (mut pace, mut chunk) = (Pace::of(shape), prepared.stream(dialect).chunk.clone());
     for event in before {
         out.send_data((*event).into(), false)?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidegate_proto::v1::{HealthCell, HealthReport, RegionDigest, UptimeCount, UptimeShare};
 use tidegate_proto::{observed_state, region_verdict};
-use tidegate_routing::{EndpointId, ObservedState, RegionSays, RegionVerdict, Timestamp, UpTime};
+use tidegate_routing::{EndpointId, ObservedState, RegionReport, RegionVerdict, Timestamp, UpTime};
 
 use super::Fleet;
 use super::report::uptime_of;
@@ -110,7 +110,7 @@ pub(crate) fn movement(cell: &HealthCell, known: Option<&HealthCell>) -> u32 {
 }
 
 /// What an agreed cell of another region says at its age; nothing when it is too old or says nothing.
-pub(super) fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionSays> {
+pub(super) fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionReport> {
     let age = Duration::from_millis(age_ms);
     if age > CELL_LIFETIME {
         return None;
@@ -123,7 +123,7 @@ pub(super) fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionSays> {
     let own = f64::from(cell.confidence.min(100)) / 100.0;
     // A region that sends nothing there any more has no samples, but its verdict stands.
     let own = if verdict.is_out() { own.max(VERDICT_CONFIDENCE) } else { own };
-    (own > 0.0).then(|| RegionSays {
+    (own > 0.0).then(|| RegionReport {
         verdict,
         success: f64::from(cell.success_permille.min(1_000)) / 1_000.0,
         confidence: own * trust,

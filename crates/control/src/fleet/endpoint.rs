@@ -7,8 +7,8 @@ use std::time::Duration;
 use tidegate_proto::v1::{Elsewhere as ElsewhereMessage, HealthCell, ReportCell, Verdict, VerdictCourse, VerdictRule, ViewCell};
 use tidegate_proto::{observed_state, state_beside};
 use tidegate_routing::{
-    Answers, Course, CourseSays, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Percentiles, Probes,
-    RecentAnswers, RegionVerdict, Reporter, Seen, Settings, Timestamp, judge_windows,
+    Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Percentiles, Probes, RecentResponses,
+    RegionVerdict, Reporter, ResponseCounts, Seen, Settings, Timestamp, judge_windows,
 };
 
 use super::probe::Held;
@@ -30,7 +30,7 @@ pub(super) struct EndpointState {
     /// Results of probes since the last judgement.
     probes: Probes,
     /// Its last answers to edges that trust themselves.
-    answers: RecentAnswers,
+    answers: RecentResponses,
     /// Whether its host answered an edge that asked it after the last of these answers.
     pub(super) host_answers: Option<bool>,
     /// The last observations, without those that [`EndpointState::observed`] adds because they are known at any time.
@@ -87,7 +87,7 @@ impl EndpointState {
         let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
         if ok + failed > 0 {
             self.host_answers = None;
-            self.answers.add(Answers { ok: count(ok), failed: count(failed) }, now);
+            self.answers.add(ResponseCounts { ok: count(ok), failed: count(failed) }, now);
         } else if cell.host_ok + cell.host_failed > 0 {
             self.host_answers = Some(cell.host_ok > 0);
         }
@@ -169,7 +169,7 @@ impl EndpointState {
 
     /// Continues from the course of another node of the region, if that is further; true when it was. `failed` is the share of failures that took the
     /// endpoint out there.
-    pub(super) fn join(&mut self, said: &CourseSays, failed: f64, settings: &Settings, now: Timestamp) -> bool {
+    pub(super) fn join(&mut self, said: &CourseReport, failed: f64, settings: &Settings, now: Timestamp) -> bool {
         let before = self.course;
         if !self.course.join(said, settings, now) {
             return false;

@@ -8,7 +8,7 @@ use prometheus::{IntGaugeVec, Opts};
 use tidegate_journal::progress::Destination;
 use tidegate_routing::{BreakerState, EndpointIndex, RemoteVerdict, Timestamp};
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::shared::Shared;
 
 /// Gauges that are filled when they are scraped.

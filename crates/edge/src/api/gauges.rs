@@ -79,7 +79,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         [&BREAKER, &IN_FLIGHT, &LIMIT, &BLOCKED, &LEARNT].map(Series::of);
     let [mut up, mut uptime, mut success, mut state_seconds, mut first_token, mut disagreement] =
         [&UP, &UPTIME, &SUCCESS, &STATE_SECONDS, &FIRST_TOKEN, &DISAGREEMENT].map(Series::of);
-    let lessons = shared.lessons.counts(shared.clock.unix_seconds());
+    let learned_quirks = shared.learned_quirks.counts(shared.clock.unix_seconds());
     shared.observers.look(&state, &shared.region_health, now);
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     for index in (0..count).map(EndpointIndex::new) {
@@ -95,7 +95,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         in_flight.add([endpoint, provider], view.in_flight.into());
         limit.add([endpoint, provider], view.limit.into());
         blocked.add([endpoint, provider], f64::from(u8::from(view.blocked_until.is_some_and(|until| until > now))));
-        if let Some((_, count)) = lessons.iter().find(|(id, _)| *id == target.id) {
+        if let Some((_, count)) = learned_quirks.iter().find(|(id, _)| *id == target.id) {
             learnt.add([endpoint, provider], *count as f64);
         }
         let observed = shared.observers.of(state.endpoint(index).id(), now);

@@ -4,14 +4,14 @@
 //! Unknown query parameters and headers are ignored, as real clients send many.
 
 mod account;
-mod asker;
-mod catalogue;
+mod catalog;
 mod count_tokens;
-mod elsewhere;
+mod detect_api;
 mod endpoints;
 mod keys;
 mod models;
 mod providers;
+mod unsupported;
 
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ use tidegate_runtime::paths::{self, decoded, matched};
 use tidegate_wire::Api;
 
 use account::Account;
-pub(crate) use asker::GOOGLES_VERSION;
+pub(crate) use detect_api::GOOGLES_VERSION;
 
+use crate::active_config::auth::AuthFailure;
+use crate::active_config::state::RoutingState;
 use crate::api::openapi;
 use crate::api::openapi::Operation;
 use crate::config::Limits;
 use crate::context::Arrived;
-use crate::declared::auth::AuthFailure;
-use crate::declared::state::RoutingState;
 use crate::error::{ERRORS_PATH, EdgeError};
 use crate::net::draining::Draining;
 use crate::net::reply::{Content, Reply};
@@ -111,7 +111,7 @@ pub(crate) static ROUTES: &[Route] = &[
     Route {
         method: Method::GET,
         path: "/embeddings/models",
-        action: Action::Read(catalogue::embedding_models),
+        action: Action::Read(catalog::embedding_models),
         operation: &openapi::EMBEDDING_MODELS,
     },
     Route { method: Method::POST, path: "/rerank", action: Action::Call, operation: &openapi::RERANK },
@@ -147,14 +147,14 @@ pub(crate) static ROUTES: &[Route] = &[
         operation: &openapi::COUNT_CONTENT_OF_AUTHOR,
     },
     Route { method: Method::GET, path: "/models", action: Action::Read(models::list), operation: &openapi::MODELS },
-    Route { method: Method::GET, path: "/models/count", action: Action::Read(catalogue::count), operation: &openapi::COUNT_MODELS },
-    Route { method: Method::GET, path: "/models/user", action: Action::Read(catalogue::of_caller), operation: &openapi::CALLERS_MODELS },
+    Route { method: Method::GET, path: "/models/count", action: Action::Read(catalog::count), operation: &openapi::COUNT_MODELS },
+    Route { method: Method::GET, path: "/models/user", action: Action::Read(catalog::of_caller), operation: &openapi::CALLERS_MODELS },
     Route { method: Method::GET, path: "/models/{model}", action: Action::Read(models::one), operation: &openapi::MODEL },
     Route { method: Method::GET, path: "/models/{author}/{slug}", action: Action::Read(models::one), operation: &openapi::MODEL_OF_AUTHOR },
     Route {
         method: Method::GET,
         path: "/model/{author}/{slug}",
-        action: Action::Read(catalogue::model_data),
+        action: Action::Read(catalog::model_data),
         operation: &openapi::MODEL_DATA,
     },
     Route {
@@ -209,10 +209,10 @@ impl Service for Worker {
 /// Answers one request; errors end here.
 pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mut request: Request) -> Reply {
     let shared = &worker.shared;
-    let called = asker::api_of(&request.head);
+    let called = detect_api::api_of(&request.head);
     let arrived = pipeline::arrive(shared, called.unwrap_or_default());
     if arrived.api == Api::Gemini {
-        asker::take_key(&mut request.head);
+        detect_api::take_key(&mut request.head);
     }
     if request.head.fields.get(STAINLESS_RETRIES).is_some_and(|count| count != b"0") {
         shared.metrics.client_retries.inc();
@@ -262,7 +262,7 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
     match action {
         Action::Call => pipeline::call(worker, connection, arrived, request).await,
         Action::Generate { stream } => {
-            arrived.path = asker::in_path(&segments, stream, Query(request.head.query()));
+            arrived.path = detect_api::in_path(&segments, stream, Query(request.head.query()));
             pipeline::call(worker, connection, arrived, request).await
         }
         Action::CountTokens => {
@@ -308,7 +308,7 @@ fn wants_websocket(head: &Head) -> bool {
 /// A path without its versioned prefix, if it has one. Anthropic's and Google's SDKs add the version to a base address that may have it already.
 fn below(path: &str) -> Option<&str> {
     let below = PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix).filter(|rest| rest.starts_with('/')));
-    let googles = below.unwrap_or(path).strip_prefix(asker::GOOGLES_VERSION).filter(|rest| rest.starts_with("/models"));
+    let googles = below.unwrap_or(path).strip_prefix(detect_api::GOOGLES_VERSION).filter(|rest| rest.starts_with("/models"));
     let below = googles.or(below)?;
     Some(below.strip_prefix("/v1").filter(|rest| rest.starts_with(Api::Messages.path())).unwrap_or(below))
 }
@@ -349,7 +349,7 @@ fn find<'a>(method: &Method, path: &str, below: &'a str) -> Result<(Action, Vec<
     match allowed(below) {
         Some(allowed) if *method == Method::OPTIONS => Ok((Action::Preflight(allowed), Vec::new())),
         // The path looks like the name of a model, but it calls a method of Google's API.
-        Some(_) if *method == Method::POST && elsewhere::is_method(below) => Err(no_route(method, path)),
+        Some(_) if *method == Method::POST && unsupported::is_method(below) => Err(no_route(method, path)),
         Some(allowed) => Err(EdgeError::MethodNotAllowed { allowed }),
         None => Err(no_route(method, path)),
     }
@@ -370,8 +370,8 @@ fn allowed(path: &str) -> Option<&'static str> {
 fn no_route(method: &Method, path: &str) -> EdgeError {
     let shown = |path: &str| path.chars().filter(|c| !c.is_control()).take(PATH_SHOWN).collect();
     let below = below(path).unwrap_or(path);
-    let (method, meant) = (method.to_string(), meant(path).filter(|_| !elsewhere::is_method(below)).as_deref().map(shown));
-    match elsewhere::way_out(below).filter(|_| meant.is_none()) {
+    let (method, meant) = (method.to_string(), meant(path).filter(|_| !unsupported::is_method(below)).as_deref().map(shown));
+    match unsupported::way_out(below).filter(|_| meant.is_none()) {
         Some(way_out) => EdgeError::NotHere { method, path: shown(path), way_out },
         None => EdgeError::NoSuchRoute { method, path: shown(path), meant },
     }

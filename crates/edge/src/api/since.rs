@@ -27,11 +27,11 @@ pub(crate) fn register(registry: &Registry, shared: &Arc<Shared>) -> prometheus:
 }
 
 fn moments(shared: &Shared) -> Vec<Timestamp> {
-    let troubles = &shared.troubles;
+    let problems = &shared.problems;
     let own = [
-        (REFUSED, vec!["file".to_owned()], troubles.file.get()),
-        (REFUSED, vec!["control_plane".to_owned()], troubles.revision.get()),
-        (CONTROL_LOST, Vec::new(), troubles.control_lost.get()),
+        (REFUSED, vec!["file".to_owned()], problems.file.get()),
+        (REFUSED, vec!["control_plane".to_owned()], problems.revision.get()),
+        (CONTROL_LOST, Vec::new(), problems.control_lost.get()),
     ];
     let own = own.into_iter().filter_map(|(family, labels, since)| Some(Timestamp { family, labels, unix_seconds: since? }));
     let state = shared.state.load();

@@ -32,14 +32,14 @@ fn shown(shared: &Shared, unready: &[String]) -> Value {
             "again_in_seconds": out.again_in.as_secs(),
         })
     });
-    let (file, troubles) = (shared.file.load(), &shared.troubles);
+    let (file, problems) = (shared.file.load(), &shared.problems);
     let control_age = shared.routed.age(shared.clock.micros());
     json!({
         "version": env!("CARGO_PKG_VERSION"),
         "region": &*shared.region,
         "revision": state.snapshot.revision(),
         "unready": unready,
-        "file": { "refused": file.refused, "refused_since": troubles.file.get(), "restart": file.restart },
+        "file": { "refused": file.refused, "refused_since": problems.file.get(), "restart": file.restart },
         "requests": shared.in_flight.load(Ordering::Relaxed),
         "counters": {
             "store": if shared.config.quota.is_shared() { "redis" } else { "memory" },
@@ -52,12 +52,12 @@ fn shown(shared: &Shared, unready: &[String]) -> Value {
             "failing": shared.ledger.failing().into_iter().map(Destination::as_str).collect::<Vec<_>>(),
         },
         "credentials_out": credentials.collect::<Vec<_>>(),
-        "refusals": shared.lessons.shown(shared.clock.unix_seconds()),
+        "refusals": shared.learned_quirks.shown(shared.clock.unix_seconds()),
         // An edge that is configured by a file has no control plane to report on.
         "control_plane": shared.config.control.is_some().then(|| json!({
             "confirmed_seconds_ago": control_age.map(|age| age.as_secs()),
-            "lost_since": troubles.control_lost.get(),
-            "refused_since": troubles.revision.get(),
+            "lost_since": problems.control_lost.get(),
+            "refused_since": problems.revision.get(),
         })),
         "overrides": state.config.overrides.iter().map(forced).collect::<Vec<_>>(),
     })

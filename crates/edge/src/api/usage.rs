@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
-use tidegate_ledger::{Facet, Filter, Period, Row, Sums, UnixMillis};
+use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis, UsageTotals};
 use tidegate_quota::StoreError;
 use tidegate_runtime::ops::{OpsAnswer, OpsResponse, OpsRoute};
 
@@ -24,7 +24,7 @@ pub(crate) fn route(shared: &Arc<Shared>) -> OpsRoute {
             }
             let text = |name: &str| request.parameter(name).filter(|text| !text.is_empty());
             Some(match Question::read(text) {
-                Ok(question) if question.of_region && shared.sums.region().is_some() => {
+                Ok(question) if question.of_region && shared.totals.region().is_some() => {
                     let shared = Arc::clone(&shared);
                     OpsAnswer::Later(Box::pin(async move { question.answer_for_region(&shared).await }))
                 }
@@ -101,7 +101,7 @@ impl Question {
     }
 
     async fn rows_of_region(&self, shared: &Shared) -> Result<Vec<Row>, StoreError> {
-        let Some(region) = shared.sums.region() else { return Ok(Vec::new()) };
+        let Some(region) = shared.totals.region() else { return Ok(Vec::new()) };
         let (now, retention) = (shared.clock.unix_millis(), shared.config.ledger.retention);
         let (this, kept) = match self.period {
             PeriodName::Hour => (Period::hour_of(now).number(), retention.hours),
@@ -126,7 +126,7 @@ impl Question {
             "region": &*shared.region,
             "scope": scope,
             "rows": rows.iter().map(|row| self.row(row)).collect::<Vec<Value>>(),
-            "total": sums(&total),
+            "total": totals(&total),
         })
     }
 
@@ -138,7 +138,7 @@ impl Question {
         for facet in &self.by {
             object.insert(facet.as_str().to_owned(), row.facets.get(*facet).as_ref().into());
         }
-        if let Value::Object(counted) = sums(&row.sums) {
+        if let Value::Object(counted) = totals(&row.totals) {
             object.extend(counted);
         }
         Value::Object(object)
@@ -146,19 +146,19 @@ impl Question {
 }
 
 /// Money as exact decimal text: a JSON number would lose digits in most readers.
-fn sums(sums: &Sums) -> Value {
+fn totals(totals: &UsageTotals) -> Value {
     json!({
-        "requests": sums.requests,
-        "failed": sums.failed,
-        "cancelled": sums.cancelled,
-        "cut": sums.cut,
-        "prompt_tokens": sums.prompt_tokens,
-        "completion_tokens": sums.completion_tokens,
-        "reasoning_tokens": sums.reasoning_tokens,
-        "cached_tokens": sums.cached_tokens,
-        "cost_usd": sums.cost.to_string(),
-        "fee_usd": sums.fee.to_string(),
-        "charged_usd": sums.charged.to_string(),
-        "upstream_usd": sums.upstream.to_string(),
+        "requests": totals.requests,
+        "failed": totals.failed,
+        "cancelled": totals.cancelled,
+        "cut": totals.cut,
+        "prompt_tokens": totals.prompt_tokens,
+        "completion_tokens": totals.completion_tokens,
+        "reasoning_tokens": totals.reasoning_tokens,
+        "cached_tokens": totals.cached_tokens,
+        "cost_usd": totals.cost.to_string(),
+        "fee_usd": totals.fee.to_string(),
+        "charged_usd": totals.charged.to_string(),
+        "upstream_usd": totals.upstream.to_string(),
     })
 }

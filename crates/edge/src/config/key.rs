@@ -10,7 +10,7 @@ use tidegate_routing::{Mode, Preferences};
 pub struct KeyConfig {
     /// Name in logs and records; never the key itself.
     pub name: String,
-    /// Digest as made by [`crate::declared::auth::digest`], 32 bytes.
+    /// Digest as made by [`crate::active_config::auth::digest`], 32 bytes.
     pub digest: [u8; 32],
     /// A disabled key is refused.
     pub disabled: bool,

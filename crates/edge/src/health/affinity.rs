@@ -14,7 +14,7 @@ pub(crate) struct AffinityTable(Cache<u64, Entry>);
 
 #[derive(Clone, Copy)]
 struct Entry {
-    /// Stable id of an endpoint, see [`crate::declared::state::Target::id`].
+    /// Stable id of an endpoint, see [`crate::active_config::state::Target::id`].
     endpoint: u64,
     lifetime: Duration,
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidegate_routing::{EndpointId, EndpointIndex, Judge, ObservedState, Observer, Timestamp, UptimeWindow};
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::health::region_health::RegionHealth;
 
 /// One observer per endpoint of the configuration in use. Its lock is taken by the task that observes and when operators look at it, never by a

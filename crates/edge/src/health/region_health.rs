@@ -10,7 +10,7 @@ use tidegate_routing::{
     EndpointId, EndpointView, ObservedState, Percentiles, ProviderIndex, RegionVerdict, Sight, Timestamp, UptimeWindow,
 };
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::health::observers::Observed;
 
 /// The region's view on this edge. Its lock is taken by the control link and when operators look at it, never by a request.
@@ -137,13 +137,13 @@ impl RegionHealth {
         if known.heard.is_none_or(|heard| now.since(heard) > BELIEVED) {
             return (0, 0);
         }
-        let mut sums: HashMap<ProviderIndex, (f64, f64)> = HashMap::new();
+        let mut totals: HashMap<ProviderIndex, (f64, f64)> = HashMap::new();
         for (id, cell) in &known.cells {
             let Some(index) = state.endpoint_in_mesh(*id) else { continue };
             let provider = state.endpoint(index).provider();
             let Some(sight) = own.get_mut(&provider) else { continue };
             sight.region_reporters = sight.region_reporters.max(cell.reporters);
-            let sum = sums.entry(provider).or_default();
+            let sum = totals.entry(provider).or_default();
             if region_verdict(cell.verdict).is_out() {
                 // No edge sends there any more, but a quorum saw it fail.
                 sight.region_reporters = sight.region_reporters.max(QUORUM);
@@ -155,7 +155,7 @@ impl RegionHealth {
                 sum.1 += samples * (1.0 - f64::from(cell.success_permille.min(1_000)) / 1_000.0);
             }
         }
-        for (provider, (samples, failed)) in sums {
+        for (provider, (samples, failed)) in totals {
             if let (true, Some(sight)) = (samples > 0.0, own.get_mut(&provider)) {
                 sight.region_failed = failed / samples;
             }

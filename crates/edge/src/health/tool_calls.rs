@@ -13,8 +13,8 @@ use tidegate_runtime::clock::Clock;
 use tidegate_wire::{ChatCall, Facts, FinishReason, ToolCalls, ToolVerdict};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
+use crate::active_config::state::Target;
 use crate::context::RequestContext;
-use crate::declared::state::Target;
 
 /// Whether the calls of an answer to this request, which has tools, are to be judged. To be asked once per answer.
 pub(crate) fn is_sampled(call: &ChatCall, target: &Target, now: Timestamp) -> bool {
@@ -34,7 +34,7 @@ pub(crate) struct Sampled {
 }
 
 /// The calls of an answer that was given to its caller.
-pub(crate) enum AnswerToolCalls {
+pub(crate) enum ResponseToolCalls {
     /// Somewhere in a whole answer.
     Within(Bytes),
     Gathered(Box<ToolCalls>),
@@ -44,7 +44,7 @@ pub(crate) enum AnswerToolCalls {
 pub(crate) struct Case {
     pub(crate) context: Arc<RequestContext>,
     pub(crate) sampled: Sampled,
-    pub(crate) made: AnswerToolCalls,
+    pub(crate) made: ResponseToolCalls,
 }
 
 /// The queue of answers to be judged.
@@ -60,7 +60,7 @@ impl Judge {
     /// Hands an answer over. An answer that ended before its calls were complete says nothing about them, and one that finds no room is left out.
     pub(crate) fn submit(&self, facts: &Facts, case: Case) {
         let is_whole = matches!(facts.finish_reason, Some(FinishReason::ToolCalls | FinishReason::Stop));
-        let is_short = !matches!(&case.made, AnswerToolCalls::Within(answer) if answer.len() > MOST_ANSWER);
+        let is_short = !matches!(&case.made, ResponseToolCalls::Within(answer) if answer.len() > MOST_ANSWER);
         if is_whole && is_short && facts.tool_calls > 0 {
             let _ = self.0.try_send(case);
         }
@@ -84,8 +84,8 @@ pub(crate) async fn judge_all(mut cases: Receiver<Case>, clock: Clock, stop: Shu
 fn judge(case: &Case, now: Timestamp) {
     let Case { context, sampled, made } = case;
     let verdict = match made {
-        AnswerToolCalls::Within(answer) => ToolVerdict::of(&sampled.tools, &ToolCalls::of_answer(context.arrived.api, answer)),
-        AnswerToolCalls::Gathered(calls) => ToolVerdict::of(&sampled.tools, calls),
+        ResponseToolCalls::Within(answer) => ToolVerdict::of(&sampled.tools, &ToolCalls::of_answer(context.arrived.api, answer)),
+        ResponseToolCalls::Gathered(calls) => ToolVerdict::of(&sampled.tools, calls),
     };
     let Some(verdict) = verdict else { return };
     context.state.target(sampled.endpoint).metrics.tool_calls(verdict);

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use tidegate_proto::{Problem, ResourceMap};
 use tidegate_runtime::mesh::Dial;
 
+pub use crate::active_config::auth::ReadPolicy;
 use crate::config::{Defaults, MeshConfig};
-pub use crate::declared::auth::ReadPolicy;
 pub(crate) use follow::{Attached, Link, Offload};
 pub use replica::{Divergence, Replica, Taken};
 

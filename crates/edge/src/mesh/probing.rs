@@ -15,7 +15,7 @@ use std::time::Duration;
 use tidegate_routing::{EndpointIndex, Timestamp};
 use tidegate_runtime::{Shutdown, Tasks};
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::net::upstream::Pool;
 use crate::shared::Shared;
 use crate::worker::Workers;

@@ -69,7 +69,7 @@ impl HealthLink {
         if !has_room {
             return None;
         }
-        self.reports.refusals = shared.lessons.refusals(&state, shared.clock.unix_seconds());
+        self.reports.refusals = shared.learned_quirks.refusals(&state, shared.clock.unix_seconds());
         let report = self.reports.next(&state, self.confidence(suspect, now), suspect, now)?;
         self.check.count(&report, &state, now);
         Some(report)
@@ -88,7 +88,7 @@ impl HealthLink {
         shared.region_health.apply_view(view, &shared.state.load(), &mut self.rng, now);
     }
 
-    fn examine(&mut self, shared: &Shared, state: &crate::declared::state::RoutingState, now: Timestamp) -> bool {
+    fn examine(&mut self, shared: &Shared, state: &crate::active_config::state::RoutingState, now: Timestamp) -> bool {
         let before = self.check.verdict();
         let verdict = self.check.step(&shared.region_health, state, now);
         if verdict != before {

@@ -33,7 +33,7 @@ pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
 
 async fn in_doubt(shared: &Shared) {
     let lost = async {
-        match shared.sums.region() {
+        match shared.totals.region() {
             Some(region) => region.lost().await,
             None => pending().await,
         }
@@ -49,7 +49,7 @@ async fn tell(shared: &Shared, after_a_loss: bool) {
     let (keys, state) = (shared.keys.load_full(), shared.state.load_full());
     let retention = shared.config.ledger.retention;
     let probing = probing::payer(state.snapshot.settings(), &shared.config.quota);
-    let spent = Spent { own: &shared.ledger.sums_shared(), region: shared.sums.region(), retention, state: &state, probing };
+    let spent = Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing };
     let (gate, now) = (shared.quotas.gate(), shared.clock.unix_micros());
     let known = budgets(&keys, &spent, now);
     // What these sums include must be settled with the store first, or it would count twice.

@@ -31,7 +31,7 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         tokio::select! {
             biased;
             () = stopped.requested() => return,
-            () = shares.home().needed() => {}
+            () = shares.leader().needed() => {}
             () = tokio::time::sleep(TICK) => {}
         }
         for assign in shared.share_link.answers() {
@@ -92,7 +92,7 @@ async fn spent(shared: &Shared, due: &Due) -> Option<u64> {
 fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64) {
     let now = monotonic();
     // Also an empty answer says that home is there.
-    shares.home().heard(now);
+    shares.leader().heard(now);
     if !assign.unknown.is_empty() {
         tracing::debug!(count = assign.unknown.len(), "home does not know some shared limits yet, or any more");
     }

@@ -10,7 +10,7 @@ use http_body::{Body, Frame, SizeHint};
 use crate::net::stall::Awaits;
 
 /// A body that comes piece by piece.
-pub(crate) trait Pieces: Send {
+pub(crate) trait ChunkStream: Send {
     /// A piece may be about to come: see [`tidegate_wire::prefetch`].
     fn prefetch(&mut self);
 
@@ -31,7 +31,7 @@ pub(crate) struct EdgeBody {
 
 pub(crate) enum Kind {
     Full(Bytes),
-    Pieces(Box<dyn Pieces>),
+    Stream(Box<dyn ChunkStream>),
 }
 
 impl EdgeBody {
@@ -39,8 +39,8 @@ impl EdgeBody {
         Self { kind: Kind::Full(bytes.into()) }
     }
 
-    pub(crate) fn pieces(pieces: impl Pieces + 'static) -> Self {
-        Self { kind: Kind::Pieces(Box::new(pieces)) }
+    pub(crate) fn stream(chunks: impl ChunkStream + 'static) -> Self {
+        Self { kind: Kind::Stream(Box::new(chunks)) }
     }
 }
 
@@ -53,9 +53,9 @@ impl Body for EdgeBody {
         let frame = match &mut self.kind {
             Kind::Full(bytes) if bytes.is_empty() => Poll::Ready(None),
             Kind::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Kind::Pieces(pieces) => {
-                pieces.prefetch();
-                pieces.poll_next(context).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes))))
+            Kind::Stream(chunks) => {
+                chunks.prefetch();
+                chunks.poll_next(context).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes))))
             }
         };
         if frame.is_pending() { Awaits::Provider } else { Awaits::Caller }.tell();
@@ -65,14 +65,14 @@ impl Body for EdgeBody {
     fn is_end_stream(&self) -> bool {
         match &self.kind {
             Kind::Full(bytes) => bytes.is_empty(),
-            Kind::Pieces(pieces) => pieces.is_done(),
+            Kind::Stream(chunks) => chunks.is_done(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.kind {
             Kind::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Kind::Pieces(_) => SizeHint::default(),
+            Kind::Stream(_) => SizeHint::default(),
         }
     }
 }

@@ -65,9 +65,9 @@ enum Version {
 }
 
 /// HTTP/2 without TLS starts with a fixed preface (RFC 9113, 3.4); no HTTP/1.1 method begins with these bytes.
-async fn spoken(stream: &TcpStream, patience: Duration) -> Version {
+async fn spoken(stream: &TcpStream, timeout: Duration) -> Version {
     let mut first = [0; 3];
-    let peeked = tokio::time::timeout(patience, stream.peek(&mut first)).await;
+    let peeked = tokio::time::timeout(timeout, stream.peek(&mut first)).await;
     if matches!(peeked, Ok(Ok(3))) && &first == b"PRI" { Version::Http2 } else { Version::Http1 }
 }
 

@@ -7,7 +7,7 @@
 //!
 //! Requests may be sent ahead of answers (RFC 9112, 9.3.2); they are served one after the other. Nothing is upgraded.
 
-mod answer;
+mod response;
 mod upload;
 
 use std::future::{Future, poll_fn};
@@ -24,7 +24,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use crate::config::Limits;
-use crate::net::body::{Kind, Pieces};
+use crate::net::body::{ChunkStream, Kind};
 use crate::net::draining::Draining;
 use crate::net::io::GuardedIo;
 use crate::net::reply::Reply;
@@ -33,7 +33,7 @@ use crate::net::scratch;
 use crate::net::service::Service;
 use crate::net::stages::next_stage;
 use crate::net::unreadable::Unreadable;
-use answer::Frame;
+use response::Frame;
 pub(crate) use upload::{Progress, Unread, Upload};
 
 /// Serves requests until the caller leaves, a limit is hit, or the edge drains and the connection is idle.
@@ -194,7 +194,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 Poll::Ready(Ok(None)) => return Poll::Ready(Ok(None)),
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending if self.ahead.is_empty() && draining.has_begun() => return Poll::Ready(Ok(None)),
-                Poll::Pending => return self.poll_patience(context).map(|()| Ok(None)),
+                Poll::Pending => return self.poll_timeout(context).map(|()| Ok(None)),
             }
         }
     }
@@ -206,7 +206,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     }
 
     /// Ready when a request has been waited for long enough.
-    fn poll_patience(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_timeout(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if !self.ahead.is_empty() {
             return self.head_timer.get_or_insert_with(|| Box::pin(sleep(self.limits.header_read))).as_mut().poll(context);
         }
@@ -269,14 +269,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     /// Sends an answer to its end. After the last one no other request is read here, which the caller is told.
     async fn answer(&mut self, reply: Reply, options: &ConnectionOptions, last: bool, now: u64) -> io::Result<()> {
         let frame = Frame::of(&reply, options);
-        answer::write_head(&reply, frame, options, last, now, &mut self.out);
+        response::write_head(&reply, frame, options, last, now, &mut self.out);
         match reply.body.kind {
             Kind::Full(_) if options.head_only => {}
             Kind::Full(body) if body.len() <= COPIED => self.out.extend_from_slice(&body),
             Kind::Full(body) => self.large = body,
-            Kind::Pieces(mut pieces) => {
+            Kind::Stream(mut chunks) => {
                 let mut relayed = Relayed { written: Written::Some, due: false, waits: false };
-                return poll_fn(|context| self.poll_relay(context, &mut *pieces, frame, &mut relayed)).await;
+                return poll_fn(|context| self.poll_relay(context, &mut *chunks, frame, &mut relayed)).await;
             }
         }
         poll_fn(|context| self.poll_send(context)).await
@@ -315,18 +315,18 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     fn poll_relay(
         &mut self,
         context: &mut Context<'_>,
-        pieces: &mut dyn Pieces,
+        chunks: &mut dyn ChunkStream,
         frame: Frame,
         relayed: &mut Relayed,
     ) -> Poll<io::Result<()>> {
         if std::mem::take(&mut relayed.waits) {
-            prefetch(pieces);
+            prefetch(chunks);
             prefetch(self.out.spare_capacity_mut());
             // Asked this early because it also fetches what the write will need: the socket's state and the TLS session.
             if self.has_left(context) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
-            pieces.prefetch();
+            chunks.prefetch();
         }
         loop {
             // The next piece is asked for only after this one has been sent (backpressure): a caller who reads slowly slows the provider down.
@@ -337,15 +337,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             if relayed.written == Written::Over {
                 return Poll::Ready(Ok(()));
             }
-            match pieces.poll_next(context) {
-                Poll::Ready(Some(piece)) => {
-                    let last = pieces.has_said_all();
-                    frame.begin_piece(&piece, &mut self.out);
-                    if piece.len() <= COPIED {
-                        self.out.extend_from_slice(&piece);
-                        self.out.extend_from_slice(frame.end_of_piece(&piece, last));
+            match chunks.poll_next(context) {
+                Poll::Ready(Some(chunk)) => {
+                    let last = chunks.has_said_all();
+                    frame.begin_chunk(&chunk, &mut self.out);
+                    if chunk.len() <= COPIED {
+                        self.out.extend_from_slice(&chunk);
+                        self.out.extend_from_slice(frame.end_of_chunk(&chunk, last));
                     } else {
-                        (self.large, self.tail) = (piece, frame.end_of_piece(b"x", last));
+                        (self.large, self.tail) = (chunk, frame.end_of_chunk(b"x", last));
                     }
                     if last {
                         relayed.written = Written::All;
@@ -353,7 +353,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                 }
                 Poll::Ready(None) => {
                     if relayed.written == Written::Some {
-                        self.out.extend_from_slice(frame.end_of_piece(b"", true));
+                        self.out.extend_from_slice(frame.end_of_chunk(b"", true));
                     }
                     relayed.written = Written::Over;
                 }

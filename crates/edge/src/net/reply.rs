@@ -9,7 +9,7 @@ use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, VARY};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use tidegate_wire::Framing;
 
-use crate::net::body::{EdgeBody, Pieces};
+use crate::net::body::{ChunkStream, EdgeBody};
 
 /// Status, fields and body.
 pub(crate) struct Reply {
@@ -48,12 +48,12 @@ impl Reply {
     }
 
     /// A stream.
-    pub(crate) fn stream(pieces: impl Pieces + 'static, framing: Framing) -> Self {
+    pub(crate) fn stream(chunks: impl ChunkStream + 'static, framing: Framing) -> Self {
         let content = match framing {
             Framing::Events => Content::Events,
             Framing::Array => Content::Elements,
         };
-        Self { body: EdgeBody::pieces(pieces), ..Self::whole(StatusCode::OK, content, Bytes::new()) }
+        Self { body: EdgeBody::stream(chunks), ..Self::whole(StatusCode::OK, content, Bytes::new()) }
     }
 
     /// May be read by any web page, and kept for a while.

@@ -43,7 +43,7 @@ impl Spares {
 
     /// The buffer as [`Bytes`]. It comes back here when the last reference to them is dropped.
     pub(crate) fn lend(self: &Arc<Self>, buffer: Vec<u8>) -> Bytes {
-        Bytes::from_owner(Lent { buffer, home: Arc::clone(self) })
+        Bytes::from_owner(PooledBuffer { buffer, pool: Arc::clone(self) })
     }
 
     /// Frees what was not needed since the last call.
@@ -70,20 +70,20 @@ impl Spares {
     }
 }
 
-struct Lent {
+struct PooledBuffer {
     buffer: Vec<u8>,
-    home: Arc<Spares>,
+    pool: Arc<Spares>,
 }
 
-impl AsRef<[u8]> for Lent {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.buffer
     }
 }
 
-impl Drop for Lent {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        self.home.give_back(std::mem::take(&mut self.buffer));
+        self.pool.give_back(std::mem::take(&mut self.buffer));
     }
 }
 

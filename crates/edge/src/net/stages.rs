@@ -14,20 +14,20 @@ use std::task::Poll;
 
 thread_local! {
     /// How many more pieces than stages this thread has served, up to 255, so that old pieces soon do not count.
-    static PIECES_AHEAD: Cell<u8> = const { Cell::new(0) };
+    static CHUNKS_AHEAD: Cell<u8> = const { Cell::new(0) };
 }
 
 /// Notes that this thread relays a piece of a stream.
-pub(crate) fn note_piece() {
-    PIECES_AHEAD.set(PIECES_AHEAD.get().saturating_add(1));
+pub(crate) fn note_chunk() {
+    CHUNKS_AHEAD.set(CHUNKS_AHEAD.get().saturating_add(1));
 }
 
 /// Lets every other task that is ready on this thread go first, once, unless these are mostly pieces.
 ///
 /// Unlike [`tokio::task::yield_now`] it does not make the runtime check the sockets in between, which is a system call.
 pub(crate) async fn next_stage() {
-    if let Some(ahead) = PIECES_AHEAD.get().checked_sub(1) {
-        return PIECES_AHEAD.set(ahead);
+    if let Some(ahead) = CHUNKS_AHEAD.get().checked_sub(1) {
+        return CHUNKS_AHEAD.set(ahead);
     }
     let mut stepped_back = false;
     poll_fn(|context| {
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn among_pieces_a_request_goes_on_at_once_until_stages_are_the_most_again() {
-        (0..6).for_each(|_| note_piece());
+        (0..6).for_each(|_| note_chunk());
         assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 a2 a3 b1 b2 b3");
         assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 b1 a2 b2 a3 b3");
     }

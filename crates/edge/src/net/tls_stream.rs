@@ -76,7 +76,7 @@ pub(crate) struct TlsStream<S> {
     session: Box<S>,
     /// The beginning of a record whose end has not come.
     begun: Vec<u8>,
-    heard: Heard,
+    heard: ReadBuffer,
     /// Records that are to be sent, from `sent` on.
     unsent: Vec<u8>,
     sent: usize,
@@ -88,7 +88,7 @@ pub(crate) struct TlsStream<S> {
 
 /// What the other side sent and nobody has read yet.
 #[derive(Default)]
-struct Heard {
+struct ReadBuffer {
     bytes: Vec<u8>,
     /// How many of these bytes have been read.
     taken: usize,
@@ -96,7 +96,7 @@ struct Heard {
     all: bool,
 }
 
-impl Heard {
+impl ReadBuffer {
     /// Copies what the other side sent to `into`, and keeps what has no room there.
     fn hear(&mut self, said: &[u8], into: &mut ReadBuf<'_>) {
         let room = if self.bytes.is_empty() { said.len().min(into.remaining()) } else { 0 };
@@ -137,7 +137,7 @@ impl TlsStream<Client> {
 impl<S: Session> TlsStream<S> {
     fn over(socket: TcpStream, session: S) -> Self {
         let (begun, unsent) = (Vec::new(), Vec::new());
-        Self { socket, session: Box::new(session), begun, heard: Heard::default(), unsent, sent: 0, owes: false, ended: false }
+        Self { socket, session: Box::new(session), begun, heard: ReadBuffer::default(), unsent, sent: 0, owes: false, ended: false }
     }
 
     async fn handshake(mut self) -> io::Result<Self> {
@@ -269,7 +269,7 @@ impl<S: Session> fmt::Debug for TlsStream<S> {
 fn advance<S: Session, T>(
     session: &mut S,
     received: &mut [u8],
-    heard: &mut Heard,
+    heard: &mut ReadBuffer,
     into: &mut ReadBuf<'_>,
     unsent: &mut Vec<u8>,
     write: impl FnOnce(WriteTraffic<'_, S::Data>) -> T,
@@ -333,7 +333,7 @@ impl<S: Session> AsyncRead for TlsStream<S> {
 impl<S: Session> AsyncWrite for TlsStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_owed(context))?;
-        let bytes = &bytes[..bytes.len().min(PIECE)];
+        let bytes = &bytes[..bytes.len().min(MAX_WRITE)];
         RECORDS.with_borrow_mut(|records| self.write(context, bytes, &[], records))?;
         Poll::Ready(Ok(bytes.len()))
     }
@@ -353,7 +353,7 @@ impl<S: Session> AsyncWrite for TlsStream<S> {
                     break;
                 }
             }
-            let rest = &rest[..rest.len().min(PIECE - RECORD)];
+            let rest = &rest[..rest.len().min(MAX_WRITE - RECORD)];
             self.write(context, &together[..length], rest, records)?;
             Poll::Ready(Ok(length + rest.len()))
         })
@@ -406,12 +406,12 @@ const WITH_THE_END: SendFlags = SendFlags::MORE.union(SendFlags::NOSIGNAL);
 #[cfg(not(target_os = "linux"))]
 const WITH_THE_END: SendFlags = SendFlags::empty();
 /// Most bytes of one write.
-const PIECE: usize = 64 * 1024;
+const MAX_WRITE: usize = 64 * 1024;
 /// Most bytes in one record (RFC 8446, 5.1).
 const RECORD: usize = 16 * 1024;
 /// Room for the records of a piece: four, each of which may be 256 bytes longer than what is in it (RFC 8446, 5.2). Two of it hold the
 /// longest message of a handshake that rustls accepts, 64 KiB, and a record behind it.
-const HALF: usize = PIECE + 4 * (5 + 256);
+const HALF: usize = MAX_WRITE + 4 * (5 + 256);
 /// Bytes that are received at least, if there are so many.
 const LEAST: usize = 4 * 1024;
 /// Room for the record that ends a session, bytes.

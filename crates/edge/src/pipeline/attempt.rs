@@ -12,7 +12,7 @@ use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderName, HeaderValue, Method, Uri};
 use secrecy::{ExposeSecret, SecretString};
 use smallvec::SmallVec;
-use tidegate_http::{AnswerHead, Fields};
+use tidegate_http::{Fields, ResponseHead};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Endpoint, ParameterSet, RateHint, Timestamp};
 use tidegate_wire::{
     AnswerForm, ChatCall, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, Stamp, StreamReader, UpstreamRequest,
@@ -20,8 +20,8 @@ use tidegate_wire::{
 };
 use tokio::time::Instant;
 
+use crate::active_config::state::Target;
 use crate::context::RequestContext;
-use crate::declared::state::Target;
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::health::tool_calls::is_sampled;
@@ -43,11 +43,11 @@ pub(crate) struct AttemptInput {
     pub(crate) anthropic_beta: Option<HeaderValue>,
     /// Another account than before serves the conversation, and cannot read the reasoning made under the earlier one: the request is sent without
     /// that reasoning.
-    pub(crate) without_thoughts: AtomicBool,
+    pub(crate) without_reasoning: AtomicBool,
 }
 
 /// The answer of a successful attempt.
-pub(crate) enum Answer {
+pub(crate) enum UpstreamResponse {
     /// A whole answer, read and understood.
     Complete(Box<(Completion, AttemptDetails)>),
     /// A stream whose first token is here.
@@ -57,12 +57,12 @@ pub(crate) enum Answer {
 /// What remains of the attempts once one has succeeded.
 pub(crate) struct Committed {
     pub(crate) generation: Box<Generation>,
-    pub(crate) answer: Answer,
+    pub(crate) answer: UpstreamResponse,
 }
 
 /// An answer and the moment of its first token.
 pub(crate) struct Found {
-    pub(crate) answer: Answer,
+    pub(crate) answer: UpstreamResponse,
     pub(crate) at: Timestamp,
 }
 
@@ -105,7 +105,7 @@ pub(crate) async fn run(
     ask: &AttemptInput,
     attempt: AttemptPlan,
     failures: &mut FailedAttempts,
-) -> Result<Answer, Failed> {
+) -> Result<UpstreamResponse, Failed> {
     if generation.has_attempt_limits() {
         // Boxed: few callers have such limits, and every request's future would carry its state.
         Box::pin(reserve(generation)).await.map_err(|failed| (attempt, failed))?;
@@ -127,7 +127,7 @@ pub(crate) async fn run(
     };
     if let Err(failed) = &outcome
         && failed.failure.kind == FailureKind::ForeignThoughts
-        && !ask.without_thoughts.swap(true, Ordering::Relaxed)
+        && !ask.without_reasoning.swap(true, Ordering::Relaxed)
     {
         // Boxed: conversations rarely change their account, and every request's future would carry its state.
         return Box::pin(ask_again(generation, ask, attempt)).await;
@@ -136,7 +136,7 @@ pub(crate) async fn run(
 }
 
 /// Sends the request of the attempt in progress once more, after `ask` has changed. The plan counts both as one attempt.
-async fn ask_again(generation: &mut Generation, ask: &AttemptInput, attempt: AttemptPlan) -> Result<Answer, Failed> {
+async fn ask_again(generation: &mut Generation, ask: &AttemptInput, attempt: AttemptPlan) -> Result<UpstreamResponse, Failed> {
     let prepared = prepare(generation, ask, attempt).map_err(|failed| (attempt, failed))?;
     let worker = Arc::clone(&generation.worker);
     let exchange = pin!(exchange(&worker, ask, &prepared));
@@ -156,7 +156,7 @@ pub(crate) fn settle(
     generation: &mut Generation,
     attempt: AttemptPlan,
     outcome: Result<Found, Box<AttemptFailure>>,
-) -> Result<Answer, Failed> {
+) -> Result<UpstreamResponse, Failed> {
     match outcome {
         Ok(found) => {
             generation.answered(found.at);
@@ -194,7 +194,7 @@ pub(crate) fn prepare(generation: &mut Generation, ask: &AttemptInput, attempt: 
     let target = state.target(attempt.endpoint);
     let dialect = target.dialect_for(&ask.call);
     let shared = &generation.worker.shared;
-    let corrected = shared.lessons.corrected(target, || shared.clock.unix_seconds());
+    let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
     let encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint)).map_err(not_encodable)?;
     let changes = encoded.changes();
@@ -302,7 +302,8 @@ async fn open_stream(
         }
     };
     let at = Timestamp(shared.clock.micros());
-    let answer = Answer::Stream(Box::new(OpenStream { body, reader, first, idle_timeout: attempt.idle_timeout, rate, finished, sampled }));
+    let answer =
+        UpstreamResponse::Stream(Box::new(OpenStream { body, reader, first, idle_timeout: attempt.idle_timeout, rate, finished, sampled }));
     Ok(Found { answer, at })
 }
 
@@ -342,10 +343,10 @@ async fn read_whole(
         upstream_id: facts.upstream_id.clone(),
         retry_after: None,
     };
-    Ok(Found { answer: Answer::Complete(Box::new((completion, details))), at })
+    Ok(Found { answer: UpstreamResponse::Complete(Box::new((completion, details))), at })
 }
 
-async fn read_failure(head: AnswerHead, body: ResponseBody, now: u64, rate: Option<RateHint>) -> Box<AttemptFailure> {
+async fn read_failure(head: ResponseHead, body: ResponseBody, now: u64, rate: Option<RateHint>) -> Box<AttemptFailure> {
     let bytes = read_up_to(body, ERROR_BYTES).await;
     let failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
     let end = end_of(&failure);
@@ -375,11 +376,11 @@ fn encode_for(
     endpoint: &Endpoint,
 ) -> Result<UpstreamRequest, RequestError> {
     let parameters = endpoint.parameters;
-    let without_thoughts = ask.without_thoughts.load(Ordering::Relaxed);
+    let without_reasoning = ask.without_reasoning.load(Ordering::Relaxed);
     let supports = |name: &str| match ParameterSet::from_name(name) {
         // A catalogue lists a parameter or does not; the quirks also know which ones are accepted only while the model does not reason.
         Some(parameter) => parameters.contains(parameter) || quirks.accepts_without_reasoning.iter().any(|known| known == name),
-        None => !(without_thoughts && name == "reasoning_details"),
+        None => !(without_reasoning && name == "reasoning_details"),
     };
     encode(
         &ask.call,
@@ -494,7 +495,7 @@ async fn collect(mut body: ResponseBody, limit: usize) -> Result<Bytes, Collect>
 /// Reads the beginning of an error body; what breaks off or does not come in time is left out.
 async fn read_up_to(mut body: ResponseBody, most: usize) -> Bytes {
     let mut bytes = BytesMut::new();
-    let deadline = Instant::now() + ERROR_PATIENCE;
+    let deadline = Instant::now() + ERROR_BODY_TIMEOUT;
     while let Some(Some(Ok(data))) = before(deadline, pin!(body.data())).await {
         let room = most - bytes.len();
         bytes.extend_from_slice(&data[..data.len().min(room)]);
@@ -510,4 +511,4 @@ const USUAL_HEADERS: usize = 8;
 /// Error bodies are a few hundred bytes; more is not read.
 const ERROR_BYTES: usize = 64 * 1024;
 /// The status is known already; the body only explains it.
-const ERROR_PATIENCE: Duration = Duration::from_secs(5);
+const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_http::Fields;
 use tidegate_routing::Timestamp;
 
-use crate::declared::auth::{AuthFailure, Caller};
+use crate::active_config::auth::{AuthFailure, Caller};
 use crate::error::EdgeError;
 use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;

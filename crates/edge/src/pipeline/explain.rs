@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tidegate_routing::{AttemptEnd, NoRoute};
 use tidegate_wire::Failure;
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::error::{EdgeError, FailedAttempts, Fault};
 use crate::health::failure::end_of;
 use crate::pipeline::generation::Generation;

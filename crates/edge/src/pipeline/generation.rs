@@ -13,10 +13,10 @@ use smallvec::SmallVec;
 use tidegate_routing::{Decision, Plan, Timestamp};
 use tidegate_wire::{ChatCall, Facts, Stamp, prefetch};
 
+use crate::active_config::state::Target;
 use crate::context::RequestContext;
-use crate::declared::state::Target;
 use crate::health::failure::AttemptDetails;
-use crate::health::tool_calls::{AnswerToolCalls, Case, Sampled};
+use crate::health::tool_calls::{Case, ResponseToolCalls, Sampled};
 use crate::pipeline::admission::Admitted;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
@@ -178,7 +178,7 @@ impl Generation {
     }
 
     /// The answer is whole: its tool calls can be judged, if that was wanted.
-    pub(crate) fn judge(&mut self, facts: &Facts, made: impl FnOnce() -> Option<AnswerToolCalls>) {
+    pub(crate) fn judge(&mut self, facts: &Facts, made: impl FnOnce() -> Option<ResponseToolCalls>) {
         if let Some(sampled) = self.sampled.take()
             && let Some(made) = made()
         {

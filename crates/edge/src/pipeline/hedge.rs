@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure};
 use crate::net::deadline::{Before, before};
-use crate::pipeline::attempt::{Answer, AttemptInput, Failed, Found, exchange, note, prepare, reserve, settle, timed_out};
+use crate::pipeline::attempt::{AttemptInput, Failed, Found, UpstreamResponse, exchange, note, prepare, reserve, settle, timed_out};
 use crate::pipeline::generation::Generation;
 
 /// Waits for the `first` attempt, alone for `after`, then beside a second one.
@@ -24,7 +24,7 @@ pub(crate) async fn race<F>(
     mut waiting: Before<F>,
     after: Duration,
     failures: &mut FailedAttempts,
-) -> Result<Answer, Failed>
+) -> Result<UpstreamResponse, Failed>
 where
     F: Future<Output = Result<Found, Box<AttemptFailure>>> + Unpin,
 {

@@ -14,12 +14,12 @@ use tidegate_routing::{
 use tidegate_runtime::clock::Clock;
 use tidegate_wire::{Asked, ChatCall, RequestError, Task};
 
-use crate::declared::auth::Caller;
-use crate::declared::hash;
-use crate::declared::state::RoutingState;
+use crate::active_config::auth::Caller;
+use crate::active_config::hash;
+use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::health::affinity::AffinityTable;
-use crate::health::lessons::EndpointLessons;
+use crate::health::learned_quirks::LearnedQuirks;
 
 /// A model name taken apart: `author/name:nitro@preset/slug`.
 #[derive(Debug, PartialEq, Eq)]
@@ -110,23 +110,23 @@ pub(crate) struct Resolved {
 }
 
 /// What is needed to resolve a call and is not in the call itself.
-pub(crate) struct Circumstances<'a> {
+pub(crate) struct ResolveContext<'a> {
     pub(crate) state: &'a RoutingState,
     pub(crate) caller: &'a Caller,
     pub(crate) affinity: &'a AffinityTable,
     /// What endpoints were seen to refuse.
-    pub(crate) lessons: &'a EndpointLessons,
+    pub(crate) learned_quirks: &'a LearnedQuirks,
     pub(crate) clock: &'a Clock,
     /// Session named by a header; one that the body names wins.
     pub(crate) session_header: Option<&'a str>,
     /// Total time that the caller grants.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     pub(crate) now: Timestamp,
     pub(crate) seed: u64,
 }
 
 /// Resolves a call.
-pub(crate) fn resolve(call: &ChatCall, around: &Circumstances<'_>) -> Result<Resolved, EdgeError> {
+pub(crate) fn resolve(call: &ChatCall, around: &ResolveContext<'_>) -> Result<Resolved, EdgeError> {
     let state = around.state;
     let defaults = &state.config.defaults;
     let (models, variant_sort) = models_of(call, around)?;
@@ -154,7 +154,7 @@ pub(crate) fn resolve(call: &ChatCall, around: &Circumstances<'_>) -> Result<Res
         affinity,
         probed: None,
         mode,
-        deadline: around.now + around.patience,
+        deadline: around.now + around.timeout,
         seed: around.seed,
         max_attempts: defaults.max_attempts,
         eligible_tiers: TierChoice::resolve(call.service_tier(), variant_sort),
@@ -162,7 +162,7 @@ pub(crate) fn resolve(call: &ChatCall, around: &Circumstances<'_>) -> Result<Res
     Ok(Resolved { intent, conversation, session_named })
 }
 
-fn models_of(call: &ChatCall, around: &Circumstances<'_>) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
+fn models_of(call: &ChatCall, around: &ResolveContext<'_>) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
     let state = around.state;
     // A name may be nothing but a preset.
     let asked = call.model().filter(|model| !ModelName::parse(model).slug.is_empty());
@@ -262,12 +262,13 @@ fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: Asked) -> Sma
 }
 
 /// The endpoints of `models` that were learnt to refuse a field of `call` which cannot be left out.
-fn refusing(call: &ChatCall, around: &Circumstances<'_>, models: &[ModelIndex]) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
-    if around.lessons.is_empty() {
+fn refusing(call: &ChatCall, around: &ResolveContext<'_>, models: &[ModelIndex]) -> SmallVec<[(EndpointIndex, &'static str); 1]> {
+    if around.learned_quirks.is_empty() {
         return SmallVec::new();
     }
     let endpoints = models.iter().flat_map(|model| around.state.snapshot.endpoints_of(*model));
-    let field = |endpoint: EndpointIndex| around.lessons.keeps_away(around.state.target(endpoint), call, around.clock.unix_seconds());
+    let field =
+        |endpoint: EndpointIndex| around.learned_quirks.keeps_away(around.state.target(endpoint), call, around.clock.unix_seconds());
     endpoints.filter_map(|endpoint| Some((*endpoint, field(*endpoint)?))).collect()
 }
 
@@ -297,7 +298,7 @@ pub(crate) fn needs_of(call: &ChatCall) -> Needs {
 }
 
 /// Scope of stickiness: account, model and conversation. The conversation is known by the affinity keys that clients send, most trusted first.
-fn conversation_of(call: &ChatCall, around: &Circumstances<'_>, model: ModelIndex) -> (Option<u64>, bool) {
+fn conversation_of(call: &ChatCall, around: &ResolveContext<'_>, model: ModelIndex) -> (Option<u64>, bool) {
     let named = call.session_id().or(around.session_header);
     let hashed;
     let conversation: &[u8] = match named.or_else(|| call.prompt_cache_key()).or_else(|| call.metadata_user_id()) {

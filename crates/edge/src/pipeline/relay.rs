@@ -17,17 +17,17 @@ use tidegate_routing::{AttemptEnd, RateHint, Timestamp};
 use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use crate::declared::auth::AuthFailure;
-use crate::declared::silence::Pulse;
+use crate::active_config::auth::AuthFailure;
+use crate::active_config::silence::Pulse;
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::health::failure::seen;
-use crate::health::tool_calls::AnswerToolCalls;
-use crate::net::body::Pieces;
+use crate::health::tool_calls::ResponseToolCalls;
+use crate::net::body::ChunkStream;
 use crate::net::reply::CHANGED;
-use crate::net::stages::note_piece;
+use crate::net::stages::note_chunk;
 use crate::net::upstream::ResponseBody;
-use crate::pipeline::attempt::{Answer, Committed, OpenStream};
+use crate::pipeline::attempt::{Committed, OpenStream, UpstreamResponse};
 use crate::pipeline::burst::Burst;
 use crate::pipeline::explain;
 use crate::pipeline::generation::Generation;
@@ -74,8 +74,8 @@ struct Relaying {
     pulse: Arc<Pulse>,
     burst: Burst,
     steady: Steady,
-    /// See [`crate::declared::auth::Cuts::includes`].
-    cuts_seen: u64,
+    /// See [`crate::active_config::auth::RevokedKeys::includes`].
+    revocations_seen: u64,
 }
 
 impl Relay {
@@ -91,7 +91,7 @@ impl Relay {
     }
 }
 
-impl Pieces for Relay {
+impl ChunkStream for Relay {
     fn prefetch(&mut self) {
         let Phase::Relaying(Relaying { generation, body: Some(body), reader, out, .. }) = &mut self.phase else { return };
         body.prefetch();
@@ -168,7 +168,7 @@ impl Relay {
     /// The attempts ended after the caller got the head: there is a stream to relay, or an error to send as an event.
     fn begin(&mut self, outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Option<Bytes> {
         match outcome {
-            Ok(Committed { generation, answer: Answer::Stream(stream) }) => {
+            Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) }) => {
                 // The head went out before the changes were known, so a comment in the stream names them.
                 let (changed, mut note) = (generation.changed(), BytesMut::new());
                 if let Some(changed) = changed.as_ref().and_then(|changed| changed.to_str().ok()) {
@@ -266,12 +266,12 @@ impl Relaying {
             pulse,
             burst: Burst::default(),
             steady: Steady::default(),
-            cuts_seen: 0,
+            revocations_seen: 0,
         }
     }
 
     fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step> {
-        if self.generation.worker.shared.cuts.includes(|| &self.generation.context.caller.public_id, &mut self.cuts_seen) {
+        if self.generation.worker.shared.revoked_keys.includes(|| &self.generation.context.caller.public_id, &mut self.revocations_seen) {
             // Nobody's fault, so it does not count for health.
             let details = self.details();
             self.generation.end_attempt(AttemptEnd::Cancelled, details);
@@ -337,7 +337,7 @@ impl Relaying {
         let gap = now - std::mem::replace(&mut self.last, now);
         self.pulse.note_data(now);
         self.burst.note_data(gap);
-        note_piece();
+        note_chunk();
         if self.steady.begins(gap)
             && let Some(body) = &mut self.body
         {
@@ -358,7 +358,7 @@ impl Relaying {
     fn finish(&mut self) -> Step {
         let Self { generation, reader, .. } = self;
         let calls = reader.take_calls();
-        generation.judge(reader.facts(), || calls.map(AnswerToolCalls::Gathered));
+        generation.judge(reader.facts(), || calls.map(ResponseToolCalls::Gathered));
         let details = self.details();
         self.generation.end_attempt(AttemptEnd::Success, details);
         let bill = self.generation.bill(Ending::Completed, self.reader.facts());

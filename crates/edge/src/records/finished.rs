@@ -9,8 +9,8 @@ use tidegate_routing::{AttemptEnd, AttemptPlan, Decision, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Change, Facts, Task};
 
+use crate::active_config::auth::Account;
 use crate::context::RequestContext;
-use crate::declared::auth::Account;
 use crate::records::times::Times;
 use crate::spend::bill::Bill;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use arc_swap::ArcSwap;
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 
 /// Names that only the configuration before served. Read only when a request ends with an error.

@@ -3,7 +3,7 @@
 use tidegate_ledger::{CallerCharge, Charge, Ending, Fee, Money, Usage, charge_for};
 use tidegate_wire::{Facts, Task};
 
-use crate::declared::state::Target;
+use crate::active_config::state::Target;
 
 /// The money of one answer.
 #[derive(Debug, Clone, Copy)]

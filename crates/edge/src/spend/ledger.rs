@@ -27,7 +27,7 @@ use tidegate_journal::progress::{Destination, Progress};
 use tidegate_journal::region::{Export, RegionLedger};
 use tidegate_journal::segment::{self, Directory};
 use tidegate_journal::{objects, recover};
-use tidegate_ledger::{Generation, Rollups, RunningSums};
+use tidegate_ledger::{Generation, Rollups, RunningTotals};
 use tidegate_proto::v1::{self, GenerationRecord};
 use tidegate_quota::{Gate, Reservation, Settlement};
 use tidegate_runtime::ops::Condition;
@@ -45,7 +45,7 @@ use writer::{Results, Writer};
 /// Where requests leave their notes.
 pub(crate) struct Ledger {
     batches: Arc<Batches>,
-    sums: Arc<Mutex<RunningSums>>,
+    totals: Arc<Mutex<RunningTotals>>,
     metrics: LedgerMetrics,
     progress: Arc<Progress>,
     clock: Clock,
@@ -118,9 +118,9 @@ impl Ledger {
             None => recover::Recovered::default(),
         };
         report(&recovered, directory.as_ref().map(|directory| directory.path()));
-        let sums = Arc::new(Mutex::new(RunningSums::new(std::mem::take(&mut recovered.rollups))));
+        let totals = Arc::new(Mutex::new(RunningTotals::new(std::mem::take(&mut recovered.rollups))));
         let mut threads = Vec::new();
-        let results = Results { running: Arc::clone(&sums), progress: Arc::clone(&progress) };
+        let results = Results { running: Arc::clone(&totals), progress: Arc::clone(&progress) };
         let mut writer = Writer::new(config, clock, Arc::clone(&batches), results, metrics.clone(), Arc::clone(&gate));
         let mut unfinished = Unfinished { open: Vec::new(), unsettled: std::mem::take(&mut recovered.unsettled) };
         if let Some(directory) = directory {
@@ -136,7 +136,7 @@ impl Ledger {
             }
         }
         threads.push(std::thread::Builder::new().name("ledger".to_owned()).spawn(move || writer.run())?);
-        Ok((Self { batches, sums, metrics, progress, clock, gate, threads: Mutex::new(threads) }, unfinished))
+        Ok((Self { batches, totals, metrics, progress, clock, gate, threads: Mutex::new(threads) }, unfinished))
     }
 
     /// Notes a request that is about to be sent to a provider, so that a crash does not forget it. Never waits, like everything here; a note that
@@ -168,12 +168,12 @@ impl Ledger {
 
     /// The sums of this edge.
     pub(crate) fn rollups(&self) -> MappedMutexGuard<'_, Rollups> {
-        MutexGuard::map(self.sums.lock(), RunningSums::rollups)
+        MutexGuard::map(self.totals.lock(), RunningTotals::rollups)
     }
 
     /// The sums of this edge, to be shared.
-    pub(crate) fn sums_shared(&self) -> Arc<Mutex<RunningSums>> {
-        Arc::clone(&self.sums)
+    pub(crate) fn shared_totals(&self) -> Arc<Mutex<RunningTotals>> {
+        Arc::clone(&self.totals)
     }
 
     /// What passes the journal on to the region; `None` without a journal.

@@ -3,10 +3,10 @@
 //! The quota crate counts; here a request becomes an estimate and a refusal becomes an error that callers understand. A store in this process, or
 //! a slice that was bought before, answers without waiting; only a cold key of a remote store costs a round trip.
 
-mod answer;
 mod attempt;
 mod estimate;
 mod held;
+mod limit_response;
 mod metrics;
 mod outputs;
 mod start;
@@ -20,13 +20,13 @@ use tidegate_routing::ModelIndex;
 use tidegate_wire::ChatCall;
 use ulid::Ulid;
 
-use crate::declared::auth::{Account, Caller};
-use crate::declared::state::RoutingState;
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::state::RoutingState;
 use crate::spend::ledger::PendingSettlement;
-pub(crate) use answer::{LimitHeaders, headers};
 pub(crate) use attempt::ByAttempt;
-use estimate::{Answer, Estimate};
+use estimate::{Estimate, OutputLength};
 pub(crate) use held::ReservationGuard;
+pub(crate) use limit_response::{LimitHeaders, headers};
 pub(crate) use metrics::QuotaMetrics;
 use outputs::Outputs;
 pub(crate) use start::{Spent, budgets, open, restore};
@@ -52,7 +52,7 @@ pub(crate) struct Demand<'a> {
     /// `gen-` and a ULID.
     pub(crate) id: &'a str,
     /// Time that the request may take.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// A refusal, with what its answer says.
@@ -64,12 +64,12 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
-    pub(crate) fn explanation(&self) -> answer::Explanation {
-        answer::explain(&self.refusal)
+    pub(crate) fn explanation(&self) -> limit_response::Explanation {
+        limit_response::explain(&self.refusal)
     }
 
     pub(crate) fn headers(&self) -> LimitHeaders {
-        answer::refusal_headers(&self.refusal, self.at_ms)
+        limit_response::refusal_headers(&self.refusal, self.at_ms)
     }
 }
 
@@ -101,15 +101,15 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self).with(by_attempt));
         }
         let near_end = demand.caller.near_end.load(Ordering::Relaxed);
-        let answer = if near_end { Answer::Longest } else { Answer::Usual };
+        let length = if near_end { OutputLength::Longest } else { OutputLength::Usual };
         let id = request_id(demand.id);
-        let lifetime = demand.patience + RESERVATION_GRACE;
-        let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(answer), lifetime };
+        let lifetime = demand.timeout + RESERVATION_GRACE;
+        let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(length), lifetime };
         let mut held = self.decide(&request, demand.caller).await?;
-        if answer == Answer::Usual && held.runs_low() {
+        if length == OutputLength::Usual && held.runs_low() {
             // The end of a budget is near: from here on the most that an answer can cost is reserved, so that the budget cannot be overspent.
             demand.caller.near_end.store(true, Ordering::Relaxed);
-            let longest = estimate.usage(Answer::Longest);
+            let longest = estimate.usage(OutputLength::Longest);
             if longest != request.estimate {
                 held.give_back();
                 request = ReserveRequest { id: another_id(id), estimate: longest, ..request };

@@ -36,13 +36,13 @@ impl ShareLink {
             incoming.push(assign);
         }
         drop(incoming);
-        shares.home().arrived();
+        shares.leader().arrived();
     }
 
     /// Notes whether this edge follows a control node that takes reports.
     pub(crate) fn link(&self, shares: &Shares, linked: bool) {
         self.linked.store(linked, Ordering::Relaxed);
-        shares.home().link(linked);
+        shares.leader().link(linked);
     }
 
     /// Leaves a message to be sent.

@@ -3,8 +3,8 @@ use std::io::Write;
 use tidegate_ledger::{Filter, Row};
 use tidegate_proto::v1::JournalEntry;
 
+use super::super::checkpoint::Requests;
 use super::super::frame;
-use super::super::sums::Requests;
 use super::*;
 
 fn begun(id: &str) -> Entry {
@@ -66,7 +66,7 @@ fn what_attempts_hold_is_known_for_as_long_as_their_request_is_open() {
     assert_eq!((of("a"), found.holding.len()), (vec!["x", "y"], 1));
     // The file of sums keeps them too.
     let requests = Requests { open: vec![found.open[0].0.clone()], holding: found.holding["a"].clone(), ..Requests::default() };
-    sums::replace(directory.path(), &sums::encode(&found.rollups, requests, found.end, 0)).unwrap();
+    checkpoint::replace(directory.path(), &checkpoint::encode(&found.rollups, requests, found.end, 0)).unwrap();
     let again = recover(directory.path()).unwrap();
     assert_eq!(again.holding["a"], found.holding["a"]);
 }
@@ -118,7 +118,7 @@ fn sums_and_the_journal_after_them_are_the_whole() {
     };
     let open = partly.open.into_iter().map(|(begun, _)| begun).collect();
     let requests = Requests { open, unsettled: partly.unsettled, ..Requests::default() };
-    sums::replace(directory.path(), &sums::encode(&partly.rollups, requests, position, 0)).unwrap();
+    checkpoint::replace(directory.path(), &checkpoint::encode(&partly.rollups, requests, position, 0)).unwrap();
     // Proof that the file is used: what is before its place may be gone.
     let text = std::fs::read(segment::path(directory.path(), 1)).unwrap();
     let mut holed = text.clone();

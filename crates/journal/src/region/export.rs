@@ -12,17 +12,17 @@ use std::time::{Duration, Instant};
 
 use prost::Message;
 use redis::cmd;
-use tidegate_ledger::{Facets, Generation, Period, Retention, Row, Sums};
+use tidegate_ledger::{Facets, Generation, Period, Retention, Row, UsageTotals};
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_quota::{Gate, StoreError};
 use tidegate_runtime::{Clock, Shutdown};
 
 use super::passed::Passed;
 use super::{RegionLedger, bytes_of, owner_of, row};
+use crate::checkpoint;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::Position;
-use crate::sums;
 use crate::tail::{Tail, Tailed};
 
 /// The task's state.
@@ -56,7 +56,7 @@ struct Next {
 
 enum Source {
     /// Sums as of a place of the journal, and how many of them are passed on.
-    Sums { until: Position, rows: Vec<Row>, passed: usize },
+    Totals { until: Position, rows: Vec<Row>, passed: usize },
     /// The journal, whose sums are passed on up to `summed`.
     Journal { tail: Tail, summed: Position },
 }
@@ -75,7 +75,7 @@ enum Step {
 #[derive(Default)]
 struct Batch {
     records: Vec<(String, Vec<u8>)>,
-    sums: BTreeMap<(String, Facets), (Period, Sums)>,
+    totals: BTreeMap<(String, Facets), (Period, UsageTotals)>,
     until: Position,
 }
 
@@ -162,13 +162,13 @@ impl Export {
         let place =
             place.parse::<Passed>().map_err(|()| unreadable(format!("`{place}` is no place of a journal that this version knows")))?;
         let directory = self.directory.clone();
-        let sums = match place {
+        let totals = match place {
             Passed::Records { read, summed } => return Ok(self.journal_from(read, summed)),
-            Passed::Nothing => blocking(move || sums::keep_for_region(&directory)).await?,
-            Passed::Sums { .. } => blocking(move || sums::kept_for_region(&directory)).await?,
+            Passed::Nothing => blocking(move || checkpoint::keep_for_region(&directory)).await?,
+            Passed::Totals { .. } => blocking(move || checkpoint::kept_for_region(&directory)).await?,
         };
         let first = Position::default();
-        Ok(match (sums, place) {
+        Ok(match (totals, place) {
             // When there are no sums, the journal has everything.
             (None, Passed::Nothing) => self.journal_from(first, first),
             (Some((until, rows)), Passed::Nothing) => {
@@ -176,10 +176,10 @@ impl Export {
                     // Also at a start: counters were raised without these sums, if they were raised at all.
                     self.region.lost.notify_one();
                 }
-                Source::Sums { until, rows, passed: 0 }
+                Source::Totals { until, rows, passed: 0 }
             }
-            (Some((kept, rows)), Passed::Sums { until, rows: passed }) if kept == until => Source::Sums { until, rows, passed },
-            (_, Passed::Sums { until, .. } | Passed::Records { summed: until, .. }) => {
+            (Some((kept, rows)), Passed::Totals { until, rows: passed }) if kept == until => Source::Totals { until, rows, passed },
+            (_, Passed::Totals { until, .. } | Passed::Records { summed: until, .. }) => {
                 tracing::error!("the sums that were being passed on to the region's ledger are gone: it knows less than was used");
                 self.journal_from(first, until)
             }
@@ -192,17 +192,17 @@ impl Export {
 
     async fn step(&self, Next { place: before, from }: Next) -> Result<Step, StoreError> {
         match from {
-            Source::Sums { until, rows, passed } => {
+            Source::Totals { until, rows, passed } => {
                 let end = rows.len().min(passed + ROWS_AT_ONCE);
                 let is_last = end == rows.len();
                 let first = Position::default();
-                let after = if is_last { Passed::Records { read: first, summed: until } } else { Passed::Sums { until, rows: end } };
+                let after = if is_last { Passed::Records { read: first, summed: until } } else { Passed::Totals { until, rows: end } };
                 let batch = Batch::of_rows(rows.get(passed..end).unwrap_or_default());
                 let place = after.to_string();
                 if !self.pass_on(&batch, &before, &place).await? {
                     return Ok(Step::Elsewhere);
                 }
-                let from = if is_last { self.journal_from(first, until) } else { Source::Sums { until, rows, passed: end } };
+                let from = if is_last { self.journal_from(first, until) } else { Source::Totals { until, rows, passed: end } };
                 Ok(Step::On(Next { place, from }, 0))
             }
             Source::Journal { tail, summed } => {
@@ -240,7 +240,7 @@ impl Export {
             push(number.to_string().as_bytes());
         }
         let owner = |key: &str| key.split_once(' ').map_or("", |(_, owner)| owner).to_owned();
-        let owners: BTreeSet<String> = batch.sums.keys().map(|(key, _)| owner(key)).collect();
+        let owners: BTreeSet<String> = batch.totals.keys().map(|(key, _)| owner(key)).collect();
         push(owners.len().to_string().as_bytes());
         for owner in &owners {
             push(owner.as_bytes());
@@ -250,8 +250,8 @@ impl Export {
             push(keys.len().to_string().as_bytes());
             push(record);
         }
-        for ((key, facets), (period, sums)) in &batch.sums {
-            keys.push(self.region.sums_key(&owner(key), *period));
+        for ((key, facets), (period, totals)) in &batch.totals {
+            keys.push(self.region.totals_key(&owner(key), *period));
             let keep = match period {
                 Period::Hour(_) => u64::from(self.retention.hours) * 3_600,
                 Period::Day(_) => u64::from(self.retention.days) * 86_400,
@@ -264,7 +264,7 @@ impl Export {
                 push(row::prefix(facets).as_bytes());
                 push(&row::over(facets));
             }
-            let counters = row::counters(sums);
+            let counters = row::counters(totals);
             push(counters.len().to_string().as_bytes());
             for (name, amount) in counters {
                 push(name.as_bytes());
@@ -317,13 +317,13 @@ impl Batch {
     fn of_rows(rows: &[Row]) -> Self {
         let mut batch = Self::default();
         for row in rows {
-            batch.count(row.period, row.facets.clone(), row.sums);
+            batch.count(row.period, row.facets.clone(), row.totals);
         }
         batch
     }
 
     fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.sums.is_empty()
+        self.records.is_empty() && self.totals.is_empty()
     }
 
     fn add(&mut self, mut record: GenerationRecord, is_summed: bool) {
@@ -333,19 +333,19 @@ impl Batch {
         let bytes = record.encode_to_vec();
         let Ok(generation) = Generation::try_from(record) else { return };
         if !is_summed {
-            let (facets, sums) = (Facets::of(&generation), Sums::of(&generation));
-            self.count(Period::hour_of(generation.created_ms), facets.clone(), sums);
-            self.count(Period::Total, facets.owner(), sums);
-            self.count(Period::day_of(generation.created_ms), facets, sums);
+            let (facets, totals) = (Facets::of(&generation), UsageTotals::of(&generation));
+            self.count(Period::hour_of(generation.created_ms), facets.clone(), totals);
+            self.count(Period::Total, facets.owner(), totals);
+            self.count(Period::day_of(generation.created_ms), facets, totals);
         }
         self.records.push((generation.id.to_string(), bytes));
     }
 
-    fn count(&mut self, period: Period, facets: Facets, sums: Sums) {
+    fn count(&mut self, period: Period, facets: Facets, totals: UsageTotals) {
         let owner = owner_of(Some(&facets.organisation).filter(|name| !name.is_empty()), &facets.key);
         // The period stands before the owner, so that rows of one hash are neighbours.
         let key = format!("{}-{} {owner}", name_of(period), period.number());
-        self.sums.entry((key, facets)).or_insert((period, Sums::default())).1 += sums;
+        self.totals.entry((key, facets)).or_insert((period, UsageTotals::default())).1 += totals;
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) enum Passed {
     /// Nothing of it: it is new, or the region's ledger is.
     Nothing,
     /// So many rows of the sums as of `until`. Only these sums have what is older than the journal.
-    Sums { until: Position, rows: usize },
+    Totals { until: Position, rows: usize },
     /// Its records up to `read`, and its sums up to there or to `summed`, whichever is further.
     Records { read: Position, summed: Position },
 }
@@ -21,7 +21,7 @@ impl fmt::Display for Passed {
         let shown = |position: &Position| format!("{}-{}", position.segment, position.offset);
         match self {
             Self::Nothing => Ok(()),
-            Self::Sums { until, rows } => write!(out, "sums {} {rows}", shown(until)),
+            Self::Totals { until, rows } => write!(out, "sums {} {rows}", shown(until)),
             Self::Records { read, summed } if summed > read => write!(out, "{} of {}", shown(read), shown(summed)),
             Self::Records { read, .. } => out.write_str(&shown(read)),
         }
@@ -42,7 +42,7 @@ impl FromStr for Passed {
         }
         if let Some(rest) = text.strip_prefix("sums ") {
             let (until, rows) = rest.split_once(' ').ok_or(())?;
-            return Ok(Self::Sums { until: position(until)?, rows: rows.parse().map_err(drop)? });
+            return Ok(Self::Totals { until: position(until)?, rows: rows.parse().map_err(drop)? });
         }
         let (read, summed) = text.split_once(" of ").unwrap_or((text, "0-0"));
         Ok(Self::Records { read: position(read)?, summed: position(summed)? })
@@ -58,7 +58,7 @@ mod tests {
         let at = |segment, offset| Position { segment, offset };
         for (place, text) in [
             (Passed::Nothing, ""),
-            (Passed::Sums { until: at(3, 99), rows: 500 }, "sums 3-99 500"),
+            (Passed::Totals { until: at(3, 99), rows: 500 }, "sums 3-99 500"),
             (Passed::Records { read: at(0, 0), summed: at(3, 99) }, "0-0 of 3-99"),
             (Passed::Records { read: at(4, 8), summed: at(0, 0) }, "4-8"),
         ] {

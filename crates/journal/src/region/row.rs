@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use prost::Message;
-use tidegate_ledger::{Facets, Money, Period, Row, Sums};
+use tidegate_ledger::{Facets, Money, Period, Row, UsageTotals};
 use tidegate_proto::v1::RollupRow;
 
 /// The field that says what a sum is over; its counters begin with it.
@@ -17,25 +17,27 @@ pub(super) fn prefix(facets: &Facets) -> String {
 
 /// What a sum is over, as bytes.
 pub(super) fn over(facets: &Facets) -> Vec<u8> {
-    RollupRow::from(&Row { period: Period::Total, facets: facets.clone(), sums: Sums::default() }).encode_to_vec()
+    RollupRow::from(&Row { period: Period::Total, facets: facets.clone(), totals: UsageTotals::default() }).encode_to_vec()
 }
 
 /// The counters that are not zero.
-pub(super) fn counters(sums: &Sums) -> Vec<(String, i64)> {
+pub(super) fn counters(totals: &UsageTotals) -> Vec<(String, i64)> {
     let count = |name: &str, value: u64| (name.to_owned(), i64::try_from(value).unwrap_or(i64::MAX));
     let mut counters = vec![
-        count(":r", sums.requests),
-        count(":f", sums.failed),
-        count(":x", sums.cancelled),
-        count(":b", sums.cut),
-        count(":o", sums.own_key),
-        count(":p", sums.prompt_tokens),
-        count(":c", sums.completion_tokens),
-        count(":n", sums.reasoning_tokens),
-        count(":h", sums.cached_tokens),
-        count(":w", sums.cache_write_tokens),
+        count(":r", totals.requests),
+        count(":f", totals.failed),
+        count(":x", totals.cancelled),
+        count(":b", totals.cut),
+        count(":o", totals.own_key),
+        count(":p", totals.prompt_tokens),
+        count(":c", totals.completion_tokens),
+        count(":n", totals.reasoning_tokens),
+        count(":h", totals.cached_tokens),
+        count(":w", totals.cache_write_tokens),
     ];
-    for (name, amount) in [("$c", sums.cost), ("$u", sums.upstream), ("$f", sums.fee), ("$t", sums.charged), ("$o", sums.own_key_cost)] {
+    for (name, amount) in
+        [("$c", totals.cost), ("$u", totals.upstream), ("$f", totals.fee), ("$t", totals.charged), ("$o", totals.own_key_cost)]
+    {
         let (micros, rest) = (amount.picodollars().div_euclid(PICO), amount.picodollars().rem_euclid(PICO));
         counters.push((name.to_owned(), i64::try_from(micros).unwrap_or(i64::MAX)));
         counters.push((format!("{name}."), i64::try_from(rest).unwrap_or(i64::MAX)));
@@ -58,7 +60,7 @@ pub(super) fn rows_of(period: Period, fields: &HashMap<&[u8], &[u8]>) -> Vec<Row
             let rest = number(&format!("{name}."));
             Money::from_picodollars(i128::from(number(name)) * PICO + i128::from(rest))
         };
-        let sums = Sums {
+        let totals = UsageTotals {
             requests: count(":r"),
             failed: count(":f"),
             cancelled: count(":x"),
@@ -75,7 +77,7 @@ pub(super) fn rows_of(period: Period, fields: &HashMap<&[u8], &[u8]>) -> Vec<Row
             charged: money("$t"),
             own_key_cost: money("$o"),
         };
-        rows.push(Row { period, facets: Row::from(row).facets, sums });
+        rows.push(Row { period, facets: Row::from(row).facets, totals });
     }
     rows
 }
@@ -91,20 +93,20 @@ mod tests {
     fn a_sum_comes_back_from_its_fields_to_the_pico_dollar() {
         let facets = Facets { model: "a:b$c".into(), key: "k".into(), ..Facets::default() };
         let amount = Money::from_picodollars;
-        let sums = Sums {
+        let totals = UsageTotals {
             requests: 3,
             cut: 1,
             prompt_tokens: 9,
             charged: amount(12_345_678),
             cost: amount(-7),
             fee: amount(999_999),
-            ..Sums::default()
+            ..UsageTotals::default()
         };
         let (prefix, over) = (prefix(&facets), over(&facets));
         let texts: Vec<(String, String)> =
-            counters(&sums).into_iter().map(|(name, value)| (format!("{prefix}{name}"), value.to_string())).collect();
+            counters(&totals).into_iter().map(|(name, value)| (format!("{prefix}{name}"), value.to_string())).collect();
         let mut fields: HashMap<&[u8], &[u8]> = texts.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
         fields.insert(prefix.as_bytes(), &over);
-        assert_eq!(rows_of(Period::Day(3), &fields), [Row { period: Period::Day(3), facets, sums }]);
+        assert_eq!(rows_of(Period::Day(3), &fields), [Row { period: Period::Day(3), facets, totals }]);
     }
 }

@@ -10,19 +10,19 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use super::{Addend, Facets, Period, Rollups, Sums};
+use super::{Addend, Facets, Period, Rollups, UsageTotals};
 
 /// All sums, and what was not yet added to them.
 #[derive(Debug, Default)]
-pub struct RunningSums {
+pub struct RunningTotals {
     rollups: Rollups,
-    fresh: FreshSums,
+    fresh: RecentTotals,
 }
 
 /// What was added recently. Entries are found by the addresses of names, so equal names at different addresses have separate entries;
-/// [`RunningSums::rollups`] joins them.
+/// [`RunningTotals::rollups`] joins them.
 #[derive(Debug, Default)]
-pub struct FreshSums {
+pub struct RecentTotals {
     rows: HashTable<Fresh>,
     hasher: foldhash::fast::RandomState,
 }
@@ -31,8 +31,8 @@ pub struct FreshSums {
 #[derive(Debug)]
 #[repr(C)]
 struct Fresh {
-    over: SumKey,
-    sums: Sums,
+    over: TotalsKey,
+    totals: UsageTotals,
     /// Keeps the names in memory, so that their addresses stay valid.
     facets: Facets,
     created_ms: u64,
@@ -40,7 +40,7 @@ struct Fresh {
 
 /// What a sum is grouped by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct SumKey {
+struct TotalsKey {
     /// Addresses of endpoint, key, model, provider, region, organisation and workspace.
     names: [usize; 7],
     hour: u32,
@@ -48,7 +48,7 @@ struct SumKey {
     app: u32,
 }
 
-impl RunningSums {
+impl RunningTotals {
     /// Starts with these sums.
     pub fn new(rollups: Rollups) -> Self {
         Self { rollups, ..Self::default() }
@@ -61,7 +61,7 @@ impl RunningSums {
     }
 
     /// Takes over all entries of `more`, and leaves it empty; it keeps its memory.
-    pub fn take(&mut self, more: &mut FreshSums) {
+    pub fn take(&mut self, more: &mut RecentTotals) {
         for fresh in more.rows.drain() {
             self.fresh.put(fresh);
         }
@@ -70,8 +70,8 @@ impl RunningSums {
 
     /// All sums, after the recent entries were added to them.
     pub fn rollups(&mut self) -> &mut Rollups {
-        for Fresh { facets, sums, created_ms, .. } in self.fresh.rows.drain() {
-            self.rollups.put_all(facets, created_ms, sums);
+        for Fresh { facets, totals, created_ms, .. } in self.fresh.rows.drain() {
+            self.rollups.put_all(facets, created_ms, totals);
         }
         &mut self.rollups
     }
@@ -83,16 +83,16 @@ impl RunningSums {
     }
 }
 
-impl FreshSums {
+impl RecentTotals {
     /// Adds a generation.
     pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
         let one = one.into();
-        let (over, sums) = (SumKey::of(&one), Sums::of(one));
+        let (over, totals) = (TotalsKey::of(&one), UsageTotals::of(one));
         let same = |fresh: &Fresh| fresh.over == over && (over.app == 0 || *fresh.facets.app == *one.app);
         match self.rows.entry(self.hasher.hash_one(over), same, |fresh| self.hasher.hash_one(fresh.over)) {
-            Entry::Occupied(mut entry) => entry.get_mut().sums += sums,
+            Entry::Occupied(mut entry) => entry.get_mut().totals += totals,
             Entry::Vacant(entry) => {
-                entry.insert(Fresh { over, sums, facets: Facets::of(one), created_ms: one.created_ms });
+                entry.insert(Fresh { over, totals, facets: Facets::of(one), created_ms: one.created_ms });
             }
         }
     }
@@ -100,7 +100,7 @@ impl FreshSums {
     fn put(&mut self, more: Fresh) {
         let same = |fresh: &Fresh| fresh.over == more.over && fresh.facets.app == more.facets.app;
         match self.rows.entry(self.hasher.hash_one(more.over), same, |fresh| self.hasher.hash_one(fresh.over)) {
-            Entry::Occupied(mut entry) => entry.get_mut().sums += more.sums,
+            Entry::Occupied(mut entry) => entry.get_mut().totals += more.totals,
             Entry::Vacant(entry) => {
                 entry.insert(more);
             }
@@ -108,7 +108,7 @@ impl FreshSums {
     }
 }
 
-impl SumKey {
+impl TotalsKey {
     fn of(one: &Addend<'_>) -> Self {
         let name = |name: &Arc<str>| name.as_ptr() as usize;
         let optional = |of: Option<&Arc<str>>| of.map_or(0, name);

@@ -16,9 +16,9 @@ fn a_generation_counts_in_its_hour_its_day_and_for_ever() {
     rollups.add(&record(50, "a", "k", 4));
     rollups.add(&record(50, "b", "other", 5));
     let k = Filter { key: Some("k".to_owned()), ..Filter::default() };
-    assert_eq!(rollups.hours(&Filter { from: 50, until: 51, ..k.clone() })[0].sums.charged.picodollars(), 4);
+    assert_eq!(rollups.hours(&Filter { from: 50, until: 51, ..k.clone() })[0].totals.charged.picodollars(), 4);
     let day = rollups.days(&Filter { from: 2, until: 3, ..k.clone() });
-    assert_eq!((day.len(), day[0].sums.charged.picodollars(), day[0].sums.requests), (1, 7, 2));
+    assert_eq!((day.len(), day[0].totals.charged.picodollars(), day[0].totals.requests), (1, 7, 2));
     assert_eq!(rollups.total(&k).charged.picodollars(), 7);
     assert_eq!(rollups.total(&Filter::default()).charged.picodollars(), 12);
     rollups.expire(Retention { hours: 1, days: 1 }, 51 * HOUR_MS);
@@ -38,7 +38,7 @@ fn applications_are_bounded_and_nothing_is_lost() {
     let rows = rollups.hours(&Filter::default());
     assert_eq!(rows.len(), MOST_ROWS + 1);
     assert_eq!(Row::sum(&rows).requests, count);
-    assert!(rows.iter().any(|row| &*row.facets.app == OTHER && row.sums.requests == 50));
+    assert!(rows.iter().any(|row| &*row.facets.app == OTHER && row.totals.requests == 50));
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn groups_are_sorted_and_hold_what_was_asked() {
         rollups.add(&record(1, model, key, 1));
     }
     let groups = Row::grouped(rollups.days(&Filter::default()), &[Facet::Model]);
-    let shown: Vec<(&str, &str, u64)> = groups.iter().map(|row| (&*row.facets.model, &*row.facets.key, row.sums.requests)).collect();
+    let shown: Vec<(&str, &str, u64)> = groups.iter().map(|row| (&*row.facets.model, &*row.facets.key, row.totals.requests)).collect();
     assert_eq!(shown, [("a", "", 2), ("b", "", 1)]);
 }
 
@@ -71,14 +71,14 @@ proptest! {
                 Generation { created_ms: hour * HOUR_MS, endpoint: Arc::clone(&endpoints[endpoint]), key, charged, app_title, ..base.clone() }
             })
             .collect();
-        let (mut together, mut alone) = (RunningSums::default(), Rollups::default());
+        let (mut together, mut alone) = (RunningTotals::default(), Rollups::default());
         let (first, last) = records.split_at(records.len() / 2);
         first.iter().for_each(|record| together.add(record));
         if looked {
             together.rollups();
         }
         if elsewhere {
-            let mut more = FreshSums::default();
+            let mut more = RecentTotals::default();
             last.iter().for_each(|record| more.add(record));
             together.take(&mut more);
             together.take(&mut more);
@@ -93,7 +93,7 @@ proptest! {
 
 #[test]
 fn a_full_table_of_what_was_added_loses_nothing() {
-    let mut running = RunningSums::default();
+    let mut running = RunningTotals::default();
     // Each record has its own copies of the names.
     let records: Vec<Generation> = (0..5_000).map(|_| record(1, "a", "k", 1)).collect();
     records.iter().for_each(|record| running.add(record));
@@ -107,10 +107,10 @@ proptest! {
         records in proptest::collection::vec((0u64..100, 0usize..3, 0usize..3, any::<i64>()), 0..60),
     ) {
         let mut rollups = Rollups::default();
-        let mut exact = Sums::default();
+        let mut exact = UsageTotals::default();
         for (hour, model, key, charged) in records {
             let record = record(hour, ["a", "b", "c"][model], ["x", "y", "z"][key], charged);
-            exact += Sums::of(&record);
+            exact += UsageTotals::of(&record);
             rollups.add(&record);
         }
         prop_assert_eq!(Row::sum(&rollups.hours(&Filter::default())), exact);

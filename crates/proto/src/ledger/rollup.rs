@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidegate_ledger::{Facets, Period, Row, Sums};
+use tidegate_ledger::{Facets, Period, Row, UsageTotals};
 
 use super::money;
 use crate::v1;
@@ -14,7 +14,7 @@ impl From<&Row> for v1::RollupRow {
             Period::Hour(number) => (v1::RollupPeriod::Hour, number),
             Period::Day(number) => (v1::RollupPeriod::Day, number),
         };
-        let (facets, sums) = (&row.facets, &row.sums);
+        let (facets, totals) = (&row.facets, &row.totals);
         Self {
             period: period.into(),
             number,
@@ -26,21 +26,21 @@ impl From<&Row> for v1::RollupRow {
             workspace: facets.workspace.to_string(),
             app: facets.app.to_string(),
             region: facets.region.to_string(),
-            requests: sums.requests,
-            failed: sums.failed,
-            cancelled: sums.cancelled,
-            cut: sums.cut,
-            own_key: sums.own_key,
-            prompt_tokens: sums.prompt_tokens,
-            completion_tokens: sums.completion_tokens,
-            reasoning_tokens: sums.reasoning_tokens,
-            cached_tokens: sums.cached_tokens,
-            cache_write_tokens: sums.cache_write_tokens,
-            cost: Some(sums.cost.into()),
-            upstream: Some(sums.upstream.into()),
-            fee: Some(sums.fee.into()),
-            charged: Some(sums.charged.into()),
-            own_key_cost: Some(sums.own_key_cost.into()),
+            requests: totals.requests,
+            failed: totals.failed,
+            cancelled: totals.cancelled,
+            cut: totals.cut,
+            own_key: totals.own_key,
+            prompt_tokens: totals.prompt_tokens,
+            completion_tokens: totals.completion_tokens,
+            reasoning_tokens: totals.reasoning_tokens,
+            cached_tokens: totals.cached_tokens,
+            cache_write_tokens: totals.cache_write_tokens,
+            cost: Some(totals.cost.into()),
+            upstream: Some(totals.upstream.into()),
+            fee: Some(totals.fee.into()),
+            charged: Some(totals.charged.into()),
+            own_key_cost: Some(totals.own_key_cost.into()),
         }
     }
 }
@@ -65,7 +65,7 @@ impl From<v1::RollupRow> for Row {
                 app: shared(&row.app),
                 region: shared(&row.region),
             },
-            sums: Sums {
+            totals: UsageTotals {
                 requests: row.requests,
                 failed: row.failed,
                 cancelled: row.cancelled,

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 use prost::Message;
 use tidegate_ledger::testing::record;
-use tidegate_ledger::{Facets, Period, Rollups, Row, Sums};
+use tidegate_ledger::{Facets, Period, Rollups, Row, UsageTotals};
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn a_sum_comes_back_whole() {
         let bytes = v1::RollupRow::from(&row).encode_to_vec();
         assert_eq!(Row::from(v1::RollupRow::decode(bytes.as_slice()).unwrap()), row);
     }
-    let empty = Row { period: Period::Total, facets: Facets::default(), sums: Sums::default() };
+    let empty = Row { period: Period::Total, facets: Facets::default(), totals: UsageTotals::default() };
     assert_eq!(Row::from(v1::RollupRow::from(&empty)), empty);
 }
 

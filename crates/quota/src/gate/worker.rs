@@ -183,7 +183,7 @@ impl Gate {
                         None
                     }
                 };
-                self.wallets.bought(&owner, slice, micros(lifetime), self.now());
+                self.wallets.reserved(&owner, slice, micros(lifetime), self.now());
             }
         }
     }

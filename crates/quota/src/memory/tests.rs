@@ -7,9 +7,9 @@ use ulid::Ulid;
 use super::*;
 use crate::{Decision, Dimension, Limit, LimitSet, RefusalKind, Scope, Settlement, StoreDown, Subject, Usage, Window};
 
-struct Hand(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn now(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -23,8 +23,8 @@ fn set(limits: &[Limit]) -> Arc<LimitSet> {
     Arc::new(LimitSet::compile(subject, limits, StoreDown::Local).unwrap())
 }
 
-fn store() -> (MemoryStore, Arc<Hand>) {
-    let hand = Arc::new(Hand(AtomicU64::new(NOON)));
+fn store() -> (MemoryStore, Arc<ManualClock>) {
+    let hand = Arc::new(ManualClock(AtomicU64::new(NOON)));
     (MemoryStore::new(hand.clone()), hand)
 }
 
@@ -126,7 +126,7 @@ async fn what_was_settled_late_is_settled_also_when_the_clock_is_set_back() {
 async fn rates_survive_in_a_file_and_nothing_else_does() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rates");
-    let clock = Arc::new(Hand(AtomicU64::new(NOON)));
+    let clock = Arc::new(ManualClock(AtomicU64::new(NOON)));
     let limits = set(&[
         Limit::new(Scope::Organisation, Dimension::RequestsPerMinute, 12),
         Limit::new(Scope::Key, Dimension::Spend(Window::Month), 100),
@@ -155,7 +155,7 @@ async fn rates_survive_in_a_file_and_nothing_else_does() {
 async fn the_file_is_written_every_two_seconds_while_rates_are_used() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rates");
-    let store = MemoryStore::open(&path, Arc::new(Hand(AtomicU64::new(NOON))));
+    let store = MemoryStore::open(&path, Arc::new(ManualClock(AtomicU64::new(NOON))));
     let tend = async || {
         for _ in 0..WRITTEN_EVERY {
             store.tend().await.unwrap();
@@ -186,7 +186,7 @@ async fn the_file_is_written_every_two_seconds_while_rates_are_used() {
 async fn a_file_that_cannot_be_used_is_set_aside_and_rates_begin_anew() {
     let folder = tempfile::tempdir().unwrap();
     let (path, aside) = (folder.path().join("rates"), folder.path().join("rates.unusable"));
-    let clock = Arc::new(Hand(AtomicU64::new(NOON)));
+    let clock = Arc::new(ManualClock(AtomicU64::new(NOON)));
     let limits = set(&[Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6)]);
     let store = MemoryStore::open(&path, clock.clone());
     allowed(store.reserve(&ask(&limits, 1, 0)).await.unwrap());

@@ -217,8 +217,8 @@ impl SlowLine<'_> {
         let Some(mut link) = self.lines.slow.current() else { return 0 };
         let mut command = redis::cmd("WAIT");
         command.arg(1).arg(REPLICA_WAIT_MS);
-        let patience = Duration::from_millis(2 * REPLICA_WAIT_MS);
-        match tokio::time::timeout(patience, link.connection.send(&command)).await {
+        let timeout = Duration::from_millis(2 * REPLICA_WAIT_MS);
+        match tokio::time::timeout(timeout, link.connection.send(&command)).await {
             Ok(Ok(Value::Int(replicas))) => u64::try_from(replicas).unwrap_or(0),
             Ok(_) | Err(_) => 0,
         }

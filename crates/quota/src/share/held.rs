@@ -23,7 +23,7 @@ use crate::usage::Usage;
 pub struct Share {
     name: LimitName,
     kind: Shared,
-    home: Arc<Home>,
+    leader: Arc<LeaderLink>,
     amount: AtomicU64,
     until: AtomicU64,
     floor: AtomicU64,
@@ -48,7 +48,7 @@ pub struct Share {
 
 /// What all shares of an edge know of home.
 #[derive(Debug, Default)]
-pub struct Home {
+pub struct LeaderLink {
     /// When home last answered, by [`monotonic`]; 0 before it ever did.
     heard: AtomicU64,
     /// There is a connection to home.
@@ -64,7 +64,7 @@ pub struct Home {
 /// The shares of this region, by the storage key of the limit. Survives configuration changes.
 #[derive(Debug, Default)]
 pub struct Shares {
-    home: Arc<Home>,
+    leader: Arc<LeaderLink>,
     by_key: Mutex<HashMap<Arc<str>, Arc<Share>>>,
 }
 
@@ -90,7 +90,7 @@ pub struct ShareView {
 /// Home is away when it has not answered for this long: the lease of a share of a rate.
 const AWAY: Micros = super::allocator::SHARE_LEASE;
 
-impl Home {
+impl LeaderLink {
     /// Says whether there is a connection to home.
     pub fn link(&self, linked: bool) {
         self.linked.store(linked, Ordering::Relaxed);
@@ -136,13 +136,13 @@ impl Home {
 }
 
 impl Share {
-    fn new(bucket: &Bucket, name: LimitName, home: Arc<Home>, alone: Arc<LimitSet>) -> Self {
+    fn new(bucket: &Bucket, name: LimitName, leader: Arc<LeaderLink>, alone: Arc<LimitSet>) -> Self {
         let kind = name.shared();
         let new = || AtomicU64::new(0);
         Self {
             name,
             kind,
-            home,
+            leader,
             amount: new(),
             until: new(),
             floor: new(),
@@ -209,7 +209,7 @@ impl Share {
             Shared::Budget => self.is_of_period(period_start),
         };
         let amount = if granted { self.at(now) } else { 0 };
-        if !self.home.is_away(now) {
+        if !self.leader.is_away(now) {
             return amount.min(limit.amount);
         }
         match (policy, limit.funding) {
@@ -241,7 +241,7 @@ impl Share {
     /// Whether the `missing` units that caused a refusal may come with home's next answer, so that a request should wait for it.
     pub(crate) fn may_grow(&self, period_start: Micros, missing: u64) -> bool {
         let now = monotonic();
-        if !self.home.linked.load(Ordering::Relaxed) || self.home.is_away(now) {
+        if !self.leader.linked.load(Ordering::Relaxed) || self.leader.is_away(now) {
             return false;
         }
         match self.kind {
@@ -254,7 +254,7 @@ impl Share {
     /// enough that is not granted.
     pub(crate) fn is_unknown(&self, period_start: Micros, missing: u64) -> bool {
         let lacks = || self.is_of_period(period_start) && self.left.load(Ordering::Relaxed) < missing;
-        self.kind == Shared::Budget && (self.home.is_away(monotonic()) || !lacks())
+        self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || !lacks())
     }
 
     fn is_of_period(&self, start: Micros) -> bool {
@@ -265,8 +265,8 @@ impl Share {
     pub(crate) fn ask(self: &Arc<Self>, units: u64) {
         self.asked.fetch_add(units, Ordering::SeqCst);
         if !self.awake.load(Ordering::SeqCst) && !self.awake.swap(true, Ordering::SeqCst) {
-            self.home.woken.lock().push(Arc::clone(self));
-            self.home.need();
+            self.leader.woken.lock().push(Arc::clone(self));
+            self.leader.need();
         }
     }
 
@@ -292,8 +292,8 @@ impl Share {
         self.wanted.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn home(&self) -> &Arc<Home> {
-        &self.home
+    pub(crate) fn leader(&self) -> &Arc<LeaderLink> {
+        &self.leader
     }
 
     fn view(&self, now: Micros) -> ShareView {
@@ -310,7 +310,7 @@ impl Share {
             lease_left: self.until.load(Ordering::Acquire).saturating_sub(now),
             age: (taken > 0).then(|| now.saturating_sub(taken)),
             left: self.left.load(Ordering::Relaxed),
-            away: self.home.is_away(now),
+            away: self.leader.is_away(now),
         }
     }
 
@@ -333,7 +333,7 @@ impl Shares {
                 Arc::clone(share)
             }
             None => {
-                let share = Arc::new(Share::new(bucket, name, Arc::clone(&self.home), Arc::new(alone())));
+                let share = Arc::new(Share::new(bucket, name, Arc::clone(&self.leader), Arc::new(alone())));
                 by_key.insert(bucket.key.clone(), Arc::clone(&share));
                 share
             }
@@ -351,8 +351,8 @@ impl Shares {
     }
 
     /// What is known of home.
-    pub fn home(&self) -> &Arc<Home> {
-        &self.home
+    pub fn leader(&self) -> &Arc<LeaderLink> {
+        &self.leader
     }
 
     /// Every share.

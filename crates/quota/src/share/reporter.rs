@@ -80,7 +80,7 @@ impl ShareReporter {
             self.swept = now;
             self.shares.sweep();
         }
-        for share in self.shares.home().take_woken() {
+        for share in self.shares.leader().take_woken() {
             self.open(share, wall);
         }
         let over: Vec<String> = self.held.iter().filter(|(_, held)| held.is_over(wall)).map(|(name, _)| name.clone()).collect();
@@ -146,8 +146,8 @@ impl ShareReporter {
             held.share.describe(start, held.holder.sequence(), assign.left, now);
             held.holder.publish(&held.share, now, period_left);
         }
-        self.shares.home().heard(now);
-        self.shares.home().changed.notify_waiters();
+        self.shares.leader().heard(now);
+        self.shares.leader().changed.notify_waiters();
     }
 }
 

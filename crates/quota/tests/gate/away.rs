@@ -174,8 +174,8 @@ async fn a_request_that_was_refused_alone_is_not_asked_again_when_its_share_grow
     use tidegate_quota::{Assign, ShareReporter, Shares, monotonic};
     bench(async |bench| {
         let shares = Arc::new(Shares::default());
-        shares.home().link(true);
-        shares.home().heard(monotonic());
+        shares.leader().link(true);
+        shares.leader().heard(monotonic());
         let regions: [Arc<str>; 2] = ["eu".into(), "us".into()];
         let declared = Limit { global: true, ..Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000) };
         let subject = Subject { organisation: "acme".into(), workspace: None, key: "k".into() };

@@ -10,7 +10,7 @@ use ulid::Ulid;
 
 /// What a store should answer.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ExpectedDecision {
     Allowed(Vec<(u64, i64)>),
     Refused { dimension: &'static str, status: u16, retry_after: Option<u64>, too_big: bool },
 }
@@ -59,7 +59,7 @@ impl Reference {
         least: &Usage,
         slice: Option<(Usage, u32, u32)>,
         lifetime: Duration,
-    ) -> Answer {
+    ) -> ExpectedDecision {
         let now = i128::from(now);
         let left: Vec<i128> = rows.iter().map(|&row| self.left(row, now)).collect();
         if let Some((until, held)) = self.reservations.get(&id)
@@ -75,7 +75,7 @@ impl Reference {
                 None => Vec::new(),
             };
             let entries = rows.iter().zip(&left).enumerate();
-            return Answer::Allowed(
+            return ExpectedDecision::Allowed(
                 entries.map(|(at, (&row, &left))| (held.get(at).copied().unwrap_or(0) as u64, self.amount(row, left))).collect(),
             );
         }
@@ -94,7 +94,7 @@ impl Reference {
         }
         if let Some((row, wait, too_big)) = worst {
             let dimension = self.limits[row].dimension;
-            return Answer::Refused {
+            return ExpectedDecision::Refused {
                 dimension: dimension.as_str(),
                 status: if dimension.is_spend() { 402 } else { 429 },
                 retry_after: (wait < i128::MAX && !too_big).then_some(wait as u64),
@@ -123,7 +123,7 @@ impl Reference {
             entries.push((cost as u64, self.amount(row, left - cost)));
         }
         self.reservations.insert(id, (now + lifetime.as_micros() as i128, Some(held)));
-        Answer::Allowed(entries)
+        ExpectedDecision::Allowed(entries)
     }
 
     pub fn settle(&mut self, now: u64, settlement: &Settlement, rows: &[usize]) -> &'static str {

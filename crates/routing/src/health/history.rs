@@ -3,7 +3,7 @@
 //! Its size is bounded, and it is allocated only when an endpoint sees its first request: about 6 KiB then. Windows move in whole slots, so "five
 //! minutes" means the last four to five.
 
-use super::observed::{Answers, UptimeWindow};
+use super::observed::{ResponseCounts, UptimeWindow};
 use super::ring::{Reset, Ring};
 use super::sketch::{Percentiles, Sketch, Sum};
 use crate::{Settings, Timestamp};
@@ -15,7 +15,7 @@ pub(crate) struct History {
     day: Ring<Tally, 24>,
     month: Ring<Tally, 30>,
     /// All attempts since the beginning; wraps around.
-    total: Answers,
+    total: ResponseCounts,
     /// Answers whose tool calls were judged; those with valid calls count as successes. The length of a slot is a setting.
     tools: Ring<Tally, TOOL_SLOTS>,
 }
@@ -50,7 +50,7 @@ impl History {
     }
 
     /// All attempts that were counted. The counts wrap around.
-    pub(crate) fn total(&self) -> Answers {
+    pub(crate) fn total(&self) -> ResponseCounts {
         self.total
     }
 

@@ -4,14 +4,14 @@
 //! the share of successful requests stays near 100 %. The region's control nodes observe; an edge that has no control nodes observes for itself,
 //! with the same function.
 
-mod answers;
 mod observer;
+mod responses;
 mod time;
 
 use serde::{Deserialize, Serialize};
 
-pub use answers::{Answers, RecentAnswers};
 pub use observer::{Judge, Observer};
+pub use responses::{RecentResponses, ResponseCounts};
 pub use time::{StateTimes, UpTime, UptimeHistory, UptimeWindow};
 
 use super::verdict::RegionVerdict;
@@ -84,7 +84,7 @@ pub struct Observations {
     /// How many of these edges have a breaker that is not closed.
     pub open_breakers: u32,
     /// Its last answers.
-    pub answers: Answers,
+    pub answers: ResponseCounts,
     /// Failures since the last success at any edge.
     pub failures_in_a_row: u32,
     /// Whether its host answered a probe after the last of these failures; `None` without a probe.
@@ -95,7 +95,7 @@ impl Observations {
     /// Decides which state the endpoint is in. Nothing else decides that.
     #[must_use]
     pub fn state(&self) -> ObservedState {
-        let Answers { ok, failed } = self.answers;
+        let ResponseCounts { ok, failed } = self.answers;
         let (all, failed_share) = (ok.saturating_add(failed), self.answers.failed_share());
         let every_breaker_is_open = self.edges > 0 && self.open_breakers >= self.edges;
         let nearly_all_fail = self.failures_in_a_row >= LEAST_IN_A_ROW || (all >= LEAST_IN_A_ROW && failed_share >= DOWN_SHARE);

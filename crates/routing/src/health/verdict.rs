@@ -8,8 +8,8 @@
 mod course;
 mod elsewhere;
 
-pub use course::{Course, CourseSays, Probes};
-pub use elsewhere::{Elsewhere, RegionSays, elsewhere};
+pub use course::{Course, CourseReport, Probes};
+pub use elsewhere::{Elsewhere, RegionReport, elsewhere};
 
 use std::time::Duration;
 

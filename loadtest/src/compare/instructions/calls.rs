@@ -93,10 +93,10 @@ impl Strace {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(messages);
         let child = command.spawn().context("start strace")?;
         let mut strace = Self { child, trace: trace.to_owned(), summary };
-        let patience = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(10);
         while !strace.said().contains("attached") {
             interrupt::check()?;
-            if strace.child.try_wait().context("look at strace")?.is_some() || Instant::now() > patience {
+            if strace.child.try_wait().context("look at strace")?.is_some() || Instant::now() > deadline {
                 bail!("strace cannot attach: {}", strace.said().trim());
             }
             std::thread::sleep(Duration::from_millis(5));

@@ -13,7 +13,7 @@ use serde_json::json;
 use tidegate_ledger::{Filter, Money};
 
 use super::{Reading, value_answer};
-use crate::declared::auth::Caller;
+use crate::active_config::auth::Caller;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate;
@@ -45,7 +45,7 @@ async fn credits(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, E
         Some(organisation) => Filter { organisation: Some(organisation.to_string()), ..Filter::default() },
         None => of_key(caller),
     };
-    let used = reading.shared.sums.total(caller, &filter).await?;
+    let used = reading.shared.totals.total(caller, &filter).await?;
     let bought = Money::from_picodollars(i128::from(caller.account().credits.unwrap_or_default()) * 1_000_000);
     Ok(value_answer(&json!({ "data": { "total_credits": bought, "total_usage": used.charged } })))
 }

@@ -5,7 +5,7 @@ use tidegate_ledger::{PriceTable, Rate};
 use tidegate_routing::{BreakerState, EndpointIndex, ModelIndex, ObservedState, ParameterSet, Percentiles, Tier};
 
 use super::{Reading, value_answer};
-use crate::declared::state::{ModelFacts, RoutingState};
+use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::error::EdgeError;
 use crate::health::region_health::{Figures, RegionSummary, Spread};
 use crate::net::reply::Reply;
@@ -16,7 +16,7 @@ pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let Some(index) = reading.state.snapshot.model(&slug) else {
         return Err(EdgeError::UnknownModel { model: slug, similar: Vec::new() });
     };
-    let mut data = super::catalogue::describe(reading.state, index, reading.state.model(index));
+    let mut data = super::catalog::describe(reading.state, index, reading.state.model(index));
     data["endpoints"] = described(reading, reading.state.snapshot.endpoints_of(index).iter());
     Ok(value_answer(&json!({ "data": data })).public())
 }
@@ -55,7 +55,7 @@ fn describe(reading: &Reading<'_>, index: EndpointIndex, authenticated: bool) ->
         "max_completion_tokens": endpoint.max_output,
         "max_prompt_tokens": null,
         "pricing": pricing(&target.prices),
-        "supported_parameters": super::catalogue::published(endpoint.parameters),
+        "supported_parameters": super::catalog::published(endpoint.parameters),
         "supports_implicit_caching": target.implicit_caching,
         "supports_voice_cloning": false,
         "supports_diarization": false,

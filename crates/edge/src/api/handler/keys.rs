@@ -17,8 +17,8 @@ use tidegate_routing::Timestamp;
 
 use super::account::key::Used;
 use super::{Query, value_answer};
+use crate::active_config::auth::{AuthFailure, key_of};
 use crate::config::Limits;
-use crate::declared::auth::{AuthFailure, key_of};
 use crate::error::EdgeError;
 use crate::net::coding::Coding;
 use crate::net::reply::Reply;
@@ -106,7 +106,7 @@ async fn complete(key: &mut Map<String, Value>, shared: &Shared) -> Result<(), E
         None => Used::default(),
         Some(caller) => {
             caller.resolve(&shared.state.load().owners);
-            Used::read(&shared.sums, &caller, shared.clock.unix_millis()).await?
+            Used::read(&shared.totals, &caller, shared.clock.unix_millis()).await?
         }
     };
     let spent = match key.get("limit_reset").and_then(Value::as_str) {

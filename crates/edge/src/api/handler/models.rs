@@ -5,8 +5,8 @@ use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModelIndex, ParameterSet};
 use tidegate_wire::Api;
 
-use super::{Reading, catalogue, value_answer};
-use crate::declared::state::ModelFacts;
+use super::{Reading, catalog, value_answer};
+use crate::active_config::state::ModelFacts;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::intent::similar;
@@ -19,7 +19,7 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let answer = match reading.api {
         Api::Gemini => googles_list(reading)?,
         Api::Messages => anthropics_list(reading)?,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank => return catalogue::models(reading),
+        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank => return catalog::models(reading),
     };
     Ok(value_answer(&answer).public())
 }
@@ -29,7 +29,7 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let show = match reading.api {
         Api::Gemini => googles,
         Api::Messages => anthropics,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank => return catalogue::model(reading),
+        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank => return catalog::model(reading),
     };
     let (state, slug) = (reading.state, reading.model_name());
     let Some(index) = state.named(&slug) else {
@@ -40,7 +40,7 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 
 /// The models that can be called; the catalogue also has retired ones.
 fn served<'a>(reading: &Reading<'a>) -> Vec<Shown<'a>> {
-    catalogue::admitted(reading).into_iter().filter(|(_, model)| !model.is_retired).collect()
+    catalog::admitted(reading).into_iter().filter(|(_, model)| !model.is_retired).collect()
 }
 
 fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {

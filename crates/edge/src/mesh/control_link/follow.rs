@@ -31,8 +31,8 @@ use super::nodes::Nodes;
 use super::replica::{Divergence, Replica};
 use super::stream::{self, OpenError, Stream};
 use super::trial::{Refusal, Stage};
+use crate::active_config::state::RoutingState;
 use crate::config::ControlLinkConfig;
-use crate::declared::state::RoutingState;
 use crate::mesh::region::HealthLink;
 use crate::shared::Shared;
 use crate::worker::Workers;
@@ -161,7 +161,7 @@ impl Link {
             store,
         };
         link.ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        link.shared().troubles.control_lost.holds(clock.unix_seconds());
+        link.shared().problems.control_lost.holds(clock.unix_seconds());
         link.attached.ready.unmet("no configuration yet: no control node was reached, and none was kept from before");
         link.boot();
         link
@@ -248,7 +248,7 @@ impl Link {
             Ok(stream) => {
                 tracing::info!(address = %stream.endpoint.address, index = self.replica.index(), "following a control node");
                 self.shared().metrics.control_connected.set(1);
-                self.shared().troubles.control_lost.ends();
+                self.shared().problems.control_lost.ends();
                 self.heard_micros = self.shared().clock.micros();
                 self.connected = Instant::now();
                 self.behind_since = None;
@@ -314,7 +314,7 @@ impl Link {
         self.link_shares(false);
         self.shared().management.disconnected();
         self.shared().metrics.control_connected.set(0);
-        self.shared().troubles.control_lost.holds(self.shared().clock.unix_seconds());
+        self.shared().problems.control_lost.holds(self.shared().clock.unix_seconds());
         let (label, wait) = match ended {
             Ended::Lost(reason) => {
                 tracing::warn!(%address, %reason, "lost the control node; everything goes on as it was");

@@ -16,7 +16,7 @@ use tidegate_proto::v1::{Bookmark, Delta, Position, Resource, ResourceId, Revoke
 use tidegate_proto::{Digest, Kind, ResourceMap};
 
 use self::keys::KeySet;
-use crate::declared::auth::{Keys, Policies, ReadPolicy};
+use crate::active_config::auth::{Keys, Policies, ReadPolicy};
 
 /// What an edge holds.
 pub struct Replica {

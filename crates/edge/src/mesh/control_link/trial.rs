@@ -13,8 +13,8 @@ use tidegate_proto::{Kind, ResourceMap};
 use tidegate_routing::{Health, Intent, ModelIndex, Next, Plan, Timestamp};
 
 use super::Compile;
+use crate::active_config::state::RoutingState;
 use crate::config::MeshConfig;
-use crate::declared::state::RoutingState;
 use crate::metrics::Metrics;
 use crate::pipeline::intent::ModelName;
 

@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use tidegate_routing::EndpointIndex;
 use tokio::task::JoinSet;
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
 use crate::shared::Shared;
 

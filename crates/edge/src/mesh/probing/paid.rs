@@ -16,14 +16,14 @@ use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureClass, Inte
 use tidegate_wire::{Api, ReadLimits, Task};
 use tokio::task::JoinSet;
 
+use crate::active_config::auth::Caller;
+use crate::active_config::state::RoutingState;
 use crate::config::QuotaConfig;
 use crate::context::{Live, RequestContext};
-use crate::declared::auth::Caller;
-use crate::declared::state::RoutingState;
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::pipeline::admission::Admitted;
-use crate::pipeline::attempt::{Answer, AttemptInput};
+use crate::pipeline::attempt::{AttemptInput, UpstreamResponse};
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::trace::RequestTrace;
 use crate::pipeline::{self, intent};
@@ -163,7 +163,7 @@ async fn request(
         models: &[model],
         prompt_tokens: needs.prompt_tokens,
         id: &arrived.id,
-        patience: LONGEST,
+        timeout: LONGEST,
     };
     let held = shared.quotas.reserve(&demand).await?;
     let intent = Intent { needs, probed: Some(endpoint), max_attempts: 1, ..Intent::new(model, deadline, fastrand::u64(..)) };
@@ -198,12 +198,12 @@ async fn request(
         captured: None,
     };
     let generation = Generation::begin(Arc::clone(worker), context, plan, Times::of(received, received), admission);
-    let ask = Box::new(AttemptInput { call, user: None, anthropic_beta: None, without_thoughts: AtomicBool::new(false) });
+    let ask = Box::new(AttemptInput { call, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
     let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
         Ok(committed) => {
             let mut generation = committed.generation;
             // No stream was asked for; if one came, dropping it would settle it.
-            if let Answer::Complete(complete) = committed.answer {
+            if let UpstreamResponse::Complete(complete) = committed.answer {
                 let (completion, details) = *complete;
                 generation.end_attempt(AttemptEnd::Success, details);
                 let bill = generation.bill(Ending::Completed, completion.facts());

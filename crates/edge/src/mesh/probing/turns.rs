@@ -16,10 +16,10 @@ impl Turns {
             self.0.remove(&endpoint);
             return false;
         }
-        let at = self.0.entry(endpoint).or_insert(now + PATIENCE);
+        let at = self.0.entry(endpoint).or_insert(now + PROBE_DELAY);
         let is_due = now >= *at;
         if is_due {
-            *at = now + PATIENCE;
+            *at = now + PROBE_DELAY;
         }
         is_due
     }
@@ -36,7 +36,7 @@ impl Turns {
 }
 
 /// How long to wait for a caller's request before probing: half of what a region's token lasts.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PROBE_DELAY: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -54,7 +54,7 @@ mod tests {
 
     /// One request to the endpoint, as a caller's or as the edge's own. False where no request may try it.
     fn ask(snapshot: &Snapshot, health: &Health, probed: Option<EndpointIndex>, works: bool, now: Timestamp) -> bool {
-        let intent = Intent { probed, max_attempts: 1, ..Intent::new(ModelIndex::new(0), now + PATIENCE, now.0) };
+        let intent = Intent { probed, max_attempts: 1, ..Intent::new(ModelIndex::new(0), now + PROBE_DELAY, now.0) };
         let mut plan = Plan::new(snapshot, intent).expect("an endpoint");
         let Next::Attempt(attempt) = plan.next(snapshot, health, now) else { return false };
         let end = if works { AttemptEnd::Success } else { AttemptEnd::Server(500) };

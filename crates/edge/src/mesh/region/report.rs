@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidegate_proto::v1::{CredentialOut, FieldRefusal, HealthReport, ReportCell};
 use tidegate_routing::{EndpointId, EndpointIndex, News, Timestamp};
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 
 /// Reports on their way.
 pub(super) struct Reports {

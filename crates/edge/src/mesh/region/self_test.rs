@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use tidegate_proto::v1::{HealthReport, ReportCell};
 use tidegate_routing::{EndpointId, ProviderIndex, SelfTest, SelfVerdict, Sight, Timestamp};
 
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::health::region_health::RegionHealth;
 
 /// Samples and failures by second and provider.
@@ -44,11 +44,11 @@ impl SelfCheck {
         if self.seconds.back().is_none_or(|(of, _)| *of != second) {
             self.seconds.push_back((second, HashMap::new()));
         }
-        let Some((_, sums)) = self.seconds.back_mut() else { return };
+        let Some((_, totals)) = self.seconds.back_mut() else { return };
         for cell in &report.cells {
             let Some(index) = state.endpoint_in_mesh(EndpointId(cell.endpoint)) else { continue };
             let (samples, failed) = weighed(cell);
-            let sum = sums.entry(state.endpoint(index).provider()).or_default();
+            let sum = totals.entry(state.endpoint(index).provider()).or_default();
             sum.0 += samples;
             sum.1 += failed;
         }
@@ -58,8 +58,8 @@ impl SelfCheck {
     pub(super) fn step(&mut self, region: &RegionHealth, state: &RoutingState, now: Timestamp) -> SelfVerdict {
         let second = now.micros() / 1_000_000;
         let mut own: HashMap<ProviderIndex, Sight> = HashMap::new();
-        for (_, sums) in self.seconds.iter().filter(|(of, _)| of + WINDOW_SECONDS > second) {
-            for (provider, (samples, failed)) in sums {
+        for (_, totals) in self.seconds.iter().filter(|(of, _)| of + WINDOW_SECONDS > second) {
+            for (provider, (samples, failed)) in totals {
                 let sight = own.entry(*provider).or_default();
                 sight.samples += samples;
                 sight.failed += failed;

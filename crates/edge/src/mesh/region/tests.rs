@@ -6,7 +6,7 @@ use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, Intent, Next, Obse
 use tidegate_runtime::ops::Readiness;
 
 use super::*;
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::health::region_health::RegionHealth;
 use crate::metrics::Metrics;
 

@@ -12,7 +12,7 @@ pub(crate) struct ShareGauges {
     shares: Weak<Shares>,
     limits: IntGaugeVec,
     oldest: GaugeVec,
-    home: GaugeVec,
+    leader: GaugeVec,
 }
 
 impl ShareGauges {
@@ -27,7 +27,7 @@ impl ShareGauges {
                 Opts::new("tidegate_quota_share_age_seconds", "Age of the oldest assignment whose lease lasts, by kind."),
                 &["kind"],
             )?,
-            home: GaugeVec::new(
+            leader: GaugeVec::new(
                 Opts::new(
                     "tidegate_quota_home_age_seconds",
                     "Seconds since the control plane answered about shared limits; no value before.",
@@ -40,7 +40,7 @@ impl ShareGauges {
 
 impl Collector for ShareGauges {
     fn desc(&self) -> Vec<&Desc> {
-        [self.limits.desc(), self.oldest.desc(), self.home.desc()].concat()
+        [self.limits.desc(), self.oldest.desc(), self.leader.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -60,9 +60,9 @@ impl Collector for ShareGauges {
             self.oldest.with_label_values(&[word]).set(oldest as f64 / 1e6);
         }
         let mut families = [self.limits.collect(), self.oldest.collect()].concat();
-        if let Some(age) = shares.home().age(tidegate_quota::monotonic()) {
-            self.home.with_label_values::<&str>(&[]).set(age as f64 / 1e6);
-            families.extend(self.home.collect());
+        if let Some(age) = shares.leader().age(tidegate_quota::monotonic()) {
+            self.leader.with_label_values::<&str>(&[]).set(age as f64 / 1e6);
+            families.extend(self.leader.collect());
         }
         families
     }

@@ -48,7 +48,7 @@ fn shown(shared: &Shared, key: &str) -> Option<Value> {
         "edges": edges,
         "store_answers": gate.is_store_up(),
         "regions": state.owners.regions().iter().map(|region| &**region).collect::<Vec<_>>(),
-        "home_age_seconds": shares.home().age(tidegate_quota::monotonic()).map(seconds),
+        "home_age_seconds": shares.leader().age(tidegate_quota::monotonic()).map(seconds),
         "limits": limits,
     }))
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use smallvec::SmallVec;
 use thiserror::Error;
-use tidegate_http::{AnswerHead, Framing, ReadAnswer, read_answer};
+use tidegate_http::{Framing, ReadResponse, ResponseHead, read_response};
 
 use crate::net::scratch;
 pub(super) use socket::Socket;
@@ -50,7 +50,7 @@ pub(super) struct Message {
 
 /// A request that got no answer.
 #[derive(Debug)]
-pub(super) struct Unanswered {
+pub(super) struct NoResponse {
     pub(super) error: Broken,
     /// A part of an answer had come.
     pub(super) heard: bool,
@@ -108,7 +108,7 @@ impl Connection {
     }
 
     /// Sends a request and waits for the head of the answer. Dropping the future closes the connection.
-    pub(super) async fn send(mut self, message: Message) -> Result<(AnswerHead, Body), Unanswered> {
+    pub(super) async fn send(mut self, message: Message) -> Result<(ResponseHead, Body), NoResponse> {
         let mut unsent = Some(message);
         let mut broken = None;
         let mut begun = Vec::new();
@@ -128,7 +128,7 @@ impl Connection {
         })
         .await;
         match outcome {
-            Ok((ReadAnswer { head, framing, keep_alive, .. }, first)) => {
+            Ok((ReadResponse { head, framing, keep_alive, .. }, first)) => {
                 let keep_alive = keep_alive && broken.is_none();
                 Ok((head, Body { connection: self, framing, first, keep_alive, delays_acks: false, unsent: unsent.map(Box::new) }))
             }
@@ -138,7 +138,7 @@ impl Connection {
                     (Broken::Closed, Some(broken)) => Broken::Io(broken),
                     (error, _) => error,
                 };
-                Err(Unanswered { error, heard })
+                Err(NoResponse { error, heard })
             }
         }
     }
@@ -146,7 +146,7 @@ impl Connection {
 
 /// Reads up to the end of a head that is not an interim one; returns it with the payload that came behind it. `begun` holds the beginning of a
 /// head that did not come in one read.
-fn read_head(socket: &mut Socket, context: &mut Context<'_>, begun: &mut Vec<u8>) -> Poll<Result<(ReadAnswer, Bytes), Broken>> {
+fn read_head(socket: &mut Socket, context: &mut Context<'_>, begun: &mut Vec<u8>) -> Poll<Result<(ReadResponse, Bytes), Broken>> {
     loop {
         let found = scratch::with(|scratch| {
             let read = match std::task::ready!(socket.poll_read(context, scratch)) {
@@ -174,9 +174,9 @@ fn read_head(socket: &mut Socket, context: &mut Context<'_>, begun: &mut Vec<u8>
 }
 
 /// The first head that is not an interim one, and the payload behind it; `None` while it is not complete.
-fn understand(bytes: &mut [u8]) -> Result<Option<(ReadAnswer, Bytes)>, Broken> {
+fn understand(bytes: &mut [u8]) -> Result<Option<(ReadResponse, Bytes)>, Broken> {
     let mut rest = bytes;
-    while let Some(mut answer) = read_answer(rest).map_err(Broken::Malformed)? {
+    while let Some(mut answer) = read_response(rest).map_err(Broken::Malformed)? {
         rest = &mut rest[answer.length..];
         let status = answer.head.status;
         if status == StatusCode::SWITCHING_PROTOCOLS {

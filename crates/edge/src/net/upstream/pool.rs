@@ -8,12 +8,12 @@ use http::Response;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use thiserror::Error;
-use tidegate_http::{AnswerHead, Fields};
+use tidegate_http::{Fields, ResponseHead};
 use tidegate_runtime::Tasks;
 
 use super::body::ResponseBody;
 use super::connect::{ConnectError, Connected, connect};
-use super::http1::{self, Broken, Unanswered};
+use super::http1::{self, Broken, NoResponse};
 use super::http2;
 use super::origin::Origin;
 use super::outgoing::Outgoing;
@@ -75,12 +75,16 @@ impl Pool {
     }
 
     /// Sends a request and waits for the response head. Dropping the future closes the connection it used.
-    pub(crate) async fn send(self: &Arc<Self>, origin: &Arc<Origin>, outgoing: &Outgoing) -> Result<(AnswerHead, ResponseBody), SendError> {
+    pub(crate) async fn send(
+        self: &Arc<Self>,
+        origin: &Arc<Origin>,
+        outgoing: &Outgoing,
+    ) -> Result<(ResponseHead, ResponseBody), SendError> {
         loop {
             match self.take(origin) {
                 // Boxed: its state is larger than that of HTTP/1.1, and every request's future would carry it.
                 Some(Taken::Http2(mut stream)) => match Box::pin(stream.send(outgoing.http2(origin))).await {
-                    Ok(answer) => return Ok(http2_answer(answer, stream)),
+                    Ok(answer) => return Ok(http2_response(answer, stream)),
                     // The provider has retired this connection, which is closed now and is not taken again. Nothing was sent.
                     Err(error) if error.message().is_some() => {}
                     Err(error) => return Err(Broken::from(error.into_error()).into()),
@@ -88,11 +92,11 @@ impl Pool {
                 Some(Taken::Http1(connection)) => {
                     let sent = Instant::now();
                     match connection.send(outgoing.http1(origin)).await {
-                        Ok(answer) => return Ok(self.at_home(origin, answer)),
+                        Ok(answer) => return Ok(self.http1_response(origin, answer)),
                         // The provider closed the connection while it was idle or while we wrote. That says nothing about the provider: one retry
                         // on a fresh connection.
-                        Err(Unanswered { heard: false, .. }) if sent.elapsed() < STALE_WITHIN => break,
-                        Err(Unanswered { error, .. }) => return Err(error.into()),
+                        Err(NoResponse { heard: false, .. }) if sent.elapsed() < STALE_WITHIN => break,
+                        Err(NoResponse { error, .. }) => return Err(error.into()),
                     }
                 }
                 None => break,
@@ -101,15 +105,15 @@ impl Pool {
         // Boxed: connecting is rare and its state is large, and every request's future would carry it.
         match Box::pin(connect(origin, &self.tasks)).await? {
             Connected::Http1(connection) => match connection.send(outgoing.http1(origin)).await {
-                Ok(answer) => Ok(self.at_home(origin, answer)),
-                Err(Unanswered { error, .. }) => Err(error.into()),
+                Ok(answer) => Ok(self.http1_response(origin, answer)),
+                Err(NoResponse { error, .. }) => Err(error.into()),
             },
             Connected::Http2(connection) => {
                 let mut stream = connection.stream();
                 let multiplexed = Multiplexed { connection, used: Instant::now(), origin: Arc::clone(origin) };
                 self.origins.lock().entry(origin.id).or_default().http2.push(multiplexed);
                 let answer = Box::pin(stream.send(outgoing.http2(origin))).await.map_err(|error| Broken::from(error.into_error()))?;
-                Ok(http2_answer(answer, stream))
+                Ok(http2_response(answer, stream))
             }
         }
     }
@@ -142,7 +146,7 @@ impl Pool {
         self.origins.lock().values().map(idle).sum()
     }
 
-    fn at_home(self: &Arc<Self>, origin: &Arc<Origin>, (head, body): (AnswerHead, http1::Body)) -> (AnswerHead, ResponseBody) {
+    fn http1_response(self: &Arc<Self>, origin: &Arc<Origin>, (head, body): (ResponseHead, http1::Body)) -> (ResponseHead, ResponseBody) {
         (head, ResponseBody::http1(body, PoolReturn { pool: Arc::clone(self), origin: Arc::clone(origin) }))
     }
 
@@ -167,10 +171,10 @@ enum Taken {
     Http2(http2::Stream),
 }
 
-fn http2_answer(answer: Response<Incoming>, stream: http2::Stream) -> (AnswerHead, ResponseBody) {
+fn http2_response(answer: Response<Incoming>, stream: http2::Stream) -> (ResponseHead, ResponseBody) {
     let (parts, body) = answer.into_parts();
     let fields = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-    (AnswerHead { status: parts.status, fields: Box::new(Fields::of(fields)) }, ResponseBody::http2(body, stream))
+    (ResponseHead { status: parts.status, fields: Box::new(Fields::of(fields)) }, ResponseBody::http2(body, stream))
 }
 
 impl PoolReturn {

@@ -8,7 +8,7 @@ use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::Change;
 
 use super::Generation;
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::health::failure::AttemptDetails;
 use crate::pipeline::trace;
 use crate::records::finished::AttemptNote;

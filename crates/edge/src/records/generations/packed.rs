@@ -9,7 +9,7 @@ use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_routing::{Decision, Timestamp};
 
 use super::ID_LENGTH;
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 use crate::records::finished::Finished;
 
 /// Its record as the journal has it, and its decision.

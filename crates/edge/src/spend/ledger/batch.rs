@@ -15,7 +15,7 @@ use std::thread::Thread;
 use parking_lot::Mutex;
 use tidegate_journal::entry::{self, Record};
 use tidegate_journal::frame;
-use tidegate_ledger::{Ending, FreshSums};
+use tidegate_ledger::{Ending, RecentTotals};
 use tidegate_proto::v1::Holding;
 
 use super::reservation::reservation_bytes;
@@ -60,7 +60,7 @@ pub(super) struct Batch {
     /// Number of records by [`Ending::ALL`].
     pub(super) endings: [u64; Ending::ALL.len()],
     /// The sums of these records.
-    pub(super) sums: FreshSums,
+    pub(super) totals: RecentTotals,
     /// Pending settlements, to be settled once the records are written.
     pub(super) owed: Vec<PendingSettlement>,
     /// Beginnings that the writer does not need any more.
@@ -188,7 +188,7 @@ impl Batches {
                 batch.unsettled.push(end - length..end);
             }
             batch.endings[record.addend.ending as usize] += 1;
-            batch.sums.add(record.addend);
+            batch.totals.add(record.addend);
             batch.owed.extend(owed.iter_mut().filter_map(Option::take));
         }
         if !(has_room && self.journalled) {

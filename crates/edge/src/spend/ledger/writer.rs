@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prost::Message;
+use tidegate_journal::checkpoint::{self, Requests};
 use tidegate_journal::disk::Disk;
 use tidegate_journal::entry::{self, Beginning};
 use tidegate_journal::frame;
@@ -15,8 +16,7 @@ use tidegate_journal::metrics::{Dropped, LedgerMetrics};
 use tidegate_journal::progress::Progress;
 use tidegate_journal::recover::{self, Recovered};
 use tidegate_journal::segment::{Directory, Position};
-use tidegate_journal::sums::{self, Requests};
-use tidegate_ledger::{Ending, RunningSums};
+use tidegate_ledger::{Ending, RunningTotals};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun as BegunEntry, Delivered as DeliveredEntry, GenerationRecord, JournalEntry};
 use tidegate_quota::{Gate, Settlement};
@@ -37,7 +37,7 @@ pub(super) struct Writer {
     batches: Arc<Batches>,
     /// The empty batch that each thread gets in exchange for its own.
     empty: [Batch; LANES],
-    running: Arc<Mutex<RunningSums>>,
+    running: Arc<Mutex<RunningTotals>>,
     metrics: LedgerMetrics,
     gate: Arc<Gate>,
     progress: Arc<Progress>,
@@ -72,7 +72,7 @@ impl Open {
 
 /// What becomes of the notes, for the rest of the edge to read.
 pub(super) struct Results {
-    pub(super) running: Arc<Mutex<RunningSums>>,
+    pub(super) running: Arc<Mutex<RunningTotals>>,
     pub(super) progress: Arc<Progress>,
 }
 
@@ -162,7 +162,7 @@ impl Writer {
             }
         }
         self.changed = true;
-        self.write_sums();
+        self.write_checkpoint();
         Ok(ended)
     }
 
@@ -173,7 +173,7 @@ impl Writer {
         let mut idle = 0;
         while !self.batches.is_stopping() {
             if idle >= IDLE_ROUNDS && self.batches.fall_asleep() {
-                std::thread::park_timeout(self.patience());
+                std::thread::park_timeout(self.park_duration());
             }
             // When the disk takes nothing, the rest waits where it is.
             let took = self.buffer.len() > self.config.waiting_bytes || self.fetch();
@@ -187,7 +187,7 @@ impl Writer {
     }
 
     /// How long to sleep when requests leave nothing: until the next checkpoint or sync is due.
-    fn patience(&self) -> Duration {
+    fn park_duration(&self) -> Duration {
         let has_work = !self.open.is_empty() || !self.buffer.is_empty();
         let checkpoint = has_work.then(|| self.config.checkpoint.saturating_sub(self.checked.elapsed()));
         let sync = self.disk.as_ref().and_then(|disk| disk.until_sync(&self.config.journal));
@@ -228,7 +228,7 @@ impl Writer {
         if records > 0 {
             self.changed = true;
             // Added at once: records that waited for the end of their group would be most of the memory that this thread reads.
-            self.running.lock().take(&mut batch.sums);
+            self.running.lock().take(&mut batch.totals);
             for (ending, count) in Ending::ALL.iter().zip(std::mem::take(&mut batch.endings)) {
                 if count > 0 {
                     self.metrics.records.with_label_values(&[ending.as_str()]).inc_by(count);
@@ -290,8 +290,8 @@ impl Writer {
         if self.buffer.is_empty() {
             self.metrics.noted.set(i64::try_from(self.noted).unwrap_or(i64::MAX));
         }
-        if self.changed && self.summed.elapsed() >= SUMS_EVERY {
-            self.write_sums();
+        if self.changed && self.summed.elapsed() >= CHECKPOINT_EVERY {
+            self.write_checkpoint();
         }
     }
 
@@ -349,7 +349,7 @@ impl Writer {
     }
 
     /// Hands the sums over to be written, when everything that they count is written.
-    fn write_sums(&mut self) {
+    fn write_checkpoint(&mut self) {
         self.summed = Instant::now();
         let now_ms = self.clock.unix_millis();
         let Some(disk) = &mut self.disk else {
@@ -372,9 +372,9 @@ impl Writer {
             let mut running = self.running.lock();
             let rollups = running.rollups();
             rollups.expire(self.config.retention, now_ms);
-            sums::encode(rollups, requests, disk.position(), now_ms)
+            checkpoint::encode(rollups, requests, disk.position(), now_ms)
         };
-        if disk.write_sums(bytes) {
+        if disk.write_checkpoint(bytes) {
             self.changed = false;
         }
         disk.remove_old(&self.config.journal);
@@ -390,7 +390,7 @@ impl Writer {
             self.metrics.dropped(Dropped::Shutdown, self.buffered);
         }
         self.settle_all();
-        self.write_sums();
+        self.write_checkpoint();
         if let Some(disk) = self.disk {
             disk.close();
         }
@@ -480,7 +480,7 @@ const SETTLE_ANYWAY: Duration = Duration::from_secs(1);
 /// the reservation, which then expires as consumed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(60);
 /// How often the sums are written. A start reads at most this much time of the journal again.
-const SUMS_EVERY: Duration = Duration::from_secs(10);
+const CHECKPOINT_EVERY: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use tidegate_quota::{ForModel, LimitSet, ReserveRequest};
 use ulid::Ulid;
 
-use super::{Answer, Demand, Estimate, Quotas, RESERVATION_GRACE, Refused, ReservationGuard, request_id};
-use crate::declared::auth::Caller;
+use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Refused, ReservationGuard, request_id};
+use crate::active_config::auth::Caller;
 
 /// What each attempt needs for its reservation, when the caller of the request has such limits.
 pub(crate) struct ByAttempt {
@@ -25,7 +25,7 @@ pub(crate) struct ByAttempt {
 
 impl ByAttempt {
     pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
-        let lifetime = demand.patience + RESERVATION_GRACE;
+        let lifetime = demand.timeout + RESERVATION_GRACE;
         let (limits, id) = (Arc::clone(limits), request_id(demand.id));
         Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id, lifetime })
     }
@@ -51,10 +51,10 @@ impl Quotas {
             return Ok(Some(held));
         }
         let (limits, lifetime) = (&of.limits, of.lifetime);
-        let usual = of.estimate.usage(Answer::Usual);
+        let usual = of.estimate.usage(OutputLength::Usual);
         let request = ReserveRequest { id: id_of(of.id, number, false), limits, selection, estimate: usual, lifetime };
         let mut held = self.decide(&request, caller).await?;
-        let longest = of.estimate.usage(Answer::Longest);
+        let longest = of.estimate.usage(OutputLength::Longest);
         if held.runs_low() && longest != usual {
             // As for the request itself: near the end of a budget, the most that the answer can cost is reserved.
             held.give_back();

@@ -8,12 +8,12 @@ use tidegate_ledger::{Fee, Money};
 use tidegate_quota::Usage;
 
 use super::Demand;
-use crate::declared::ceiling::Ceiling;
+use crate::active_config::ceiling::Ceiling;
 use crate::spend::ledger::micro_dollars;
 
 /// For how long an answer to reserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum OutputLength {
     /// What is usual for this key.
     Usual,
     /// The longest that is possible: near the end of a budget, so that it cannot be overspent.
@@ -53,10 +53,10 @@ impl Estimate {
     }
 
     /// What to reserve.
-    pub(crate) fn usage(&self, answer: Answer) -> Usage {
-        let output_tokens = match answer {
-            Answer::Usual => self.usual,
-            Answer::Longest => self.longest,
+    pub(crate) fn usage(&self, length: OutputLength) -> Usage {
+        let output_tokens = match length {
+            OutputLength::Usual => self.usual,
+            OutputLength::Longest => self.longest,
         };
         let price = |rate: u64, units: u64| i128::from(rate) * i128::from(units);
         let cost = price(self.ceiling.prompt, self.prompt_tokens)
@@ -72,7 +72,7 @@ impl Estimate {
     }
 }
 
-/// Most answer tokens that [`Answer::Usual`] reserves.
+/// Most answer tokens that [`OutputLength::Usual`] reserves.
 const MOST_USUAL: u32 = 4_096;
 /// Longest answer where neither request nor endpoint says: beyond what models give in one answer without being asked to.
 const LONGEST_UNKNOWN: u32 = 16_384;
@@ -120,7 +120,7 @@ mod tests {
                 searches: 1,
             };
             let charged = estimate.fee.on(&prices.charge(&used, hhmm), false).charged;
-            prop_assert!(estimate.usage(Answer::Usual).micro_dollars >= micro_dollars(charged));
+            prop_assert!(estimate.usage(OutputLength::Usual).micro_dollars >= micro_dollars(charged));
         }
     }
 }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use tidegate_journal::region::{RegionLedger, owner_of};
 use tidegate_journal::segment::Directory;
-use tidegate_ledger::{Filter, Period as SumPeriod, Retention, Rollups, Row, RunningSums};
+use tidegate_ledger::{Filter, Period as SumPeriod, Retention, Rollups, Row, RunningTotals};
 use tidegate_quota::{
     Bucket, Limit, MemoryStore, Meter, Period, QuotaStore, RedisOptions, RedisStore, Scope, SpentEntry, StoreError, SystemClock, Window,
 };
 
+use crate::active_config::auth::{Account, Caller, Keys};
+use crate::active_config::state::RoutingState;
 use crate::config::{QuotaConfig, StoreConfig};
-use crate::declared::auth::{Account, Caller, Keys};
-use crate::declared::state::RoutingState;
 use crate::spend::ledger::micro_dollars;
 
 /// Opens the store; true when it outlives this process. A store in memory keeps its rates in the directory of the ledger, which only one process
@@ -35,7 +35,7 @@ const RATES: &str = "rates";
 /// Where to read what was spent.
 pub(crate) struct Spent<'a> {
     /// By this edge.
-    pub(crate) own: &'a parking_lot::Mutex<RunningSums>,
+    pub(crate) own: &'a parking_lot::Mutex<RunningTotals>,
     /// By every edge of the region, where there is such a ledger.
     pub(crate) region: Option<&'a RegionLedger>,
     /// How far back the region's sums go.
@@ -201,8 +201,8 @@ impl<'a> Counted<'a> {
 
     /// Micro-dollars, or requests.
     fn sum<'r>(&self, rows: impl Iterator<Item = &'r Row>) -> u64 {
-        let sums = Row::sum(rows.filter(|row| self.wants(row)));
-        if self.free.is_some() { sums.requests } else { micro_dollars(sums.charged) }
+        let totals = Row::sum(rows.filter(|row| self.wants(row)));
+        if self.free.is_some() { totals.requests } else { micro_dollars(totals.charged) }
     }
 
     fn wants(&self, row: &Row) -> bool {

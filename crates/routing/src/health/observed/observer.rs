@@ -1,6 +1,6 @@
 //! What one edge observes of one endpoint: its state, and how long it has lasted.
 
-use super::{Answers, Observations, ObservedState, RecentAnswers, StateTimes, UpTime, UptimeHistory, UptimeWindow};
+use super::{Observations, ObservedState, RecentResponses, ResponseCounts, StateTimes, UpTime, UptimeHistory, UptimeWindow};
 use crate::health::{BreakerState, Health, RegionVerdict};
 use crate::{EndpointIndex, Timestamp};
 
@@ -8,8 +8,8 @@ use crate::{EndpointIndex, Timestamp};
 /// found.
 #[derive(Debug, Default)]
 pub struct Observer {
-    counted: Answers,
-    recent: RecentAnswers,
+    counted: ResponseCounts,
+    recent: RecentResponses,
     host_answers: Option<bool>,
     times: StateTimes,
     /// Allocated as soon as something is known.
@@ -30,7 +30,7 @@ impl Observer {
     pub fn look(&mut self, health: &Health, endpoint: EndpointIndex, drained: bool, judge: Judge, now: Timestamp) {
         let total = health.answers(endpoint);
         let new = total.since(std::mem::replace(&mut self.counted, total));
-        if new != Answers::default() {
+        if new != ResponseCounts::default() {
             self.host_answers = None;
         }
         self.recent.add(new, now);

@@ -3,8 +3,8 @@ use std::time::Duration;
 use super::*;
 use crate::Timestamp;
 
-fn answers(ok: u32, failed: u32) -> Answers {
-    Answers { ok, failed }
+fn answers(ok: u32, failed: u32) -> ResponseCounts {
+    ResponseCounts { ok, failed }
 }
 
 fn second(second: u64) -> Timestamp {
@@ -46,7 +46,7 @@ fn each_state_has_its_reason() {
 
 #[test]
 fn only_the_newest_answers_speak_and_no_old_ones() {
-    let mut recent = RecentAnswers::default();
+    let mut recent = RecentResponses::default();
     recent.add(answers(0, 15), second(10));
     recent.add(answers(3, 0), second(30));
     assert_eq!(recent.last(second(30)), answers(3, 15));

@@ -8,7 +8,7 @@
 
 mod join;
 
-pub use join::CourseSays;
+pub use join::CourseReport;
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use super::RegionVerdict;
 
 /// The latest verdict of one other region.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct RegionSays {
+pub struct RegionReport {
     /// Its verdict.
     pub verdict: RegionVerdict,
     /// Its share of successes, 0 to 1.
@@ -35,9 +35,9 @@ pub struct Elsewhere {
 /// If the failures of a region are of classes that point at the region itself (name resolution, connect, TLS), it is believed only when a second
 /// region says the same.
 #[must_use]
-pub fn elsewhere(regions: &[RegionSays]) -> Option<Elsewhere> {
+pub fn elsewhere(regions: &[RegionReport]) -> Option<Elsewhere> {
     let heard = || regions.iter().filter(|region| region.confidence > 0.0);
-    let points_at_itself = |region: &&RegionSays| region.ours && region.success < 1.0 - SUSPICIOUS_FAILURES;
+    let points_at_itself = |region: &&RegionReport| region.ours && region.success < 1.0 - SUSPICIOUS_FAILURES;
     let alone = heard().filter(points_at_itself).count() < CORROBORATION;
     let believed = || heard().filter(move |region| !(alone && points_at_itself(region)));
     let weight: f64 = believed().map(|region| region.confidence).sum();
@@ -63,8 +63,8 @@ const SUSPICIOUS_FAILURES: f64 = 0.1;
 mod tests {
     use super::*;
 
-    fn says(verdict: RegionVerdict, success: f64) -> RegionSays {
-        RegionSays { verdict, success, confidence: 1.0, ours: false }
+    fn says(verdict: RegionVerdict, success: f64) -> RegionReport {
+        RegionReport { verdict, success, confidence: 1.0, ours: false }
     }
 
     #[test]
@@ -73,12 +73,12 @@ mod tests {
         assert!(!one.degraded && one.success == 0.0 && one.confidence == 1.0);
         let two = elsewhere(&[says(RegionVerdict::Ejected, 0.0), says(RegionVerdict::Probing, 0.1)]).unwrap();
         assert!(two.degraded && two.against == 2);
-        assert_eq!(elsewhere(&[RegionSays { confidence: 0.0, ..says(RegionVerdict::Ejected, 0.0) }]), None);
+        assert_eq!(elsewhere(&[RegionReport { confidence: 0.0, ..says(RegionVerdict::Ejected, 0.0) }]), None);
     }
 
     #[test]
     fn a_region_that_cannot_connect_is_not_believed_alone() {
-        let broken = RegionSays { ours: true, ..says(RegionVerdict::Ejected, 0.0) };
+        let broken = RegionReport { ours: true, ..says(RegionVerdict::Ejected, 0.0) };
         assert_eq!(elsewhere(&[broken]), None);
         let beside = elsewhere(&[broken, says(RegionVerdict::Healthy, 1.0)]).unwrap();
         assert!(!beside.degraded && beside.success == 1.0 && beside.regions == 1);

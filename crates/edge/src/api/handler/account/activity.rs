@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis};
 
 use super::{Reading, of_key};
+use crate::active_config::auth::Caller;
 use crate::api::handler::value_answer;
-use crate::declared::auth::Caller;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
@@ -27,27 +27,27 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
         return Err(EdgeError::BadParameter { name: "api_key_hash", reason: "a key sees its own activity only" });
     }
     // An `until` of 0 would mean no end; nobody asks for the first day of 1970.
-    let rows = reading.shared.sums.days(caller, &Filter { from, until: until.max(1), ..of_key(caller) }).await?;
+    let rows = reading.shared.totals.days(caller, &Filter { from, until: until.max(1), ..of_key(caller) }).await?;
     let mut rows = Row::grouped(rows, &[Facet::Model, Facet::Endpoint, Facet::Provider]);
     rows.reverse();
     Ok(value_answer(&json!({ "data": rows.iter().map(shown).collect::<Vec<Value>>() })))
 }
 
 fn shown(row: &Row) -> Value {
-    let (facets, sums) = (&row.facets, &row.sums);
+    let (facets, totals) = (&row.facets, &row.totals);
     json!({
         "date": &UnixMillis(row.period.begins_ms()).to_string()[..10],
         "model": &*facets.model,
         "model_permaslug": &*facets.model,
         "endpoint_id": &*facets.endpoint,
         "provider_name": &*facets.provider,
-        "usage": sums.charged,
-        "byok_usage_inference": sums.own_key_cost,
-        "requests": sums.requests,
-        "byok_requests": sums.own_key,
-        "prompt_tokens": sums.prompt_tokens,
-        "completion_tokens": sums.completion_tokens,
-        "reasoning_tokens": sums.reasoning_tokens,
+        "usage": totals.charged,
+        "byok_usage_inference": totals.own_key_cost,
+        "requests": totals.requests,
+        "byok_requests": totals.own_key,
+        "prompt_tokens": totals.prompt_tokens,
+        "completion_tokens": totals.completion_tokens,
+        "reasoning_tokens": totals.reasoning_tokens,
     })
 }
 

@@ -6,8 +6,8 @@ use serde_json::json;
 use tidegate_ledger::Generation;
 
 use super::Reading;
+use crate::active_config::auth::Caller;
 use crate::api::handler::value_answer;
-use crate::declared::auth::Caller;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
@@ -19,7 +19,7 @@ pub(super) async fn lookup(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resul
     if let Some(record) = reading.shared.generations.get(&id, now).and_then(|found| found.record()).filter(own) {
         return Ok(value_answer(&json!({ "data": record })));
     }
-    match reading.shared.sums.generation(&id).await?.filter(own) {
+    match reading.shared.totals.generation(&id).await?.filter(own) {
         Some(record) => Ok(value_answer(&json!({ "data": record }))),
         None => Err(EdgeError::UnknownGeneration { id: id.chars().take(64).collect() }),
     }

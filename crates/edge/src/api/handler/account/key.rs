@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use tidegate_ledger::{Filter, Money, Period as SumPeriod, Row, Sums, UnixMillis};
+use tidegate_ledger::{Filter, Money, Period as SumPeriod, Row, UnixMillis, UsageTotals};
 use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, Window};
 
 use super::{Reading, of_key};
+use crate::active_config::auth::Caller;
 use crate::api::handler::value_answer;
-use crate::declared::auth::Caller;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
-use crate::spend::sums::SumsView;
+use crate::spend::totals::TotalsSource;
 
 /// Describes the calling key in OpenRouter's fields; every limit with its use stands in `tidegate`.
 pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, EdgeError> {
     let shared = reading.shared;
     let now_ms = shared.clock.unix_millis();
-    let used = Used::read(&shared.sums, caller, now_ms).await?;
+    let used = Used::read(&shared.totals, caller, now_ms).await?;
     let account = caller.account();
     // A store that gives no answer leaves out what is left; what was used comes from the ledger.
     let limits = match &account.limits {
@@ -82,19 +82,19 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
 /// What a key has used, by period.
 #[derive(Default)]
 pub(in crate::api::handler) struct Used {
-    pub(in crate::api::handler) total: Sums,
-    pub(in crate::api::handler) day: Sums,
-    pub(in crate::api::handler) week: Sums,
-    pub(in crate::api::handler) month: Sums,
+    pub(in crate::api::handler) total: UsageTotals,
+    pub(in crate::api::handler) day: UsageTotals,
+    pub(in crate::api::handler) week: UsageTotals,
+    pub(in crate::api::handler) month: UsageTotals,
 }
 
 impl Used {
-    pub(in crate::api::handler) async fn read(sums: &SumsView, caller: &Caller, now_ms: u64) -> Result<Self, EdgeError> {
+    pub(in crate::api::handler) async fn read(totals: &TotalsSource, caller: &Caller, now_ms: u64) -> Result<Self, EdgeError> {
         let since = |window| SumPeriod::day_of(Period::containing(now_ms * 1_000, window, 0).start / 1_000).number();
         let (day, week, month) = (since(Window::Day), since(Window::Week), since(Window::Month));
-        let rows = sums.days(caller, &Filter { from: week.min(month), ..of_key(caller) }).await?;
+        let rows = totals.days(caller, &Filter { from: week.min(month), ..of_key(caller) }).await?;
         let from = |first: u32| Row::sum(rows.iter().filter(|row| row.period.number() >= first));
-        Ok(Self { total: sums.total(caller, &of_key(caller)).await?, day: from(day), week: from(week), month: from(month) })
+        Ok(Self { total: totals.total(caller, &of_key(caller)).await?, day: from(day), week: from(week), month: from(month) })
     }
 }
 

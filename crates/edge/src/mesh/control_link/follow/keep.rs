@@ -99,7 +99,7 @@ impl Link {
     }
 }
 
-fn resource_of(caller: &crate::declared::auth::Caller) -> Resource {
+fn resource_of(caller: &crate::active_config::auth::Caller) -> Resource {
     use prost::Message;
     let id = ResourceId { kind: Kind::Key.as_str().to_owned(), name: caller.public_id.to_string() };
     Resource { id: Some(id), body: caller.to_agreed().encode_to_vec().into(), revision: caller.revision }

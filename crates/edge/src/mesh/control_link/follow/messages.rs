@@ -82,7 +82,7 @@ impl Link {
         if let Some(position) = self.replica.position() {
             self.shared().management.taken(position.index);
         }
-        self.shared().cuts.add(taken.cut);
+        self.shared().revoked_keys.add(taken.cut);
         if taken.current {
             let now = i64::try_from(self.shared().clock.micros()).unwrap_or(i64::MAX).saturating_sub(millis_to_micros(stale_ms));
             self.confirmed_micros = self.confirmed_micros.max(Some(now));

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use super::super::guard::{self, BootGuard};
 use super::super::trial::{Candidate, Refusal, Stage, try_out};
 use super::{Link, micros};
-use crate::declared::state::RoutingState;
+use crate::active_config::state::RoutingState;
 
 /// What requests are routed by.
 pub(super) struct Routed {
@@ -149,9 +149,9 @@ impl Link {
     }
 
     pub(super) fn refuse(&mut self, index: u64, digest: Digest, refusal: &Refusal) {
-        let troubles = &self.shared().troubles;
-        troubles.revision.holds(self.shared().clock.unix_seconds());
-        let nack = Nack { since_ms: troubles.revision.get().unwrap_or_default() * 1000, ..refusal.to_nack(index) };
+        let problems = &self.shared().problems;
+        problems.revision.holds(self.shared().clock.unix_seconds());
+        let nack = Nack { since_ms: problems.revision.get().unwrap_or_default() * 1000, ..refusal.to_nack(index) };
         tracing::error!(
             revision = index,
             stage = refusal.stage.as_str(),
@@ -167,7 +167,7 @@ impl Link {
 
     fn refuses_nothing(&mut self) {
         self.refused = None;
-        self.shared().troubles.revision.ends();
+        self.shared().problems.revision.ends();
     }
 
     /// Tells the control node what is refused of the configuration, if anything is.

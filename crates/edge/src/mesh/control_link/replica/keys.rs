@@ -7,7 +7,7 @@ use prost::Message;
 use tidegate_proto::v1::{Key, Resource, ResourceId};
 use tidegate_proto::{Digest, Kind};
 
-use crate::declared::auth::{Caller, Keys, Policies};
+use crate::active_config::auth::{Caller, Keys, Policies};
 
 /// All keys, with the digest that shows whether one is missing.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ fn model(name: &str, revision: u64) -> Resource {
 }
 
 fn key(name: &str, policy: &'static str, revision: u64) -> Resource {
-    let secret = KeySecret { digest: crate::declared::auth::digest(name, None).to_vec().into(), ..KeySecret::default() };
+    let secret = KeySecret { digest: crate::active_config::auth::digest(name, None).to_vec().into(), ..KeySecret::default() };
     let key = Key { public_id: name.to_owned(), secrets: vec![secret], policy: policy.into(), ..Key::default() };
     Resource { id: Some(id(Kind::Key, name)), body: key.encode_to_vec().into(), revision }
 }

@@ -21,20 +21,20 @@ use super::*;
 use crate::config::{ProviderConfig, UpstreamHttp};
 use crate::net::upstream::SegmentBody;
 
-const PIECE: &[u8] = &[b'x'; 100];
-const PATIENCE: Duration = Duration::from_secs(20);
+const CHUNK: &[u8] = &[b'x'; 100];
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// So many pieces, and then silence.
-struct Pieces(usize);
+struct ChunkStream(usize);
 
-impl Body for Pieces {
+impl Body for ChunkStream {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let Some(left) = self.0.checked_sub(1) else { return Poll::Pending };
         self.0 = left;
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_static(PIECE)))))
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_static(CHUNK)))))
     }
 }
 
@@ -57,7 +57,7 @@ impl Provider {
             allow_plain_http: true,
             allow_private_addresses: true,
             http: UpstreamHttp::Http2,
-            connect_timeout: PATIENCE,
+            connect_timeout: TIMEOUT,
             idle_connections: 2,
             idle_timeout: Duration::from_secs(90),
             propagate_trace: false,
@@ -71,7 +71,7 @@ impl Provider {
                 let retire = Arc::clone(&retire);
                 tasks.spawn("connection", async move {
                     let answer = service_fn(|request: Request<Incoming>| async move {
-                        request.uri().path()[1..].parse().map(|pieces| Response::new(Pieces(pieces)))
+                        request.uri().path()[1..].parse().map(|pieces| Response::new(ChunkStream(pieces)))
                     });
                     let serving =
                         Builder::new(TokioExecutor::new()).max_concurrent_streams(streams).serve_connection(TokioIo::new(socket), answer);
@@ -90,7 +90,7 @@ impl Provider {
     async fn ask(&self, pieces: usize) -> ResponseBody {
         let (uri, body) = (format!("/{pieces}").parse().unwrap(), SegmentBody::new(Default::default()));
         let outgoing = Outgoing { method: Method::POST, uri, body, headers: Vec::new() };
-        timeout(PATIENCE, self.pool.send(&self.origin, &outgoing)).await.expect("the request waits for no other").unwrap().1
+        timeout(TIMEOUT, self.pool.send(&self.origin, &outgoing)).await.expect("the request waits for no other").unwrap().1
     }
 
     async fn open(&self, streams: usize) -> Vec<ResponseBody> {
@@ -107,9 +107,9 @@ impl Provider {
 }
 
 async fn read(answer: &mut ResponseBody, pieces: usize) {
-    let mut left = pieces * PIECE.len();
+    let mut left = pieces * CHUNK.len();
     while left > 0 {
-        left -= timeout(PATIENCE, answer.data()).await.expect("the answer goes on").unwrap().unwrap().len();
+        left -= timeout(TIMEOUT, answer.data()).await.expect("the answer goes on").unwrap().unwrap().len();
     }
 }
 
@@ -127,22 +127,22 @@ async fn streams_beyond_the_providers_limit_get_further_connections_which_are_us
 #[tokio::test]
 async fn an_answer_that_nobody_reads_holds_back_no_other() {
     // Twice the window of a stream.
-    const PIECES: usize = 20_000;
+    const CHUNKS: usize = 20_000;
     let provider = Provider::allowing(100).await;
-    let mut unread = provider.ask(PIECES).await;
-    read(&mut provider.ask(PIECES).await, PIECES).await;
-    read(&mut unread, PIECES).await;
+    let mut unread = provider.ask(CHUNKS).await;
+    read(&mut provider.ask(CHUNKS).await, CHUNKS).await;
+    read(&mut unread, CHUNKS).await;
     assert_eq!(provider.accepted(), 1);
 }
 
 #[tokio::test]
 async fn a_connection_that_the_provider_retires_fails_no_request() {
     // More than the window of a stream: the last of them are sent after the GOAWAY.
-    const PIECES: usize = 20_000;
+    const CHUNKS: usize = 20_000;
     let provider = Provider::allowing(100).await;
-    let mut running = provider.ask(PIECES).await;
+    let mut running = provider.ask(CHUNKS).await;
     provider.retire.notify_one();
-    read(&mut running, PIECES).await;
+    read(&mut running, CHUNKS).await;
     read(&mut provider.ask(1).await, 1).await;
     assert_eq!(provider.accepted(), 2);
 }

@@ -10,7 +10,7 @@ fn writer(config: &LedgerConfig) -> Writer {
     let registry = Registry::new();
     let (store, _) = quota::open(&QuotaConfig::default(), None).unwrap();
     let (gate, _) = Gate::new(store, Arc::new(SystemClock), GateOptions::default(), &registry).unwrap();
-    let results = Results { running: Arc::new(Mutex::new(RunningSums::new(Default::default()))), progress: Arc::default() };
+    let results = Results { running: Arc::new(Mutex::new(RunningTotals::new(Default::default()))), progress: Arc::default() };
     Writer::new(config, Clock::start(), Arc::new(Batches::new(1, true)), results, LedgerMetrics::register(&registry).unwrap(), gate)
 }
 
@@ -18,11 +18,11 @@ fn writer(config: &LedgerConfig) -> Writer {
 fn a_quiet_writer_wakes_for_the_next_checkpoint() {
     let mut writer = writer(&LedgerConfig::default());
     writer.checked -= Duration::from_millis(100);
-    assert_eq!(writer.patience(), IDLE, "nothing waits");
+    assert_eq!(writer.park_duration(), IDLE, "nothing waits");
     writer.buffer.push(0);
-    assert!(writer.patience() <= Duration::from_millis(150), "{:?}", writer.patience());
+    assert!(writer.park_duration() <= Duration::from_millis(150), "{:?}", writer.park_duration());
     writer.checked -= IDLE;
-    assert_eq!(writer.patience(), NAP, "what is late and cannot be done must not keep a core busy");
+    assert_eq!(writer.park_duration(), NAP, "what is late and cannot be done must not keep a core busy");
 }
 
 #[test]
@@ -32,8 +32,8 @@ fn a_quiet_writer_wakes_for_the_next_sync() {
         writer(&LedgerConfig { journal: JournalConfig { fsync_every, ..JournalConfig::default() }, ..LedgerConfig::default() });
     let (directory, found) = (Arc::new(Directory::lock(folder.path()).unwrap()), Recovered::default());
     writer.open_files(directory, found.end, &found, &mut Vec::new()).unwrap();
-    assert_eq!(writer.patience(), IDLE, "nothing waits");
+    assert_eq!(writer.park_duration(), IDLE, "nothing waits");
     writer.entry(Entry::Begun(BegunEntry::default()));
     writer.disk.as_mut().unwrap().write(&mut writer.buffer).unwrap();
-    assert!(writer.buffer.is_empty() && writer.patience() <= fsync_every, "{:?}", writer.patience());
+    assert!(writer.buffer.is_empty() && writer.park_duration() <= fsync_every, "{:?}", writer.park_duration());
 }

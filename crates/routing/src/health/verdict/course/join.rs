@@ -18,7 +18,7 @@ use crate::{RegionVerdict, Settings, Timestamp};
 
 /// How far an endpoint is on its course, according to one control node. Times are sent as durations, because clocks differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct CourseSays {
+pub struct CourseReport {
     /// How often the endpoint has come back after it was out. Wraps around.
     pub returns: u32,
     /// The present verdict.
@@ -68,7 +68,7 @@ impl Course {
 
     /// What the other nodes of the region must know; `None` for an endpoint that was never out.
     #[must_use]
-    pub fn says(&self, now: Timestamp) -> Option<CourseSays> {
+    pub fn says(&self, now: Timestamp) -> Option<CourseReport> {
         if self.progress() == Course::default().progress() {
             return None;
         }
@@ -76,7 +76,7 @@ impl Course {
             Phase::Ejected { until } | Phase::Degraded { until } => until.since(now),
             Phase::Healthy | Phase::Probing { .. } => Duration::ZERO,
         };
-        Some(CourseSays {
+        Some(CourseReport {
             returns: self.returns,
             verdict: self.verdict(),
             openings: self.openings,
@@ -87,7 +87,7 @@ impl Course {
     }
 
     /// Continues from where another node of the region is, if that is further. Returns whether it was.
-    pub fn join(&mut self, said: &CourseSays, settings: &Settings, now: Timestamp) -> bool {
+    pub fn join(&mut self, said: &CourseReport, settings: &Settings, now: Timestamp) -> bool {
         if !Progress::new(said.returns, said.verdict, said.openings).is_after(self.progress()) {
             return false;
         }

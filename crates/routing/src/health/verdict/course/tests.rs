@@ -134,7 +134,7 @@ fn probes_that_a_neighbour_counted_do_not_count_twice() {
 #[test]
 fn nobody_is_kept_out_for_longer_than_an_ejection_can_last() {
     let mut course = Course::default();
-    let said = CourseSays { verdict: RegionVerdict::Ejected, openings: u32::MAX, left: Duration::MAX, ..CourseSays::default() };
+    let said = CourseReport { verdict: RegionVerdict::Ejected, openings: u32::MAX, left: Duration::MAX, ..CourseReport::default() };
     assert!(course.join(&said, &Settings::default(), second(0)));
     assert_eq!(step(&mut course, &Finding::default(), SILENCE, 24), RegionVerdict::Probing, "20 s and a fifth");
     assert_eq!(step(&mut course, &Finding::default(), FAILED, 25), RegionVerdict::Ejected);
@@ -142,7 +142,7 @@ fn nobody_is_kept_out_for_longer_than_an_ejection_can_last() {
 
 #[test]
 fn the_number_of_returns_may_wrap_around() {
-    let says = |returns| CourseSays { returns, ..CourseSays::default() };
+    let says = |returns| CourseReport { returns, ..CourseReport::default() };
     let mut course = Course::default();
     assert!(course.join(&says(0x7fff_ffff), &Settings::default(), second(0)));
     assert!(course.join(&says(u32::MAX - 1), &Settings::default(), second(0)));

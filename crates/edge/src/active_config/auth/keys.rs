@@ -11,8 +11,8 @@ use secrecy::SecretString;
 use tidegate_http::Fields;
 
 use super::{AuthFailure, Caller, Digester, key_of};
+use crate::active_config::hash;
 use crate::config::{Defaults, KeyConfig};
-use crate::declared::hash;
 
 /// All keys of one moment.
 #[derive(Clone)]

@@ -281,7 +281,7 @@ mod tests {
         assert!(caller.charged(&after).is_ok());
         // Without its owner, the key has nobody to charge; when the owner is back, it is as before.
         assert_eq!(caller.resolve(&Arc::default()).organisation, None);
-        assert_eq!(caller.charged(&Arc::default()).err(), Some(crate::declared::auth::AuthFailure::Ownerless));
+        assert_eq!(caller.charged(&Arc::default()).err(), Some(crate::active_config::auth::AuthFailure::Ownerless));
         assert!(caller.charged(&after).is_ok());
     }
 }

@@ -9,7 +9,7 @@ use crate::framing::Framing;
 
 /// Status and fields of an answer.
 #[derive(Debug)]
-pub struct AnswerHead {
+pub struct ResponseHead {
     /// The status.
     pub status: StatusCode,
     /// Boxed, because providers send many fields, and they are not read while the answer comes.
@@ -18,9 +18,9 @@ pub struct AnswerHead {
 
 /// An answer whose head is complete.
 #[derive(Debug)]
-pub struct ReadAnswer {
+pub struct ReadResponse {
     /// Its head.
-    pub head: AnswerHead,
+    pub head: ResponseHead,
     /// Where its body ends.
     pub framing: Framing,
     /// Whether the connection can be used for another request.
@@ -33,7 +33,7 @@ pub struct ReadAnswer {
 ///
 /// # Errors
 /// If the head cannot be understood, or can be understood in more than one way.
-pub fn read_answer(bytes: &[u8]) -> Result<Option<ReadAnswer>, &'static str> {
+pub fn read_response(bytes: &[u8]) -> Result<Option<ReadResponse>, &'static str> {
     // Initialising the table for every answer would cost more than reading the answer.
     let mut fields = [const { MaybeUninit::uninit() }; FIELDS];
     let mut response = httparse::Response::new(&mut []);
@@ -76,7 +76,7 @@ pub fn read_answer(bytes: &[u8]) -> Result<Option<ReadAnswer>, &'static str> {
     let doubtful = coded && length_said.is_some();
     let keep_alive = !close && !doubtful && (modern || stay);
     let fields = Box::new(Fields::at(bytes.get(..length).unwrap_or_default().to_vec(), spans));
-    Ok(Some(ReadAnswer { head: AnswerHead { status, fields }, framing, keep_alive, length }))
+    Ok(Some(ReadResponse { head: ResponseHead { status, fields }, framing, keep_alive, length }))
 }
 
 /// Reads a length. It may only have digits; if one field gives the same length several times, this counts as one length.
@@ -105,8 +105,8 @@ const FIELDS: usize = 128;
 mod tests {
     use super::*;
 
-    fn read(head: &str) -> ReadAnswer {
-        read_answer(head.as_bytes()).expect("a good head").expect("a whole head")
+    fn read(head: &str) -> ReadResponse {
+        read_response(head.as_bytes()).expect("a good head").expect("a whole head")
     }
 
     #[test]
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn what_is_read_of_a_head_is_its_status_and_its_fields() {
-        let ReadAnswer { head, .. } = read("HTTP/1.1 429 Slow Down\r\nRetry-After: 7\r\nx-a: 1\r\nx-a: 2\r\n\r\nbody");
+        let ReadResponse { head, .. } = read("HTTP/1.1 429 Slow Down\r\nRetry-After: 7\r\nx-a: 1\r\nx-a: 2\r\n\r\nbody");
         assert_eq!(head.status, StatusCode::TOO_MANY_REQUESTS);
         assert_eq!((head.fields.text("retry-after"), head.fields.text("x-a")), (Some("7"), Some("1")));
     }
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn heads_that_are_not_there_yet_and_heads_that_are_none() {
         for part in ["", "HTTP/1.1", "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n"] {
-            assert!(matches!(read_answer(part.as_bytes()), Ok(None)), "{part}");
+            assert!(matches!(read_response(part.as_bytes()), Ok(None)), "{part}");
         }
         let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(FIELDS + 1));
         for wrong in [
@@ -153,7 +153,7 @@ mod tests {
             "HTTP/1.1 200 OK\r\nbad name: x\r\n\r\n",
             many.as_str(),
         ] {
-            assert!(read_answer(wrong.as_bytes()).is_err(), "{wrong}");
+            assert!(read_response(wrong.as_bytes()).is_err(), "{wrong}");
         }
     }
 }

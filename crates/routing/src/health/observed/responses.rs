@@ -8,14 +8,14 @@ use crate::Timestamp;
 /// Successful answers, and failures by the endpoint's fault. Results that say nothing about the endpoint (a 429, a caller's mistake) are in
 /// neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Answers {
+pub struct ResponseCounts {
     /// Worked.
     pub ok: u32,
     /// Failed.
     pub failed: u32,
 }
 
-impl Answers {
+impl ResponseCounts {
     /// Share of failures, 0 to 1; 0 without answers.
     #[must_use]
     pub fn failed_share(&self) -> f64 {
@@ -25,11 +25,11 @@ impl Answers {
 
     /// What was added since an earlier state of the same counts, which wrap around.
     #[must_use]
-    pub fn since(&self, earlier: Answers) -> Answers {
-        Answers { ok: self.ok.wrapping_sub(earlier.ok), failed: self.failed.wrapping_sub(earlier.failed) }
+    pub fn since(&self, earlier: ResponseCounts) -> ResponseCounts {
+        ResponseCounts { ok: self.ok.wrapping_sub(earlier.ok), failed: self.failed.wrapping_sub(earlier.failed) }
     }
 
-    fn add(&mut self, other: Answers) {
+    fn add(&mut self, other: ResponseCounts) {
         self.ok = self.ok.saturating_add(other.ok);
         self.failed = self.failed.saturating_add(other.failed);
     }
@@ -41,17 +41,17 @@ impl Answers {
 
 /// Answers by second. Seconds that are no longer needed are dropped.
 #[derive(Clone, Debug, Default)]
-pub struct RecentAnswers {
-    seconds: VecDeque<(u64, Answers)>,
+pub struct RecentResponses {
+    seconds: VecDeque<(u64, ResponseCounts)>,
     /// Failures since the last success, and the time of that success.
     failures_in_a_row: u32,
     worked: Timestamp,
 }
 
-impl RecentAnswers {
+impl RecentResponses {
     /// Adds the answers that came in since the last call.
-    pub fn add(&mut self, answers: Answers, now: Timestamp) {
-        if answers == Answers::default() {
+    pub fn add(&mut self, answers: ResponseCounts, now: Timestamp) {
+        if answers == ResponseCounts::default() {
             return;
         }
         // Answers that are added together have no order: if one of them succeeded, we assume that it was the last.
@@ -77,9 +77,9 @@ impl RecentAnswers {
 
     /// The last answers as of now.
     #[must_use]
-    pub fn last(&self, now: Timestamp) -> Answers {
+    pub fn last(&self, now: Timestamp) -> ResponseCounts {
         let second = now.micros() / 1_000_000;
-        let mut last = Answers::default();
+        let mut last = ResponseCounts::default();
         for (_, answers) in self.seconds.iter().rev().take_while(|(of, _)| of + MEMORY_SECONDS > second) {
             if last.all() >= ENOUGH {
                 break;
@@ -93,13 +93,13 @@ impl RecentAnswers {
     /// follow each other by chance.
     #[must_use]
     pub fn failures_in_a_row(&self, now: Timestamp) -> u32 {
-        let is_chance = now.since(self.worked) < CHANCE || self.last(now) == Answers::default();
+        let is_chance = now.since(self.worked) < CHANCE || self.last(now) == ResponseCounts::default();
         if is_chance { 0 } else { self.failures_in_a_row }
     }
 
     /// Forgets all answers, because the endpoint has shown since then that it works.
     pub fn clear(&mut self) {
-        *self = RecentAnswers::default();
+        *self = RecentResponses::default();
     }
 }
 

@@ -72,7 +72,7 @@ impl Management {
         self.follows()?;
         let channel = self.channel.load_full().ok_or(ManageError::Away)?;
         let mut client = SyncClient::new(Channel::clone(&channel));
-        let reply = match timeout(PATIENCE, client.manage(request)).await {
+        let reply = match timeout(TIMEOUT, client.manage(request)).await {
             Ok(Ok(reply)) => reply.into_inner(),
             Ok(Err(status)) => {
                 tracing::warn!(code = ?status.code(), message = status.message(), "a call of a management key failed");
@@ -92,6 +92,6 @@ impl Management {
 }
 
 /// Longer than a control node looks for a leader.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 /// A change reaches a connected edge within milliseconds.
 const TAKE_IN: Duration = Duration::from_secs(2);

@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 use tidegate_proto::v1::FieldRefusal;
 use tidegate_wire::{ChatCall, Corrections, Failure, Lessons, Quirks, refused_field};
 
-use crate::declared::state::{RoutingState, Target};
+use crate::active_config::state::{RoutingState, Target};
 
 /// Lessons of all endpoints.
 #[derive(Default)]
-pub(crate) struct EndpointLessons {
+pub(crate) struct LearnedQuirks {
     /// Number of lessons ever learnt. It does not fall when a lesson ends: that is checked behind the lock.
     learnt: AtomicUsize,
     /// By the stable id of the endpoint. Endpoints that refused nothing have no entry.
@@ -28,7 +28,7 @@ struct Known {
     lessons: Lessons,
 }
 
-impl EndpointLessons {
+impl LearnedQuirks {
     /// Learns from an attempt that failed at `target` for a caller with this `key`; `now` is in Unix seconds.
     pub(crate) fn learn_from(&self, target: &Target, call: &ChatCall, key: u64, failure: &Failure, now: u64) {
         let Some(field) = refused_field(call, failure) else { return };

@@ -19,11 +19,11 @@ use tidegate_routing::{
 };
 use tidegate_wire::{AuthScheme, ChatCall, Dialect, Failure, ModelName, ProviderInfo, Quirks, Task};
 
+use crate::active_config::auth::{Account, Owners};
+use crate::active_config::ceiling::Ceiling;
+use crate::active_config::sample::Sample;
+use crate::active_config::silence::Pulse;
 use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
-use crate::declared::auth::{Account, Owners};
-use crate::declared::ceiling::Ceiling;
-use crate::declared::sample::Sample;
-use crate::declared::silence::Pulse;
 use crate::metrics::{EndpointMetrics, Metrics, ModelMetrics};
 use crate::net::upstream::Origin;
 

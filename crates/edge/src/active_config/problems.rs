@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Troubles with which an edge can go on, and since when each lasts.
 #[derive(Debug, Default)]
-pub(crate) struct Troubles {
+pub(crate) struct StatusProblems {
     /// The configuration file is refused.
     pub(crate) file: Since,
     /// What the control plane sent last is refused.

@@ -107,9 +107,9 @@ mod tests {
             let metrics = [("rps", rps)].into();
             results.push(Sample { scenario: "json/closed-64".into(), round: 1, contender: contender.into(), metrics, error: None });
         }
-        let picture = svg(&results).unwrap();
-        assert_eq!(picture.matches("<rect").count(), 3);
-        assert!(picture.contains("class=\"us\"") && picture.contains(">25000<") && picture.contains("&lt;odd&gt;"));
+        let chart = svg(&results).unwrap();
+        assert_eq!(chart.matches("<rect").count(), 3);
+        assert!(chart.contains("class=\"us\"") && chart.contains(">25000<") && chart.contains("&lt;odd&gt;"));
         assert_eq!(svg(&Results::default()), None);
     }
 }

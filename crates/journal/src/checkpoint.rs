@@ -17,7 +17,7 @@ use crate::segment::Position;
 
 /// What a file of sums says.
 #[derive(Debug, Default)]
-pub struct Sums {
+pub struct Checkpoint {
     /// As of which place in the journal.
     pub position: Position,
     /// What was used until there.
@@ -85,18 +85,18 @@ pub fn keep_for_region(directory: &Path) -> io::Result<Option<(Position, Vec<Row
 
 /// The same file again.
 pub fn kept_for_region(directory: &Path) -> io::Result<Option<(Position, Vec<Row>)>> {
-    let Some(sums) = read_file(&directory.join(KEPT))? else { return Ok(None) };
-    let mut rows: Vec<Row> = sums.rollups.rows().collect();
+    let Some(kept) = read_file(&directory.join(KEPT))? else { return Ok(None) };
+    let mut rows: Vec<Row> = kept.rollups.rows().collect();
     rows.sort_by(|a, b| (a.period, &a.facets).cmp(&(b.period, &b.facets)));
-    Ok(Some((sums.position, rows)))
+    Ok(Some((kept.position, rows)))
 }
 
 /// Reads the file; `None` when there is none that verifies.
-pub fn read(directory: &Path) -> io::Result<Option<Sums>> {
+pub fn read(directory: &Path) -> io::Result<Option<Checkpoint>> {
     read_file(&directory.join(NAME))
 }
 
-fn read_file(path: &Path) -> io::Result<Option<Sums>> {
+fn read_file(path: &Path) -> io::Result<Option<Checkpoint>> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -124,7 +124,7 @@ fn read_file(path: &Path) -> io::Result<Option<Sums>> {
         let delivered = delivered.remove(&begun.id);
         (begun, delivered)
     });
-    Ok(Some(Sums {
+    Ok(Some(Checkpoint {
         position: Position { segment: position.segment, offset: position.offset },
         rollups,
         open: open.collect(),

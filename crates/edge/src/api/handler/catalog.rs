@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tidegate_routing::{Intent, ModalitySet, ModelIndex, ParameterSet, Plan, Timestamp};
 
 use super::{Query, Reading, value_answer};
+use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::api::handler::endpoints;
-use crate::declared::state::{ModelFacts, RoutingState};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;

@@ -69,8 +69,8 @@ const NEVER: i64 = i64::MIN;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::active_config::auth::Keys;
     use crate::config::Defaults;
-    use crate::declared::auth::Keys;
 
     fn caller() -> std::sync::Arc<Caller> {
         let keys = Keys::of_config(&[], None, &Defaults { anonymous: true, ..Defaults::default() });

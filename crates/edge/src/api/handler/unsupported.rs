@@ -2,11 +2,11 @@
 //!
 //! They are answered with 400 and the way out, not with 404: agents take a 404 for a missing model and hide what it says.
 
-use super::asker;
+use super::detect_api;
 
 /// What to do instead, if an SDK knows the path; `below` is the path without its version.
 pub(super) fn way_out(below: &str) -> Option<&'static str> {
-    let below = if is_method(below) { asker::GOOGLES_VERSION } else { below };
+    let below = if is_method(below) { detect_api::GOOGLES_VERSION } else { below };
     let is_within = |path: &str| below.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']));
     KNOWN.iter().find(|(paths, _)| paths.iter().any(|path| is_within(path))).map(|(_, way_out)| *way_out)
 }

@@ -27,23 +27,23 @@ impl Frame {
         match &reply.body.kind {
             _ if reply.status == StatusCode::NO_CONTENT => Self::None,
             Kind::Full(bytes) => Self::Length(bytes.len()),
-            Kind::Pieces(_) if options.old => Self::Close,
-            Kind::Pieces(_) => Self::Chunks,
+            Kind::Stream(_) if options.old => Self::Close,
+            Kind::Stream(_) => Self::Chunks,
         }
     }
 
     /// What goes before a piece of a stream.
-    pub(super) fn begin_piece(self, piece: &[u8], out: &mut Vec<u8>) {
+    pub(super) fn begin_chunk(self, chunk: &[u8], out: &mut Vec<u8>) {
         // An empty chunk would be the last one.
-        if self == Self::Chunks && !piece.is_empty() {
-            write_hex(piece.len(), out);
+        if self == Self::Chunks && !chunk.is_empty() {
+            write_hex(chunk.len(), out);
             out.extend_from_slice(b"\r\n");
         }
     }
 
     /// What goes behind a piece, and behind the last one.
-    pub(super) fn end_of_piece(self, piece: &[u8], last: bool) -> &'static [u8] {
-        match (self, piece.is_empty(), last) {
+    pub(super) fn end_of_chunk(self, chunk: &[u8], last: bool) -> &'static [u8] {
+        match (self, chunk.is_empty(), last) {
             (Self::Chunks, false, false) => b"\r\n",
             (Self::Chunks, false, true) => b"\r\n0\r\n\r\n",
             (Self::Chunks, true, true) => b"0\r\n\r\n",
@@ -147,12 +147,12 @@ mod tests {
 
     #[test]
     fn pieces_are_chunks_with_their_size() {
-        let written = |frame: Frame, pieces: &[&[u8]]| {
+        let written = |frame: Frame, chunks: &[&[u8]]| {
             let mut out = Vec::new();
-            for (at, piece) in pieces.iter().enumerate() {
-                frame.begin_piece(piece, &mut out);
-                out.extend_from_slice(piece);
-                out.extend_from_slice(frame.end_of_piece(piece, at + 1 == pieces.len()));
+            for (at, chunk) in chunks.iter().enumerate() {
+                frame.begin_chunk(chunk, &mut out);
+                out.extend_from_slice(chunk);
+                out.extend_from_slice(frame.end_of_chunk(chunk, at + 1 == chunks.len()));
             }
             out
         };

@@ -5,7 +5,7 @@ use tidegate_runtime::paths::decoded;
 use tidegate_wire::{Api, Framing, InPath};
 
 use super::{Query, below};
-use crate::declared::auth::GOOGLES_KEY;
+use crate::active_config::auth::GOOGLES_KEY;
 
 /// The version that Google's SDKs ask below. They add it to a base address that may have one already.
 pub(crate) const GOOGLES_VERSION: &str = "/v1beta";

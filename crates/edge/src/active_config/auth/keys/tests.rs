@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use tidegate_proto::v1::{Key, KeySecret};
 
 use super::*;
-use crate::declared::auth::{Policies, digest};
+use crate::active_config::auth::{Policies, digest};
 
 fn key(secret: &str) -> KeyConfig {
     KeyConfig { expires_at: Some(1_000), allowed_models: vec!["a/b".to_owned()], ..KeyConfig::new("team", digest(secret, None)) }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 /// The newest of these keys. While none is added, a stream pays one atomic load per chunk.
 #[derive(Debug, Default)]
-pub(crate) struct Cuts {
+pub(crate) struct RevokedKeys {
     added: AtomicU64,
     newest: Mutex<Newest>,
 }
@@ -18,7 +18,7 @@ struct Newest {
     order: VecDeque<String>,
 }
 
-impl Cuts {
+impl RevokedKeys {
     /// Cuts the running answers of these keys.
     pub(crate) fn add(&self, ids: Vec<String>) {
         if ids.is_empty() {
@@ -60,21 +60,21 @@ mod tests {
 
     #[test]
     fn a_stream_notices_once_and_others_do_not() {
-        let cuts = Cuts::default();
+        let revoked_keys = RevokedKeys::default();
         let (mut one, mut other) = (0, 0);
-        assert!(!cuts.includes(|| "k1", &mut one));
-        cuts.add(vec!["k1".to_owned()]);
-        assert!(cuts.includes(|| "k1", &mut one));
-        assert!(!cuts.includes(|| "k2", &mut other));
+        assert!(!revoked_keys.includes(|| "k1", &mut one));
+        revoked_keys.add(vec!["k1".to_owned()]);
+        assert!(revoked_keys.includes(|| "k1", &mut one));
+        assert!(!revoked_keys.includes(|| "k2", &mut other));
         assert_eq!(other, 1, "nothing to look up until the next cut");
     }
 
     #[test]
     fn memory_is_bounded() {
-        let cuts = Cuts::default();
-        cuts.add((0..REMEMBERED + 5).map(|number| number.to_string()).collect());
-        assert_eq!(cuts.newest.lock().ids.len(), REMEMBERED);
-        assert!(!cuts.includes(|| "0", &mut 0));
-        assert!(cuts.includes(|| "9999", &mut 0));
+        let revoked_keys = RevokedKeys::default();
+        revoked_keys.add((0..REMEMBERED + 5).map(|number| number.to_string()).collect());
+        assert_eq!(revoked_keys.newest.lock().ids.len(), REMEMBERED);
+        assert!(!revoked_keys.includes(|| "0", &mut 0));
+        assert!(revoked_keys.includes(|| "9999", &mut 0));
     }
 }

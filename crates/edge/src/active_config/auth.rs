@@ -6,10 +6,10 @@
 
 mod account;
 mod contact;
-mod cuts;
 mod keys;
 mod limiter;
 mod policy;
+mod revoked;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -24,17 +24,17 @@ use tidegate_quota::{Limit, StoreDown};
 use tidegate_routing::{Mode, Preferences};
 use tidegate_runtime::api_key::Digester;
 
+use crate::active_config::hash;
 use crate::config::{Defaults, KeyConfig, KeyPolicy};
-use crate::declared::hash;
 use account::Own;
 pub(crate) use account::{Account, Membership, Owners};
 pub use account::{UnknownKey, limits_of};
 pub(crate) use contact::Freshness;
-pub(crate) use cuts::Cuts;
 pub(crate) use keys::Keys;
 pub(crate) use limiter::{FailureLimiter, WINDOW};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};
+pub(crate) use revoked::RevokedKeys;
 
 /// The digest by which a key is known: BLAKE3 in keyed mode when a pepper is given (its own BLAKE3 hash is the key), plain otherwise.
 #[must_use]

@@ -1,0 +1,10 @@
+//! The configuration in use, compiled for requests: keys with their owners and limits; providers, models and endpoints.
+
+pub mod auth;
+pub(crate) mod ceiling;
+pub(crate) mod hash;
+pub(crate) mod management;
+pub(crate) mod problems;
+mod sample;
+pub(crate) mod silence;
+pub(crate) mod state;
