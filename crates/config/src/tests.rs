@@ -56,9 +56,9 @@ fn the_example_is_good() {
 }
 
 #[test]
-fn the_smallest_file_of_the_readme_is_good() {
-    let readme = std::fs::read_to_string(format!("{ROOT}/../../README.md")).unwrap();
-    let file = readme.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("the first YAML of the README");
+fn the_file_of_the_getting_started_guide_is_good() {
+    let guide = std::fs::read_to_string(format!("{ROOT}/../../docs/getting-started.md")).unwrap();
+    let file = guide.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("the first YAML of the guide");
     let (config, report) = checked(file, &environment(&[("OPENAI_API_KEY", "k")]));
     assert!(report.problems.is_empty(), "{}", report.render(false));
     assert!(config.unwrap().mesh.endpoints.len() > 10);

@@ -1,4 +1,4 @@
-//! The tutorials of `docs/control-plane.md`, as somebody would paste them into a terminal, one after the other.
+//! Runs the shell commands of `docs/control-plane.md` and `docs/backup.md` in order, as a reader would paste them into a terminal.
 
 #![allow(clippy::unwrap_used)]
 
@@ -7,13 +7,14 @@ use std::path::Path;
 use std::process::Command;
 
 const PAGE: &str = include_str!("../../../docs/control-plane.md");
+const BACKUP_PAGE: &str = include_str!("../../../docs/backup.md");
 
 #[test]
 fn the_commands_of_the_control_plane_page_run_as_pasted() {
     let (_, by_hand) = PAGE.split_once("\n## Three nodes on one machine\n").expect("where the tutorials begin");
-    let blocks = by_hand.split("\n```sh\n").skip(1).map(|rest| rest.split("\n```").next().unwrap());
-    // Those that measure take minutes.
-    let commands: Vec<&str> = blocks.filter(|block| !block.contains("cargo ")).collect();
+    let (backup, _) = BACKUP_PAGE.split_once("\n## On Kubernetes\n").expect("where the tutorials end");
+    let blocks = [by_hand, backup].into_iter().flat_map(|page| page.split("\n```sh\n").skip(1));
+    let commands: Vec<&str> = blocks.map(|rest| rest.split("\n```").next().unwrap()).collect();
     assert!(commands.len() >= 8, "{commands:#?}");
 
     // The page has 7211 to 7244; a hundred free ports take their place. Below those that the system gives to outgoing connections.
@@ -30,6 +31,6 @@ fn the_commands_of_the_control_plane_page_run_as_pasted() {
         Command::new("timeout").args(["100", "bash", "-c", &script]).current_dir(folder.path()).env("PATH", path).output().unwrap();
     let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{}\n{said}\n{complained}\n{script}", output.status);
-    // What only the last of them answers: a key, made over HTTP.
-    assert!(said.lines().last().unwrap().contains("tg_live_"), "{said}\n{complained}");
+    // The last command lists the keys of the restored cluster, among them the one that was created over HTTP.
+    assert!(said.lines().rev().take(2).any(|line| line.split_whitespace().any(|word| word == "ci")), "{said}\n{complained}");
 }
