@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidegate_wire::sse::{Event, SseParser, TooLong};
+use tidegate_json::sse::{Event, SseParser, TooLong};
 
 fuzz_target!(|input: (u16, &[u8])| {
     let (split, body) = input;

@@ -4,7 +4,8 @@
 use std::ops::Range;
 
 use smallvec::SmallVec;
-use tidegate_wire::Headers;
+
+use crate::headers::Headers;
 
 /// Fields in the order in which they came. Names are in lower case.
 #[derive(Debug, Default)]

@@ -9,11 +9,13 @@
 mod fields;
 mod framing;
 mod head;
+mod headers;
 mod request;
 mod response;
 
 pub use fields::{Fields, text};
 pub use framing::Framing;
 pub use head::{Authority, BadHead, Head, check};
+pub use headers::Headers;
 pub use request::{Body, Bounds, ConnectionOptions, ReadRequest, Rest, may_end, read_request};
 pub use response::{ReadResponse, ResponseHead, read_response};

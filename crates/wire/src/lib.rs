@@ -4,58 +4,38 @@
 //! change is edited; when they differ, the request is translated through one canonical form. Nothing here does I/O, waits, or asks for the time: a
 //! request is a function from bytes to bytes, and a stream is a state machine that gets chunks. This crate only reports what the provider said
 //! ([`Failure`]); it does not decide what a failure *means for routing*.
+//!
+//! The crate has three layers, and each imports only those before it: `model`, `protocols`, `translate`.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod api;
-mod call;
-mod canonical;
-mod completion;
-mod custom;
-mod dialect;
-mod error;
-mod facts;
-mod failure;
-mod field;
-mod headers;
-mod json;
-mod keyed_queue;
-mod lessons;
-mod limits;
+mod model;
 mod prefetch;
-mod provider;
-mod quirks;
-mod rate_limit;
-mod reasoning;
-pub mod scan;
-mod schema;
-mod splice;
-pub mod sse;
-mod stream;
-mod target;
-mod time;
-mod tools;
-mod usage;
+mod protocols;
+mod translate;
 
-pub use api::{Api, Framing, InPath, Task, chat::write_echo};
-pub use call::{ChatCall, Inputs, ReadLimits, ResponseFormat};
-pub use completion::Completion;
-pub use dialect::{Dialect, encode, read_completion};
-pub use error::{Availability, ErrorBody, ErrorType, PreviousError, RequestError};
-pub use facts::{Closing, Cost, Facts, FinishReason, Stamp};
-pub use failure::{Failure, FailureKind, classify, retry_after};
-pub use headers::Headers;
-pub use json::is_plain;
-pub use lessons::{Lesson, Lessons, refused_field};
-pub use prefetch::prefetch;
-pub use provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers};
-pub use quirks::{
-    Asked, BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,
-    NamePattern, Quirks, ReasoningStyle, ResultMedia, ThinkingOff, ThinkingStyle, ThoughtsMember, TokenRange,
+pub use model::{
+    api::{Api, Framing, InPath, Task},
+    call::{ChatCall, Inputs, ReadLimits, ResponseFormat},
+    change::Change,
+    completion::Completion,
+    dialect::Dialect,
+    error::{Availability, ErrorBody, ErrorType, PreviousError, RequestError},
+    event::KEEP_ALIVE,
+    facts::{Closing, Cost, Facts, FinishReason, Stamp},
+    failure::{Failure, FailureKind, classify, retry_after},
+    learned_quirks::{Lesson, Lessons, refused_field},
+    provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},
+    quirks::{
+        Asked, BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,
+        NamePattern, Quirks, ReasoningStyle, ResultMedia, ThinkingOff, ThinkingStyle, ThoughtsMember, TokenRange,
+    },
+    rate_limit::{RateLimitScheme, RateLimits, rate_limits},
+    reasoning::Effort,
+    target::{AnswerForm, Target, UpstreamRequest},
+    tools::{ToolCalls, ToolVerdict},
 };
-pub use rate_limit::{RateLimitScheme, RateLimits, rate_limits};
-pub use reasoning::Effort;
-pub use stream::{KEEP_ALIVE, Progress, StreamReader};
-pub use target::{AnswerForm, Change, Target, UpstreamRequest};
-pub use tools::{ToolCalls, ToolVerdict};
+pub use prefetch::prefetch;
+pub use protocols::openai_chat::client::write_echo;
+pub use translate::{Progress, StreamReader, encode, read_completion};

@@ -15,9 +15,10 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use serde_json::Value;
+use tidegate_json::sse::MAX_EVENT;
 use tidegate_wire::{
     ChatCall, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
-    read_completion, sse::MAX_EVENT,
+    read_completion,
 };
 
 #[test]

@@ -146,7 +146,7 @@ impl<'a> Fields<'a> {
     #[inline(never)]
     fn text(&mut self, name: &'static str, value: &str) {
         // Nearly every value has nothing to escape; checking that first is cheaper than looking at each byte while writing it.
-        if tidegate_wire::is_plain(value.as_bytes()) {
+        if tidegate_json::is_plain(value.as_bytes()) {
             return self.plain(name, value.as_bytes());
         }
         self.name(name);

@@ -1,0 +1,137 @@
+//! The APIs that clients use. [`crate::translate`] connects each to its code.
+
+use crate::model::dialect::Dialect;
+
+/// An API that callers speak.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Api {
+    /// `POST /chat/completions` of OpenAI, with OpenRouter's extensions.
+    #[default]
+    Chat,
+    /// `POST /responses` of OpenAI, without anything that is kept between requests.
+    Responses,
+    /// `POST /messages` of Anthropic.
+    Messages,
+    /// `POST /models/{model}:generateContent` of Google.
+    Gemini,
+    /// `POST /completions` of OpenAI, as old clients know it.
+    Completions,
+    /// `POST /embeddings` of OpenAI.
+    Embeddings,
+    /// `POST /rerank` of Cohere and Jina.
+    Rerank,
+}
+
+/// What a model is asked to do. One model does only one of these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Task {
+    /// To go on with a conversation.
+    #[default]
+    Converse,
+    /// To turn texts into vectors.
+    Embed,
+    /// To rank texts by a question.
+    Rerank,
+}
+
+impl Task {
+    /// What a model with these kinds of output does. The kinds are words of `output_modalities`.
+    pub fn of_outputs<'o>(mut outputs: impl Iterator<Item = &'o str>) -> Self {
+        let task = outputs.find_map(|output| match output {
+            "embeddings" => Some(Self::Embed),
+            "rerank" => Some(Self::Rerank),
+            _ => None,
+        });
+        task.unwrap_or_default()
+    }
+}
+
+/// What the path of a request says, for an API whose body does not say it.
+#[derive(Debug, Clone, Default)]
+pub struct InPath {
+    /// The model; empty when the path names none.
+    pub model: String,
+    /// Whether the answer is to be streamed.
+    pub stream: bool,
+    /// How the chunks of the stream are separated.
+    pub framing: Framing,
+}
+
+/// What separates the chunks of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Framing {
+    /// Each chunk is a server-sent event.
+    #[default]
+    Events,
+    /// The chunks are elements of one JSON array. Google streams like this unless it is asked for events.
+    Array,
+}
+
+impl Api {
+    /// Every API.
+    pub const ALL: [Self; 7] =
+        [Self::Chat, Self::Responses, Self::Messages, Self::Gemini, Self::Completions, Self::Embeddings, Self::Rerank];
+
+    /// The name in logs and records.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Chat => "chat",
+            Self::Responses => "responses",
+            Self::Messages => "messages",
+            Self::Gemini => "gemini",
+            Self::Completions => "completions",
+            Self::Embeddings => "embeddings",
+            Self::Rerank => "rerank",
+        }
+    }
+
+    /// What this API asks of a model.
+    pub fn task(self) -> Task {
+        match self {
+            Self::Chat | Self::Responses | Self::Messages | Self::Gemini | Self::Completions => Task::Converse,
+            Self::Embeddings => Task::Embed,
+            Self::Rerank => Task::Rerank,
+        }
+    }
+
+    /// The path of this API below the version. A request to Google's API also names the model in its path, so its path is longer than this.
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Chat => "/chat/completions",
+            Self::Responses => "/responses",
+            Self::Messages => "/messages",
+            Self::Gemini => "/models/{model}:generateContent",
+            Self::Completions => "/completions",
+            Self::Embeddings => "/embeddings",
+            Self::Rerank => "/rerank",
+        }
+    }
+
+    /// The API that a path belongs to, with the rest of the path.
+    pub fn at(path: &str) -> Option<(Self, &str)> {
+        let rest = |api: &Self| path.strip_prefix(api.path()).filter(|rest| rest.is_empty() || rest.starts_with('/'));
+        Self::ALL.iter().find_map(|api| Some((*api, rest(api)?)))
+    }
+
+    /// The dialect that is the same API, if there are upstreams that speak it.
+    pub fn dialect(self) -> Option<Dialect> {
+        match self {
+            Self::Chat => Some(Dialect::OpenaiChat),
+            Self::Responses => Some(Dialect::OpenaiResponses),
+            Self::Messages => Some(Dialect::AnthropicMessages),
+            Self::Gemini => Some(Dialect::Gemini),
+            Self::Completions | Self::Embeddings | Self::Rerank => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_api_has_its_own_word() {
+        let words: std::collections::HashSet<_> = Api::ALL.iter().map(|api| api.as_str()).collect();
+        assert_eq!(words.len(), Api::ALL.len());
+    }
+}

@@ -1,0 +1,107 @@
+//! A request body that was accepted as JSON, and the ways to walk through it again without reading its texts.
+
+use std::ops::Deref;
+
+use bytes::{Bytes, BytesMut};
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits,
+    scan::{Checked, Cursor, Kind, Outline, ScanError, Span, StringToken},
+};
+
+use crate::model::field::Field;
+
+/// The bytes of a body, with their outline.
+#[derive(Debug, Clone)]
+pub(crate) struct Body {
+    pub(super) bytes: Bytes,
+    pub(super) outline: Outline,
+}
+
+/// One member of an object.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Member {
+    pub(crate) key: StringToken,
+    pub(crate) value: Span,
+    pub(crate) kind: Kind,
+    /// Only at the top level.
+    pub(crate) field: Option<Field>,
+}
+
+impl Body {
+    /// All of it as text. Safe code can only make text of bytes by a pass over them, so ask once.
+    pub(crate) fn checked(&self) -> Checked<'_> {
+        Checked::document(&self.bytes, &self.outline)
+    }
+
+    /// An empty buffer for the same request in another API. It has room for longer names around each message: growing would copy all texts again.
+    pub(crate) fn room_for_translation(&self) -> BytesMut {
+        BytesMut::with_capacity(self.len() + self.len() / 8 + 512)
+    }
+
+    /// The members of the object at `at`.
+    pub(crate) fn members(&self, at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+        members_at(&mut self.cursor(at))
+    }
+
+    /// Where the objects in the array at `at` begin.
+    pub(crate) fn objects(&self, at: usize) -> Result<SmallVec<[usize; 8]>, ScanError> {
+        let (mut cursor, mut objects) = (self.cursor(at), SmallVec::new());
+        let mut array = cursor.enter_array()?;
+        while cursor.next_element(&mut array)? {
+            let kind = cursor.kind()?;
+            let value = cursor.skip()?;
+            if kind == Kind::Object {
+                objects.push(value.start);
+            }
+        }
+        Ok(objects)
+    }
+
+    /// The span of the value at `at`.
+    pub(crate) fn span(&self, at: usize) -> Result<Span, ScanError> {
+        self.cursor(at).skip()
+    }
+
+    /// A cursor at `at`.
+    pub(crate) fn cursor(&self, at: usize) -> Cursor<'_> {
+        Cursor::along(&self.bytes, &self.outline, at)
+    }
+}
+
+impl Deref for Body {
+    type Target = Bytes;
+
+    fn deref(&self) -> &Bytes {
+        &self.bytes
+    }
+}
+
+/// The members of the object at `at`, in an answer that is known to be well-formed.
+pub(crate) fn members(answer: &[u8], at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+    members_at(&mut Cursor::resume(answer, at))
+}
+
+fn members_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[Member; 8]>, ScanError> {
+    let mut members = SmallVec::new();
+    let mut object = cursor.enter_object()?;
+    while let Some(key) = cursor.next_key(&mut object)? {
+        let kind = cursor.kind()?;
+        members.push(Member { key, kind, value: cursor.skip()?, field: None });
+    }
+    Ok(members)
+}
+
+/// Removes members of one object, together with the commas that would be left.
+pub(crate) fn remove(members: &[Member], removed: &[bool], edits: &mut Edits) {
+    let leading = removed.iter().take_while(|removed| **removed).count();
+    if let (Some(first), true) = (members.first(), leading > 0) {
+        let end = members.get(leading).map_or(members[leading - 1].value.end, |kept| kept.key.outer().start);
+        edits.remove(Span { start: first.key.outer().start, end });
+    }
+    for (index, pair) in members.windows(2).enumerate().skip(leading) {
+        if removed[index + 1] {
+            edits.remove(Span { start: pair[0].value.end, end: pair[1].value.end });
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! How hard the model should think, from any of the spellings that the caller may use.
+
+use serde::Deserialize;
+
+use super::ChatCall;
+use crate::model::{
+    field::Field,
+    reasoning::{Effort, Thinking},
+};
+
+/// The part of the `reasoning` object that can be translated for vendors.
+#[derive(Debug, Default, Deserialize)]
+struct Wish {
+    effort: Option<String>,
+    max_tokens: Option<u32>,
+    enabled: Option<bool>,
+}
+
+impl ChatCall {
+    /// Combines the spellings: `reasoning` wins over the shorthand, and the shorthand over the old flag.
+    pub(crate) fn thinking(&self) -> Thinking {
+        let wish: Wish = self.raw(Field::Reasoning).and_then(|raw| serde_json::from_str(raw).ok()).unwrap_or_default();
+        let shorthand = || self.raw(Field::ReasoningEffort).map(|raw| raw.trim_matches('"').to_owned());
+        if wish.enabled == Some(false) {
+            return Thinking::Off;
+        }
+        if let Some(effort) = wish.effort.or_else(shorthand).and_then(|name| Effort::parse(&name)) {
+            return if effort == Effort::None { Thinking::Off } else { Thinking::Effort(effort) };
+        }
+        match (wish.max_tokens, wish.enabled) {
+            (Some(0), _) => Thinking::Off,
+            (Some(tokens), _) => Thinking::Budget(tokens),
+            (None, Some(true)) => Thinking::Effort(Effort::Medium),
+            // `include_reasoning` says whether thoughts are shown, not whether the model thinks.
+            (None, _) => Thinking::Unset,
+        }
+    }
+}

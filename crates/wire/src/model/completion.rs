@@ -1,0 +1,33 @@
+//! A whole (not streamed) answer, waiting for its price.
+
+use tidegate_ledger::Usage;
+
+use crate::model::{api::Api, facts::Facts, usage::RawUsage};
+
+/// An answer that was read: the caller's JSON without its last members, which are known only at the end of the request.
+#[derive(Debug)]
+pub struct Completion {
+    pub(crate) api: Api,
+    pub(crate) facts: Facts,
+    /// An object without its closing brace and without `usage`; at least one member.
+    pub(crate) head: Vec<u8>,
+    /// The upstream's own `usage` object, if it has the caller's shape; its unknown members are kept.
+    pub(crate) usage: Option<RawUsage>,
+}
+
+impl Completion {
+    /// `head` is the answer in the caller's API up to, and without, its closing brace and its `usage` member.
+    pub(crate) fn new(api: Api, facts: Facts, head: Vec<u8>, usage: Option<RawUsage>) -> Self {
+        Self { api, facts, head, usage }
+    }
+
+    /// The facts that the answer gave us.
+    pub fn facts(&self) -> &Facts {
+        &self.facts
+    }
+
+    /// Uses an estimate if the upstream reported no usage.
+    pub fn assume_usage(&mut self, usage: Usage) {
+        self.facts.usage.get_or_insert(usage);
+    }
+}

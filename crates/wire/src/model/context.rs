@@ -1,0 +1,53 @@
+//! What the reader of a request records for later steps of the same protocol. A call only carries these values.
+
+use tidegate_json::Json;
+
+/// What the answer needs to know of the request.
+#[derive(Debug)]
+pub(crate) struct Context {
+    /// Members of the request that an answer repeats, with their commas.
+    pub(crate) repeated: Vec<u8>,
+    /// The tools in namespaces, each with the single name that other APIs use instead of namespace and name.
+    pub(crate) namespaced: Vec<Namespaced>,
+    /// The custom tools, which take a text and are functions in other APIs: their single names, as written in JSON.
+    pub(crate) custom: Vec<Box<str>>,
+}
+
+/// Members that typed clients need in every answer, whatever was asked.
+pub(crate) const ALWAYS: [(&str, &str); 3] = [("parallel_tool_calls", "true"), ("tool_choice", "\"auto\""), ("tools", "[]")];
+
+impl Default for Context {
+    /// The context of a request that has none of the repeated members.
+    fn default() -> Self {
+        let mut repeated = Vec::with_capacity(64);
+        let mut members = Json::continuing(&mut repeated);
+        ALWAYS.iter().for_each(|(name, usual)| members.copy(name, usual));
+        Self { repeated, namespaced: Vec::new(), custom: Vec::new() }
+    }
+}
+
+/// A tool in a namespace, and its single name in other APIs.
+#[derive(Debug)]
+pub(crate) struct Namespaced {
+    pub(crate) flat: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+}
+
+/// What the reader of a request saw in its contents. Most conversations have nothing that Google refuses, and are not read again.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct History {
+    pub(crate) has_foreign_seal: bool,
+    /// The first call of some content has no signature.
+    pub(crate) has_unsigned_call: bool,
+    pub(crate) has_call: bool,
+}
+
+/// The prompt that each choice begins with.
+#[derive(Debug, Clone)]
+pub(crate) struct Echo {
+    /// As written in JSON, without the quotes.
+    pub(crate) text: Box<str>,
+    pub(crate) characters: usize,
+    pub(crate) choices: usize,
+}

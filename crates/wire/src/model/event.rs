@@ -1,0 +1,28 @@
+//! Named events, which an upstream that speaks the caller's own API sends and which are forwarded to the caller.
+
+use bytes::BytesMut;
+use tidegate_json::{scan::Cursor, sse::Event};
+
+use crate::model::call::members;
+
+/// Appends an event.
+pub(crate) fn write(out: &mut BytesMut, name: &[u8], data: &[u8]) {
+    out.reserve(name.len() + data.len() + 16);
+    for piece in [b"event: ".as_slice(), name, b"\ndata: ", data, b"\n\n"] {
+        out.extend_from_slice(piece);
+    }
+}
+
+/// The name of an event, or the `type` in its data if it came without a name: both say the same. The data was already read as JSON.
+pub(crate) fn name_of<'e>(event: &Event<'e>) -> &'e [u8] {
+    if event.name.is_empty() { kind_of(event.data).unwrap_or_default() } else { event.name }
+}
+
+fn kind_of(data: &[u8]) -> Option<&[u8]> {
+    let members = members(data, 0).ok()?;
+    let kind = members.iter().find(|member| member.key.is(data, "type"))?;
+    Some(Cursor::resume(data, kind.value.start).string().ok()?.inner.of(data))
+}
+
+/// Sent while a provider is silent. It is an SSE comment, so clients see no event.
+pub const KEEP_ALIVE: &[u8] = b": TIDEGATE PROCESSING\n\n";

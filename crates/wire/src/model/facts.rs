@@ -1,0 +1,191 @@
+//! The facts that an answer gives us, apart from its text. The readers of all dialects share these types.
+
+use std::sync::Arc;
+
+use tidegate_json::Json;
+use tidegate_ledger::Usage;
+
+/// The identity that the gateway writes over the upstream's own, in every answer and every chunk.
+#[derive(Debug, Clone)]
+pub struct Stamp {
+    /// Our generation id (`gen-…`), which replaces the upstream's `id`.
+    pub generation_id: Arc<str>,
+    /// The slug of the model that answers.
+    pub model: Arc<str>,
+    /// The provider's display name.
+    pub provider: Arc<str>,
+    /// Unix seconds, used if the upstream gives no creation time.
+    pub created: u64,
+}
+
+/// Facts that are collected while an answer passes through. They grow with the stream and are final at its end.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Facts {
+    /// The upstream's counts. The last report replaces earlier ones; reports are never added up.
+    pub usage: Option<Usage>,
+    /// Whether the upstream was asked to report usage, so that its absence is worth noticing.
+    pub usage_expected: bool,
+    /// Normalised reason of the first choice that ended.
+    pub finish_reason: Option<FinishReason>,
+    /// The upstream's own word for this reason.
+    pub native_finish_reason: Option<String>,
+    /// Whether some text, reasoning or tool call was produced.
+    pub content_seen: bool,
+    /// Number of tool calls that have begun, over all choices.
+    pub tool_calls: u32,
+    /// The upstream's id of the generation.
+    pub upstream_id: Option<String>,
+    /// Service tier that the upstream says it used.
+    pub service_tier: Option<String>,
+    /// What an aggregator upstream says it charged: decimal text in US dollars.
+    pub upstream_cost: Option<String>,
+    /// Bytes of generated text, reasoning and tool arguments as they were on the wire (escapes included).
+    pub output_bytes: u64,
+}
+
+/// Why a generation ended, in the five values that callers can rely on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum FinishReason {
+    /// The model was finished, or a stop sequence was reached.
+    Stop,
+    /// The token limit was reached.
+    Length,
+    /// The model wants tools to be called.
+    ToolCalls,
+    /// A filter or a refusal ended the answer.
+    ContentFilter,
+    /// The upstream failed while it generated.
+    Error,
+}
+
+impl FinishReason {
+    /// The word on the wire.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Stop => "stop",
+            Self::Length => "length",
+            Self::ToolCalls => "tool_calls",
+            Self::ContentFilter => "content_filter",
+            Self::Error => "error",
+        }
+    }
+
+    /// Normalises an upstream's word. Vendors differ in case and spelling. An unknown word counts as an ordinary stop, because the answer before
+    /// it is complete; the caller also gets the original word.
+    pub fn from_native(native: &str) -> Self {
+        let mut lower = [0_u8; 40];
+        let Some(word) = lower.get_mut(..native.len()) else { return Self::Stop };
+        word.copy_from_slice(native.as_bytes());
+        word.make_ascii_lowercase();
+        match &*word {
+            b"length"
+            | b"max_tokens"
+            | b"max_output_tokens"
+            | b"model_length"
+            | b"max_length"
+            | b"token_limit"
+            | b"context_length"
+            | b"model_context_window_exceeded"
+            | b"insufficient_context" => Self::Length,
+            b"tool_calls" | b"tool_call" | b"tool_use" | b"function_call" | b"function_calls" => Self::ToolCalls,
+            b"content_filter"
+            | b"content_filtered"
+            | b"safety"
+            | b"refusal"
+            | b"recitation"
+            | b"blocklist"
+            | b"prohibited_content"
+            | b"spii"
+            | b"sensitive"
+            | b"guardrail_intervened"
+            | b"image_safety"
+            | b"language"
+            | b"error_toxic" => Self::ContentFilter,
+            b"error"
+            | b"error_limit"
+            | b"network_error"
+            | b"insufficient_system_resource"
+            | b"server_error"
+            | b"malformed_function_call"
+            | b"unexpected_tool_call"
+            | b"abort"
+            | b"aborted"
+            | b"repetition_truncation" => Self::Error,
+            _ => Self::Stop,
+        }
+    }
+}
+
+/// What the gateway adds at the end of an answer.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Closing<'a> {
+    /// Money; left out of `usage` when unknown.
+    pub cost: Option<Cost<'a>>,
+    /// Router metadata as raw JSON, for callers who asked for it.
+    pub metadata: Option<&'a str>,
+    /// Name of the member that carries the metadata, such as `openrouter_metadata`.
+    pub metadata_field: &'a str,
+}
+
+/// The cost of one answer. Every amount is the text of a decimal JSON number in US dollars.
+#[derive(Debug, Clone, Copy)]
+pub struct Cost<'a> {
+    /// What the caller is charged.
+    pub total: &'a str,
+    /// What the upstream charges.
+    pub upstream: &'a str,
+    /// The upstream's charge for the prompt.
+    pub upstream_prompt: &'a str,
+    /// The upstream's charge for the completion.
+    pub upstream_completion: &'a str,
+    /// Whether the caller's own provider key was used.
+    pub is_byok: bool,
+}
+
+impl Cost<'_> {
+    /// Writes the members that a `usage` object has for money.
+    pub(crate) fn write(&self, usage: &mut Json<'_, Vec<u8>>) {
+        usage.member_bytes("cost", self.total.as_bytes());
+        usage.member_bytes("is_byok", if self.is_byok { b"true" } else { b"false" });
+        let details = usage.key("cost_details");
+        details.push(b'{');
+        let mut members = Json::new(details);
+        members.member_bytes("upstream_inference_cost", self.upstream.as_bytes());
+        members.member_bytes("upstream_inference_prompt_cost", self.upstream_prompt.as_bytes());
+        members.member_bytes("upstream_inference_completions_cost", self.upstream_completion.as_bytes());
+        details.push(b'}');
+    }
+}
+
+/// The prefix of the ids that the gateway gives to tool calls that have none.
+pub(crate) const OWN_CALL_ID: &str = "call_tg_";
+
+/// An id for the `number`th call of an answer.
+pub(crate) fn own_call_id(stamp: &Stamp, choice: u32, number: u32) -> String {
+    let generation = stamp.generation_id.strip_prefix("gen-").unwrap_or(&stamp.generation_id);
+    format!("{OWN_CALL_ID}{generation}_{choice}_{number}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn native_reasons_of_the_known_vendors_are_normalised() {
+        for (native, normal) in [
+            ("stop", FinishReason::Stop),
+            ("end_turn", FinishReason::Stop),
+            ("eos", FinishReason::Stop),
+            ("STOP", FinishReason::Stop),
+            ("max_tokens", FinishReason::Length),
+            ("MAX_TOKENS", FinishReason::Length),
+            ("tool_use", FinishReason::ToolCalls),
+            ("function_call", FinishReason::ToolCalls),
+            ("SAFETY", FinishReason::ContentFilter),
+            ("insufficient_system_resource", FinishReason::Error),
+            ("a word that is far longer than any finish reason has ever been", FinishReason::Stop),
+        ] {
+            assert_eq!(FinishReason::from_native(native), normal, "{native}");
+        }
+    }
+}

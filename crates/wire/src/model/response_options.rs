@@ -1,0 +1,27 @@
+//! The properties of a request that decide how its response is written.
+
+use std::sync::Arc;
+
+use crate::model::{
+    api::{Api, Framing},
+    context::{Context, Echo},
+    reasoning::Thoughts,
+};
+
+/// How a caller wants its answer written.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Wanted {
+    pub(crate) api: Api,
+    pub(crate) thoughts: Thoughts,
+    /// Whether usage comes in a chunk without any choice; see [`crate::ChatCall::wants_usage_apart`].
+    pub(crate) usage_apart: bool,
+    /// Anything else from the request that the answer needs.
+    pub(crate) context: Option<Arc<Context>>,
+    /// Whether an answer that is already in the caller's own API is forwarded as it is.
+    pub(crate) forwards: bool,
+    pub(crate) framing: Framing,
+    /// Custom tools, whose calls the caller gets as texts although the upstream calls functions.
+    pub(crate) custom: Vec<Box<str>>,
+    /// The prompt, if the response must begin with it.
+    pub(crate) echo: Option<Echo>,
+}

@@ -1,0 +1,153 @@
+//! Seals of thoughts: the signature or the encrypted text that only the vendor can read. Some APIs have a place for a seal, but none for the name
+//! of its vendor.
+//!
+//! A model needs its sealed thoughts back in the next turn, but the next turn may go to another vendor. So a seal of any vendor other than the
+//! API's own is given to the caller with a mark, and is recognised by this mark when it comes back: `tidegate1|kind|format|id|data`.
+
+use tidegate_json::{Json, JsonStr, escape};
+
+use crate::model::content::{Detail, DetailBody};
+
+pub(crate) const MARK: &str = "tidegate1|";
+/// The seal is the signature of a text that can be read.
+const SIGNATURE: &str = "s";
+/// The seal is the whole thought, in encrypted form.
+const ENCRYPTED: &str = "e";
+/// The formats, which say whose seal it is.
+const FORMATS: [&str; 3] = ["anthropic-claude-v1", "google-gemini-v1", "openai-responses-v1"];
+/// The format of a thought that no vendor has to recognise.
+const UNKNOWN: &str = "unknown";
+
+/// The format with this name. An upstream may forward the thoughts of several vendors.
+pub(crate) fn format_of(name: &str) -> &'static str {
+    FORMATS.into_iter().find(|format| *format == name).unwrap_or(UNKNOWN)
+}
+
+/// Writes the seal of `detail` as a string, with a mark unless its format is the API's `own`. Returns whether there was a seal.
+pub(crate) fn write(detail: &Detail<'_>, own: &str, json: &mut Json<'_>) -> bool {
+    let (kind, id, data) = match &detail.body {
+        DetailBody::Text { signature: Some(signature), .. } => (SIGNATURE, None, signature),
+        DetailBody::Encrypted { data, id } => (ENCRYPTED, id.as_deref(), data),
+        DetailBody::Text { signature: None, .. } | DetailBody::Summary { .. } => return false,
+    };
+    json.open_string();
+    if detail.format != own {
+        for piece in [MARK, kind, "|", detail.format, "|"] {
+            json.buffer().extend_from_slice(piece.as_bytes());
+        }
+        // Ids consist of letters, digits, `_` and `-`; a `|` inside an id would look like its end.
+        escape(&id.unwrap_or_default().replace('|', "_"), json.buffer());
+        json.buffer().extend_from_slice(b"|");
+    }
+    json.buffer().extend_from_slice(data.inner().as_bytes());
+    json.close_string();
+    true
+}
+
+/// Whether a seal has our mark, so that the API's own vendor could not read it.
+pub(crate) fn is_marked(seal: &str) -> bool {
+    seal.trim_start_matches('"').starts_with(MARK)
+}
+
+/// Writes the entries of `reasoning_details` for a thought with a marked `seal`; `text` is the readable part of the thought. Returns false if the
+/// seal has no mark.
+pub(crate) fn give_back(seal: JsonStr<'_>, text: &[JsonStr<'_>], index: usize, json: &mut Json<'_>) -> bool {
+    let Some(rest) = seal.inner().strip_prefix(MARK) else { return false };
+    let mut parts = rest.splitn(4, '|');
+    let (Some(kind), Some(format), Some(id), Some(data)) = (parts.next(), parts.next(), parts.next(), parts.next()) else { return true };
+    let format = format_of(format);
+    if kind == SIGNATURE {
+        json.open_object();
+        json.string_at("type", "reasoning.text");
+        json.key("text");
+        json.joined(text);
+        json.plain_at("signature", data);
+        end(format, index, json);
+        return true;
+    }
+    if !text.is_empty() {
+        summary(text, format, index, json);
+    }
+    json.open_object();
+    json.string_at("type", "reasoning.encrypted");
+    json.plain_at("data", data);
+    if !id.is_empty() {
+        json.plain_at("id", id);
+    }
+    end(format, index, json);
+    true
+}
+
+/// Writes a thought without a seal.
+pub(crate) fn unsealed(text: &[JsonStr<'_>], index: usize, json: &mut Json<'_>) {
+    json.open_object();
+    json.string_at("type", "reasoning.text");
+    json.key("text");
+    json.joined(text);
+    end(UNKNOWN, index, json);
+}
+
+/// Writes the readable part of a thought whose seal follows.
+pub(crate) fn summary(text: &[JsonStr<'_>], format: &'static str, index: usize, json: &mut Json<'_>) {
+    json.open_object();
+    json.string_at("type", "reasoning.summary");
+    json.key("summary");
+    json.joined(text);
+    end(format, index, json);
+}
+
+/// Writes the last members of an entry, and ends it.
+pub(crate) fn end(format: &'static str, index: usize, json: &mut Json<'_>) {
+    json.string_at("format", format);
+    json.key("index");
+    json.integer(index);
+    json.close_object();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::borrow::Cow;
+
+    use bytes::BytesMut;
+
+    use super::*;
+
+    fn literal(text: &str) -> JsonStr<'_> {
+        serde_json::from_str(text).unwrap()
+    }
+
+    fn sealed(detail: &Detail<'_>) -> String {
+        let mut out = BytesMut::new();
+        assert!(write(detail, "openai-responses-v1", &mut Json::new(&mut out)));
+        String::from_utf8(out.to_vec()).unwrap()
+    }
+
+    #[test]
+    fn a_seal_comes_back_as_its_vendor_made_it() {
+        let signed = DetailBody::Text { text: None, signature: Some(literal(r#""a\/b|c==""#)) };
+        let called = DetailBody::Encrypted { data: literal(r#""xyz""#), id: Some(Cow::Borrowed("call_1")) };
+        for (body, format, expected) in [
+            (signed, "anthropic-claude-v1", serde_json::json!({"type": "reasoning.text", "text": "so", "signature": "a/b|c=="})),
+            (called, "google-gemini-v1", serde_json::json!({"type": "reasoning.encrypted", "data": "xyz", "id": "call_1"})),
+        ] {
+            let seal = sealed(&Detail { body, format, index: 3 });
+            assert!(is_marked(&seal), "{seal}");
+            let mut out = BytesMut::from(&b"["[..]);
+            assert!(give_back(literal(&seal), &[literal("\"so\"")], 1, &mut Json::new(&mut out)));
+            out.extend_from_slice(b"]");
+            let entries: Vec<serde_json::Value> = serde_json::from_slice(&out).unwrap();
+            let entry = entries.last().unwrap();
+            for (name, value) in expected.as_object().unwrap() {
+                assert_eq!(&entry[name], value, "{entry}");
+            }
+            assert_eq!(entry["format"], format);
+        }
+    }
+
+    #[test]
+    fn an_apis_own_seal_is_left_alone() {
+        let body = DetailBody::Encrypted { data: literal("\"gAAA\""), id: Some(Cow::Borrowed("rs_1")) };
+        assert_eq!(sealed(&Detail { body, format: "openai-responses-v1", index: 0 }), "\"gAAA\"");
+        assert!(!give_back(literal("\"gAAA\""), &[], 0, &mut Json::new(&mut BytesMut::new())));
+    }
+}

@@ -1,0 +1,238 @@
+//! Checks whether the tool calls of an answer can be carried out.
+//!
+//! Only errors that would stop any caller count: arguments that are not valid JSON, a tool that was not offered, or arguments that the tool's own
+//! schema forbids. Whether the call was a good idea is not judged. While an answer passes, the deltas of its calls are only copied. They are
+//! judged afterwards, with a limited amount of work, whatever callers put into their schemas and models into their arguments.
+
+mod fit;
+
+use bytes::BytesMut;
+use serde::de::IgnoredAny;
+use serde_json::{Value, value::RawValue};
+use tidegate_json::{
+    Json, JsonStr,
+    scan::{Cursor, Kind, ScanError, Span, StringToken},
+};
+
+use self::fit::Fit;
+use crate::model::{
+    canonical::Tool,
+    content::{MODELS_WORDS, Piece},
+};
+
+/// What is wrong with the tool calls of an answer, if anything. If several calls are wrong, the first one decides.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ToolVerdict {
+    /// Every call can be carried out.
+    Valid,
+    /// Arguments are not JSON.
+    InvalidJson,
+    /// The request has no tool of this name.
+    UnknownName,
+    /// Arguments do not fit the tool's JSON Schema.
+    SchemaMismatch,
+}
+
+impl ToolVerdict {
+    /// Every verdict.
+    pub const ALL: [Self; 4] = [Self::Valid, Self::InvalidJson, Self::UnknownName, Self::SchemaMismatch];
+
+    /// The name in metric labels.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Valid => "valid",
+            Self::InvalidJson => "invalid_json",
+            Self::UnknownName => "unknown_name",
+            Self::SchemaMismatch => "schema_mismatch",
+        }
+    }
+
+    /// Judges the calls of an answer by the request's `tools`, a JSON array. `None` if nothing can be judged: there is no call, there were too
+    /// many to keep, or the tools cannot be read. If a call cannot be judged with certainty and within the limits, it counts as valid.
+    pub fn of(tools: &str, calls: &ToolCalls) -> Option<Self> {
+        if calls.calls.is_empty() {
+            return None;
+        }
+        let tools: Vec<Tool<'_>> = serde_json::from_str(tools).ok()?;
+        let mut steps = fit::STEPS;
+        let wrong = calls.calls.iter().map(|call| call.judge(&tools, &mut steps)).find(|verdict| *verdict != Self::Valid);
+        Some(wrong.unwrap_or(Self::Valid))
+    }
+}
+
+/// The calls of one answer, joined from their deltas. If there are more than 64 KiB or 64 calls, none are kept.
+#[derive(Debug, Default)]
+pub struct ToolCalls {
+    calls: Vec<Called>,
+    bytes: usize,
+    given_up: bool,
+}
+
+/// One call. Its texts are as written in JSON, without quotes.
+#[derive(Debug, Default)]
+struct Called {
+    index: u64,
+    id: Vec<u8>,
+    name: Vec<u8>,
+    arguments: BytesMut,
+    /// Whether it is the call of a custom tool, whose text can be anything.
+    is_custom: bool,
+    /// Whether the API writes arguments as an object. Arguments that are no object are then inside one.
+    is_object: bool,
+}
+
+impl ToolCalls {
+    /// Reads a `tool_calls` array of the caller's dialect, from a whole answer or a chunk. It was already checked as JSON.
+    pub(crate) fn read(&mut self, array: &[u8]) {
+        if self.read_pieces(array).is_err() {
+            self.give_up();
+        }
+    }
+
+    /// Begins a call, whose arguments may follow.
+    pub(crate) fn begins(&mut self, index: u32, name: JsonStr<'_>) {
+        if let Some(call) = self.piece(index.into(), b"", name.inner().len()) {
+            call.name.extend_from_slice(name.inner().as_bytes());
+        }
+    }
+
+    /// Adds a delta of a call's arguments.
+    pub(crate) fn continues(&mut self, index: u32, arguments: Piece<'_>) {
+        let Some(call) = self.piece(index.into(), b"", arguments.len()) else { return };
+        match arguments {
+            Piece::Input(_) => call.is_custom = true,
+            arguments => arguments.write_inner(&mut Json::new(&mut call.arguments)),
+        }
+    }
+
+    /// Adds a call whose arguments are an object.
+    pub(crate) fn with_object(&mut self, index: u32, name: JsonStr<'_>, arguments: Option<&RawValue>) {
+        self.begins(index, name);
+        self.continues(index, Piece::Json(arguments.map_or("{}", RawValue::get)));
+        if let Some(call) = self.calls.last_mut() {
+            call.is_object = true;
+        }
+    }
+
+    fn read_pieces(&mut self, array: &[u8]) -> Result<(), ScanError> {
+        let mut cursor = Cursor::resume(array, 0);
+        let mut elements = cursor.enter_array()?;
+        let mut position = 0;
+        while cursor.next_element(&mut elements)? {
+            if cursor.kind()? != Kind::Object {
+                cursor.skip()?;
+                continue;
+            }
+            let (mut index, mut id, mut function) = (position, Span::default(), Function::default());
+            let mut members = cursor.enter_object()?;
+            while let Some(key) = cursor.next_key(&mut members)? {
+                match (key.inner.of(array), cursor.kind()?) {
+                    (b"index", Kind::Number) => index = cursor.skip()?.text(array).parse().unwrap_or(position),
+                    (b"id", Kind::String) => id = cursor.string()?.inner,
+                    (b"function", Kind::Object) => function = Function::read(&mut cursor)?,
+                    _ => {
+                        cursor.skip()?;
+                    }
+                }
+            }
+            position += 1;
+            if let Some(call) = self.piece(index, id.of(array), function.name.len() + function.arguments.len()) {
+                // Some vendors repeat the name in every delta.
+                if call.name.is_empty() {
+                    call.name.extend_from_slice(function.name.of(array));
+                }
+                call.arguments.extend_from_slice(function.arguments.of(array));
+            }
+        }
+        Ok(())
+    }
+
+    /// The call that a delta of this length belongs to. Some vendors give parallel calls the same index; then the ids distinguish them.
+    fn piece(&mut self, index: u64, id: &[u8], length: usize) -> Option<&mut Called> {
+        if self.given_up {
+            return None;
+        }
+        self.bytes += length;
+        let same = |call: &Called| call.index == index && (id.is_empty() || call.id.is_empty() || call.id == id);
+        let at = self.calls.iter().rposition(same).unwrap_or(self.calls.len());
+        if self.bytes > MOST_BYTES || at == MOST_CALLS {
+            self.give_up();
+            return None;
+        }
+        if at == self.calls.len() {
+            self.calls.push(Called { index, id: id.to_vec(), ..Called::default() });
+        }
+        self.calls.get_mut(at)
+    }
+
+    fn give_up(&mut self) {
+        *self = Self { given_up: true, ..Self::default() };
+    }
+}
+
+/// The `function` member of a call or of a delta.
+#[derive(Default)]
+struct Function {
+    name: Span,
+    arguments: Span,
+}
+
+impl Function {
+    fn read(cursor: &mut Cursor<'_>) -> Result<Self, ScanError> {
+        let bytes = cursor.bytes();
+        let mut function = Self::default();
+        let mut members = cursor.enter_object()?;
+        while let Some(key) = cursor.next_key(&mut members)? {
+            match (key.inner.of(bytes), cursor.kind()?) {
+                (b"name", Kind::String) => function.name = cursor.string()?.inner,
+                (b"arguments", Kind::String) => function.arguments = cursor.string()?.inner,
+                _ => {
+                    cursor.skip()?;
+                }
+            }
+        }
+        Ok(function)
+    }
+}
+
+impl Called {
+    fn judge(&self, tools: &[Tool<'_>], steps: &mut u32) -> ToolVerdict {
+        if self.is_custom {
+            return ToolVerdict::Valid;
+        }
+        let arguments = decode(&self.arguments);
+        // Many hosts write nothing if a tool has no parameters, and every client reads that as an empty object.
+        let arguments = if arguments.trim_ascii().is_empty() { "{}" } else { &*arguments };
+        let Ok(arguments) = serde_json::from_str::<Value>(arguments) else { return ToolVerdict::InvalidJson };
+        let name = decode(&self.name);
+        let mut functions = tools.iter().enumerate().map(|(at, tool)| tool.function(at).ok());
+        let named = functions.clone().flatten().find(|function| function.name.decode() == name);
+        let Some(function) = named else {
+            // If there are tools of other kinds, the name may be one of theirs, which we cannot know.
+            return if functions.all(|function| function.is_some()) { ToolVerdict::UnknownName } else { ToolVerdict::Valid };
+        };
+        let schema = function.parameters.and_then(|schema| serde_json::from_str::<Value>(schema.get()).ok());
+        let takes_words = || schema.as_ref().is_some_and(|schema| schema["properties"].get(MODELS_WORDS).is_some());
+        if self.is_object
+            && let Some(words) = arguments.get(MODELS_WORDS).and_then(Value::as_str).filter(|_| !takes_words())
+        {
+            let is_json = serde_json::from_str::<IgnoredAny>(words).is_ok();
+            return if is_json { ToolVerdict::SchemaMismatch } else { ToolVerdict::InvalidJson };
+        }
+        match schema.map(|schema| fit::fits(&schema, &arguments, steps)) {
+            Some(Fit::No) => ToolVerdict::SchemaMismatch,
+            Some(Fit::Unknown | Fit::Yes) | None => ToolVerdict::Valid,
+        }
+    }
+}
+
+fn decode(escaped: &[u8]) -> std::borrow::Cow<'_, str> {
+    StringToken::new(0, escaped.len(), escaped.contains(&b'\\')).decode(escaped)
+}
+
+/// Most bytes of names and arguments in one answer. Models also write files by means of tools, but few are larger than this.
+const MOST_BYTES: usize = 64 * 1024;
+const MOST_CALLS: usize = 64;
+
+#[cfg(test)]
+mod tests;

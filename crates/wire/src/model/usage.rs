@@ -1,0 +1,298 @@
+//! Token counts, and the many variants of OpenAI's usage object.
+
+use bytes::Bytes;
+use tidegate_json::{
+    Json,
+    scan::{Cursor, Kind, ScanError, Span},
+};
+use tidegate_ledger::Usage;
+
+use crate::model::facts::Facts;
+
+/// An upstream's own usage object. Its unknown members are kept.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RawUsage {
+    /// The object's bytes.
+    bytes: Bytes,
+    theirs: VendorMembers,
+}
+
+/// The members of an upstream's usage object that we copy. They are on the heap, because an answer is moved a dozen times.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct VendorMembers(Vec<VendorMember>);
+
+/// One such member: the key with its quotes, and the value. Spans count from the start of the object, so that they are also right in a copy of it.
+#[derive(Debug, Clone, Copy)]
+struct VendorMember {
+    place: Part,
+    key: Span,
+    value: Span,
+}
+
+/// Where the member is put in our usage object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    PromptDetails,
+    CompletionDetails,
+    /// Next to our own members: the vendor's own, such as queue times.
+    Beside,
+}
+
+impl VendorMembers {
+    fn keep(&mut self, place: Part, key: Span, value: Span) {
+        if self.0.capacity() == 0 {
+            self.0.reserve(USUAL);
+        }
+        self.0.push(VendorMember { place, key, value });
+    }
+}
+
+impl RawUsage {
+    /// `bytes` must be the object for which [`read_openai`] returned `theirs`.
+    pub(crate) fn new(bytes: Bytes, theirs: VendorMembers) -> Self {
+        Self { bytes, theirs }
+    }
+
+    /// An object of which every member is kept.
+    pub(crate) fn whole(bytes: Bytes) -> Self {
+        Self { bytes, theirs: VendorMembers::default() }
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Appends the members for `place` to an object that already has a member.
+    pub(crate) fn copy(&self, place: Part, out: &mut Vec<u8>) {
+        let mut object = Json::continuing(out);
+        for their in self.theirs.0.iter().filter(|their| their.place == place) {
+            object.copy_raw(their.key.of(&self.bytes), their.value.of(&self.bytes));
+        }
+    }
+}
+
+/// Consumes the OpenAI-like usage object at the cursor, and stores its counts in `facts`. Returns its span, and the members that we copy. An
+/// object without counts changes nothing.
+pub(crate) fn read_openai(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<(Span, VendorMembers), ScanError> {
+    let (mut counts, mut theirs) = (Raw::default(), VendorMembers::default());
+    let span = parse(cursor, &mut counts, &mut theirs)?;
+    if let Some((usage, cost)) = counts.reconcile() {
+        facts.usage = Some(usage);
+        if cost.is_some() {
+            facts.upstream_cost = cost;
+        }
+    }
+    Ok((span, theirs))
+}
+
+/// The counts as the upstream wrote them, before they are reconciled.
+#[derive(Debug, Default)]
+struct Raw {
+    prompt: Option<u64>,
+    completion: Option<u64>,
+    total: Option<u64>,
+    cached: Option<u64>,
+    cache_write: Option<u64>,
+    cache_write_1h: Option<u64>,
+    reasoning: Option<u64>,
+    audio: u64,
+    cost: Option<String>,
+}
+
+impl Raw {
+    fn reconcile(self) -> Option<(Usage, Option<String>)> {
+        let (prompt, completion, total, cost) = (self.prompt, self.completion, self.total, self.cost);
+        let prompt_tokens = prompt.or_else(|| total?.checked_sub(completion?))?;
+        let mut completion_tokens = completion.or_else(|| total?.checked_sub(prompt_tokens)).unwrap_or(0);
+        let reasoning_tokens = self.reasoning.unwrap_or(0);
+        // xAI does not include reasoning in the completion tokens; the total shows that.
+        let beside = prompt_tokens.saturating_add(completion_tokens).saturating_add(reasoning_tokens);
+        if reasoning_tokens > 0 && total == Some(beside) {
+            completion_tokens += reasoning_tokens;
+        }
+        let usage = Usage {
+            prompt_tokens,
+            cached_tokens: self.cached.unwrap_or(0).min(prompt_tokens),
+            cache_write_tokens: self.cache_write.unwrap_or(0).min(prompt_tokens),
+            cache_write_1h_tokens: self.cache_write_1h.unwrap_or(0).min(self.cache_write.unwrap_or(0)),
+            completion_tokens,
+            reasoning_tokens: reasoning_tokens.min(completion_tokens),
+            image_count: 0,
+            audio_tokens: self.audio,
+            search_units: 0,
+        };
+        Some((usage, cost))
+    }
+}
+
+fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorMembers) -> Result<Span, ScanError> {
+    let raw = cursor.bytes();
+    cursor.kind()?;
+    let start = cursor.position();
+    let moved = |span: Span| Span { start: span.start - start, end: span.end - start };
+    let mut object = cursor.enter_object()?;
+    while let Some(key) = cursor.next_key(&mut object)? {
+        let kind = cursor.kind()?;
+        let name = key.inner.of(raw);
+        match (name, kind) {
+            (b"prompt_tokens_details" | b"input_tokens_details", Kind::Object) => {
+                let kept = (name[0] == b'p').then_some((&mut *theirs, Part::PromptDetails));
+                let others = details(cursor, kept, moved, |name, number| match name {
+                    b"cached_tokens" => counts.cached = number.or(counts.cached),
+                    b"cache_write_tokens" | b"cache_creation_tokens" => counts.cache_write = number.or(counts.cache_write),
+                    b"cache_write_1h_tokens" => counts.cache_write_1h = number,
+                    b"audio_tokens" => counts.audio = counts.audio.saturating_add(number.unwrap_or(0)),
+                    _ => {}
+                })?;
+                if name[0] == b'i' {
+                    theirs.keep(Part::Beside, moved(key.outer()), moved(others));
+                }
+            }
+            (b"completion_tokens_details" | b"output_tokens_details", Kind::Object) => {
+                let kept = (name[0] == b'c').then_some((&mut *theirs, Part::CompletionDetails));
+                let others = details(cursor, kept, moved, |name, number| match name {
+                    b"reasoning_tokens" => counts.reasoning = number.or(counts.reasoning),
+                    b"audio_tokens" => counts.audio = counts.audio.saturating_add(number.unwrap_or(0)),
+                    _ => {}
+                })?;
+                if name[0] == b'o' {
+                    theirs.keep(Part::Beside, moved(key.outer()), moved(others));
+                }
+            }
+            _ => {
+                let span = cursor.skip()?;
+                let count = || number(span.of(raw));
+                match name {
+                    // These members are written again.
+                    b"prompt_tokens" | b"input_tokens" => counts.prompt = counts.prompt.or(count()),
+                    b"completion_tokens" | b"output_tokens" => counts.completion = counts.completion.or(count()),
+                    b"total_tokens" => counts.total = count(),
+                    b"cost" => {
+                        if kind == Kind::Number {
+                            counts.cost = Some(span.text(raw).to_owned());
+                        }
+                    }
+                    b"prompt_tokens_details" | b"completion_tokens_details" | b"cost_details" | b"is_byok" => {}
+                    _ => {
+                        // Names that DeepSeek, Moonshot and Anthropic use; if the standard member exists, its value is used, whichever comes
+                        // first.
+                        match name {
+                            b"prompt_cache_hit_tokens" | b"cached_tokens" | b"cache_read_input_tokens" => {
+                                counts.cached = counts.cached.or(count());
+                            }
+                            b"cache_creation_input_tokens" => counts.cache_write = counts.cache_write.or(count()),
+                            b"reasoning_tokens" => counts.reasoning = counts.reasoning.or(count()),
+                            _ => {}
+                        }
+                        theirs.keep(Part::Beside, moved(key.outer()), moved(span));
+                    }
+                }
+            }
+        }
+    }
+    Ok(Span { start, end: cursor.position() })
+}
+
+/// Consumes a details object. Calls `visit` for every member, and keeps those that are not null and that we do not write ourselves.
+fn details(
+    cursor: &mut Cursor<'_>,
+    mut kept: Option<(&mut VendorMembers, Part)>,
+    moved: impl Fn(Span) -> Span,
+    mut visit: impl FnMut(&[u8], Option<u64>),
+) -> Result<Span, ScanError> {
+    let raw = cursor.bytes();
+    let start = cursor.position();
+    let mut object = cursor.enter_object()?;
+    while let Some(key) = cursor.next_key(&mut object)? {
+        let kind = cursor.kind()?;
+        let span = cursor.skip()?;
+        let name = key.inner.of(raw);
+        visit(name, number(span.of(raw)));
+        let ours = matches!(name, b"cached_tokens" | b"cache_write_tokens" | b"reasoning_tokens");
+        if let Some((theirs, place)) = &mut kept
+            && !ours
+            && kind != Kind::Null
+        {
+            theirs.keep(*place, moved(key.outer()), moved(span));
+        }
+    }
+    Ok(Span { start, end: cursor.position() })
+}
+
+/// Usual number of members that OpenAI has and we do not.
+const USUAL: usize = 4;
+
+/// Reads a count; some vendors write integers as floats, such as `12.0`. Not inlined, so that all counts share one copy.
+#[inline(never)]
+fn number(text: &[u8]) -> Option<u64> {
+    if !text.first()?.is_ascii_digit() {
+        return None;
+    }
+    let mut value = 0_u64;
+    for byte in text {
+        let digit = byte.wrapping_sub(b'0');
+        if digit > 9 {
+            let number = std::str::from_utf8(text).ok()?.parse::<f64>().ok()?;
+            return (0.0..1e15).contains(&number).then_some(number as u64);
+        }
+        value = value.checked_mul(10)?.checked_add(u64::from(digit))?;
+    }
+    Some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_into(json: &[u8], facts: &mut Facts) -> Option<RawUsage> {
+        let (span, theirs) = read_openai(&mut Cursor::open(json).unwrap(), facts).ok()?;
+        Some(RawUsage::new(Bytes::copy_from_slice(span.of(json)), theirs))
+    }
+
+    fn read(json: &str) -> Usage {
+        let mut facts = Facts::default();
+        read_into(json.as_bytes(), &mut facts);
+        facts.usage.unwrap()
+    }
+
+    #[test]
+    fn every_vendors_spelling_is_understood() {
+        let openai = read(
+            r#"{"prompt_tokens":100,"completion_tokens":20,"total_tokens":120,
+                "prompt_tokens_details":{"cached_tokens":60,"cache_write_tokens":10,"audio_tokens":3},
+                "completion_tokens_details":{"reasoning_tokens":7,"audio_tokens":2}}"#,
+        );
+        assert_eq!(
+            openai,
+            Usage {
+                prompt_tokens: 100,
+                cached_tokens: 60,
+                cache_write_tokens: 10,
+                completion_tokens: 20,
+                reasoning_tokens: 7,
+                audio_tokens: 5,
+                ..Usage::default()
+            }
+        );
+        let deepseek = read(r#"{"prompt_tokens":9,"completion_tokens":1,"prompt_cache_hit_tokens":8,"prompt_cache_miss_tokens":1}"#);
+        assert_eq!((deepseek.prompt_tokens, deepseek.cached_tokens), (9, 8));
+        let moonshot = read(r#"{"prompt_tokens":9,"completion_tokens":1,"cached_tokens":4}"#);
+        assert_eq!(moonshot.cached_tokens, 4);
+        let xai =
+            read(r#"{"prompt_tokens":9,"completion_tokens":2,"total_tokens":31,"completion_tokens_details":{"reasoning_tokens":20}}"#);
+        assert_eq!((xai.completion_tokens, xai.reasoning_tokens), (22, 20));
+        let floats = read(r#"{"prompt_tokens":9.0,"completion_tokens":null,"total_tokens":11}"#);
+        assert_eq!((floats.prompt_tokens, floats.completion_tokens), (9, 2));
+        assert_eq!(read(r#"{"input_tokens":5,"output_tokens":6}"#).total_tokens(), 11);
+    }
+
+    #[test]
+    fn an_aggregators_cost_is_kept_as_text() {
+        let mut facts = Facts::default();
+        read_into(br#"{"prompt_tokens":1,"completion_tokens":1,"cost":0.00012}"#, &mut facts);
+        assert_eq!(facts.upstream_cost.as_deref(), Some("0.00012"));
+        read_into(b"null", &mut facts);
+        read_into(b"{}", &mut facts);
+        assert!(facts.usage.is_some());
+    }
+}

@@ -1,0 +1,4 @@
+//! Anthropic's Messages API.
+
+pub(crate) mod client;
+pub(crate) mod provider;

@@ -1,0 +1,378 @@
+//! Reads the messages with their blocks, and writes them as those of a chat completion.
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{Json, JsonStr, Text, scan::Checked};
+
+use crate::{
+    model::{at::At, call::Untranslatable, error::RequestError, seal},
+    protocols::anthropic::provider::REASONING_FORMAT,
+};
+
+#[derive(Deserialize)]
+struct Message<'a> {
+    #[serde(borrow)]
+    role: Text<'a>,
+    #[serde(borrow)]
+    content: &'a RawValue,
+}
+
+/// A block of any type. It has optional fields and is no tagged enum, because serde would buffer that.
+#[derive(Deserialize)]
+struct Block<'a> {
+    #[serde(borrow, rename = "type")]
+    kind: Text<'a>,
+    #[serde(borrow, default)]
+    text: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    thinking: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    signature: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    data: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    name: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    input: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    tool_use_id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    content: Option<&'a RawValue>,
+    #[serde(default)]
+    is_error: Option<bool>,
+    /// The source of a picture or a document, or the address of a search result.
+    #[serde(borrow, default)]
+    source: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    title: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    cache_control: Option<&'a RawValue>,
+}
+
+/// Where the bytes of a picture or a document are.
+#[derive(Deserialize)]
+struct Source<'a> {
+    #[serde(borrow, rename = "type")]
+    kind: Text<'a>,
+    #[serde(borrow, default)]
+    media_type: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    data: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    url: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    file_id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    content: Option<&'a RawValue>,
+}
+
+/// Writes the messages into the array that is open in `json`.
+pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+    let mut messages = raw.elements().map_err(|_| RequestError::invalid("messages", "`messages` must be an array"))?.peekable();
+    if messages.peek().is_none() {
+        return Err(RequestError::invalid("messages", "`messages` must not be empty"));
+    }
+    for (index, raw) in messages.enumerate() {
+        let mut writer = Writer { json, lost, message: raw };
+        let path = At::Element(&At::Top("messages"), index);
+        let message: Message<'_> =
+            raw.read().map_err(|_| RequestError::invalid(path.to_string(), "a message must be an object with a `role` and `content`"))?;
+        let content = At::Member(&path, "content");
+        match &*message.role {
+            "user" => writer.user(message.content, &content)?,
+            "assistant" => writer.assistant(message.content, &content)?,
+            "system" => write_system(raw.part(message.content), &content, writer.json)?,
+            _ => return Err(RequestError::invalid(format!("{path}.role"), "`role` must be one of user, assistant, system")),
+        }
+    }
+    Ok(())
+}
+
+/// Writes a system message: a text, or blocks of text with their cache marks.
+pub(super) fn write_system(raw: Checked<'_>, path: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    let invalid = || path.invalid("must be a text or a list of blocks of text");
+    let blocks = if raw.starts_with('"') { None } else { Some(raw.read::<Vec<Block<'_>>>().map_err(|_| invalid())?) };
+    if blocks.as_ref().is_some_and(Vec::is_empty) {
+        return Ok(());
+    }
+    json.open_object();
+    json.string_at("role", "system");
+    match blocks {
+        None => json.copy("content", &raw),
+        Some(blocks) => {
+            json.array_at("content");
+            for block in &blocks {
+                write_text(block.text.ok_or_else(invalid)?, block.cache_control, json);
+            }
+            json.close_array();
+        }
+    }
+    json.close_object();
+    Ok(())
+}
+
+/// Writes one message.
+struct Writer<'w, 'b, 'a> {
+    message: Checked<'a>,
+    json: &'w mut Json<'b>,
+    lost: &'w mut Untranslatable,
+}
+
+impl Writer<'_, '_, '_> {
+    /// Results of tools become messages of their own, which must follow the calls directly; everything else that the user says comes after them.
+    fn user(&mut self, content: &RawValue, path: &At<'_>) -> Result<(), RequestError> {
+        if let Some(text) = JsonStr::from_raw(content) {
+            self.json.open_object();
+            self.json.string_at("role", "user");
+            self.json.literal_at("content", text);
+            self.json.close_object();
+            return Ok(());
+        }
+        let blocks = blocks(self.message.part(content), path)?;
+        let is_result = |block: &Block<'_>| &*block.kind == "tool_result";
+        for (at, block) in blocks.iter().enumerate().filter(|(_, block)| is_result(block)) {
+            self.result(block, &At::Element(path, at))?;
+        }
+        if blocks.iter().all(is_result) && !blocks.is_empty() {
+            return Ok(());
+        }
+        self.json.open_object();
+        self.json.string_at("role", "user");
+        self.json.array_at("content");
+        for (at, block) in blocks.iter().enumerate().filter(|(_, block)| !is_result(block)) {
+            self.part(block, &At::Element(path, at))?;
+        }
+        self.json.close_array();
+        self.json.close_object();
+        Ok(())
+    }
+
+    fn result(&mut self, block: &Block<'_>, path: &At<'_>) -> Result<(), RequestError> {
+        let id = block.tool_use_id.ok_or_else(|| RequestError::invalid(format!("{path}.tool_use_id"), "`tool_use_id` is required"))?;
+        self.json.open_object();
+        self.json.string_at("role", "tool");
+        self.json.literal_at("tool_call_id", id);
+        let text = match block.content {
+            None => Some(None),
+            Some(content) => JsonStr::from_raw(content).map(Some),
+        };
+        match (text, block.is_error == Some(true)) {
+            (Some(None), false) => self.json.string_at("content", ""),
+            (Some(Some(text)), false) => self.json.literal_at("content", text),
+            (text, failed) => {
+                self.json.array_at("content");
+                if failed {
+                    // Chat completions have no mark for a failed result.
+                    self.json.open_object();
+                    self.json.string_at("type", "text");
+                    self.json.string_at("text", "The tool failed:");
+                    self.json.close_object();
+                }
+                match text {
+                    Some(text) => text.into_iter().for_each(|text| write_text(text, None, self.json)),
+                    None => {
+                        let path = At::Member(path, "content");
+                        for (at, part) in
+                            block.content.map(|content| blocks(self.message.part(content), &path)).transpose()?.iter().flatten().enumerate()
+                        {
+                            self.part(part, &At::Element(&path, at))?;
+                        }
+                    }
+                }
+                self.json.close_array();
+            }
+        }
+        if let Some(mark) = block.cache_control.filter(|mark| mark.get() != "null") {
+            self.json.copy("cache_control", mark.get());
+        }
+        self.json.close_object();
+        Ok(())
+    }
+
+    fn assistant(&mut self, content: &RawValue, path: &At<'_>) -> Result<(), RequestError> {
+        self.json.open_object();
+        self.json.string_at("role", "assistant");
+        if let Some(text) = JsonStr::from_raw(content) {
+            self.json.literal_at("content", text);
+            self.json.close_object();
+            return Ok(());
+        }
+        let blocks = blocks(self.message.part(content), path)?;
+        let texts: Vec<&Block<'_>> = blocks.iter().filter(|block| &*block.kind == "text" && block.text.is_some()).collect();
+        match texts.as_slice() {
+            [] => self.json.string_at("content", ""),
+            texts => {
+                self.json.array_at("content");
+                for block in texts {
+                    if let Some(text) = block.text {
+                        write_text(text, block.cache_control, self.json);
+                    }
+                }
+                self.json.close_array();
+            }
+        }
+        if blocks.iter().any(is_thought) {
+            self.json.array_at("reasoning_details");
+            blocks.iter().filter(|block| is_thought(block)).enumerate().for_each(|(index, block)| block.write_thought(index, self.json));
+            self.json.close_array();
+        }
+        let calls = |block: &&Block<'_>| &*block.kind == "tool_use";
+        if blocks.iter().any(|block| calls(&block)) {
+            self.json.array_at("tool_calls");
+            for block in blocks.iter().filter(calls) {
+                let (Some(id), Some(name)) = (block.id, block.name) else {
+                    return Err(RequestError::invalid(path.to_string(), "a block of type tool_use needs an `id`, a `name` and an `input`"));
+                };
+                self.json.open_object();
+                self.json.literal_at("id", id);
+                self.json.string_at("type", "function");
+                self.json.object_at("function");
+                self.json.literal_at("name", name);
+                self.json.string_at("arguments", block.input.map_or("{}", RawValue::get));
+                self.json.close_object();
+                self.json.close_object();
+            }
+            self.json.close_array();
+        }
+        // A turn that ends with a call has its cache mark on that last block.
+        if let Some(mark) = blocks.last().filter(|last| calls(last)).and_then(|last| last.cache_control).filter(|mark| mark.get() != "null")
+        {
+            self.json.copy("cache_control", mark.get());
+        }
+        self.json.close_object();
+        Ok(())
+    }
+
+    /// Writes a part of a user's message or of a tool's result.
+    fn part(&mut self, block: &Block<'_>, path: &At<'_>) -> Result<(), RequestError> {
+        match (&*block.kind, block) {
+            ("text", Block { text: Some(text), .. }) => write_text(*text, block.cache_control, self.json),
+            ("image" | "document", Block { source: Some(source), .. }) => {
+                let source: Source<'_> = self
+                    .message
+                    .part(source)
+                    .read()
+                    .map_err(|_| RequestError::invalid(format!("{path}.source"), "`source` must be an object with a `type`"))?;
+                self.media(block, &source, path)?;
+            }
+            ("search_result", Block { source: Some(source), content: Some(content), .. }) => {
+                let found: String =
+                    blocks(self.message.part(content), path)?.iter().filter_map(|block| Some(block.text?.decode().into_owned())).collect();
+                let title = block.title.map(JsonStr::decode).unwrap_or_default();
+                self.tell(&format!("{title} ({}):\n{found}", source.get().trim_matches('"')), block);
+            }
+            // Results of Anthropic's own tools.
+            _ => self.lost.note("messages"),
+        }
+        Ok(())
+    }
+
+    fn media(&mut self, block: &Block<'_>, source: &Source<'_>, path: &At<'_>) -> Result<(), RequestError> {
+        let address: &[JsonStr<'_>] = match (&*source.kind, source) {
+            ("base64", Source { media_type: Some(media_type), data: Some(data), .. }) => {
+                &[JsonStr::DATA_URL, *media_type, JsonStr::IN_BASE64, *data]
+            }
+            ("url", Source { url: Some(url), .. }) => &[*url],
+            ("text", Source { data: Some(text), .. }) => {
+                let title = block.title.map(JsonStr::decode).unwrap_or_default();
+                self.tell(&format!("<document title=\"{title}\">\n{}\n</document>", text.decode()), block);
+                return Ok(());
+            }
+            ("content", Source { content: Some(content), .. }) => {
+                if let Some(text) = JsonStr::from_raw(content) {
+                    write_text(text, block.cache_control, self.json);
+                    return Ok(());
+                }
+                for (at, part) in blocks(self.message.part(content), path)?.iter().enumerate() {
+                    self.part(part, &At::Element(&At::Member(path, "source.content"), at))?;
+                }
+                return Ok(());
+            }
+            ("file", Source { file_id: Some(_), .. }) => {
+                self.lost
+                    .need(path.to_string(), "only Anthropic can read a file that is stored there; send it with its data or by address");
+                return Ok(());
+            }
+            _ => {
+                return Err(RequestError::invalid(
+                    format!("{path}.source"),
+                    "expected a source of type base64, url, text, content or file",
+                ));
+            }
+        };
+        let json = &mut *self.json;
+        json.open_object();
+        if &*block.kind == "image" {
+            json.string_at("type", "image_url");
+            json.object_at("image_url");
+            json.key("url");
+            json.joined(address);
+        } else {
+            json.string_at("type", "file");
+            json.object_at("file");
+            match block.title {
+                Some(title) => json.literal_at("filename", title),
+                None => json.string_at("filename", "document.pdf"),
+            }
+            json.key("file_data");
+            json.joined(address);
+        }
+        json.close_object();
+        end_part(block.cache_control, json);
+        Ok(())
+    }
+
+    fn tell(&mut self, text: &str, block: &Block<'_>) {
+        self.json.open_object();
+        self.json.string_at("type", "text");
+        self.json.string_at("text", text);
+        end_part(block.cache_control, self.json);
+    }
+}
+
+fn is_thought(block: &Block<'_>) -> bool {
+    matches!(&*block.kind, "thinking" | "redacted_thinking")
+}
+
+impl Block<'_> {
+    fn write_thought(&self, index: usize, json: &mut Json<'_>) {
+        let text: Vec<JsonStr<'_>> = self.thinking.into_iter().filter(|text| !text.is_empty()).collect();
+        let Some(seal) = self.signature.or(self.data).filter(|seal| !seal.is_empty()) else {
+            return seal::unsealed(&text, index, json);
+        };
+        if seal::give_back(seal, &text, index, json) {
+            return;
+        }
+        json.open_object();
+        if self.signature.is_some() {
+            json.string_at("type", "reasoning.text");
+            json.key("text");
+            json.joined(&text);
+            json.literal_at("signature", seal);
+        } else {
+            json.string_at("type", "reasoning.encrypted");
+            json.literal_at("data", seal);
+        }
+        seal::end(REASONING_FORMAT, index, json);
+    }
+}
+
+fn write_text(text: JsonStr<'_>, mark: Option<&RawValue>, json: &mut Json<'_>) {
+    json.open_object();
+    json.string_at("type", "text");
+    json.literal_at("text", text);
+    end_part(mark, json);
+}
+
+fn end_part(mark: Option<&RawValue>, json: &mut Json<'_>) {
+    if let Some(mark) = mark.filter(|mark| mark.get() != "null") {
+        json.copy("cache_control", mark.get());
+    }
+    json.close_object();
+}
+
+fn blocks<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Block<'a>>, RequestError> {
+    raw.read().map_err(|_| path.invalid("must be a text or a list of blocks"))
+}

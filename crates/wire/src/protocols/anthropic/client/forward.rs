@@ -1,0 +1,228 @@
+//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//!
+//! Members for the gateway, and members that the vendor is known to refuse, are removed from a request. An answer gets our identity, and the cost
+//! at its end.
+
+use bytes::{Bytes, BytesMut};
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits, Json, quoted,
+    scan::{Kind, ScanError, Span},
+    sse::Event,
+};
+
+use super::{stream::stop, usage};
+use crate::{
+    model::{
+        api::Api,
+        call::{Body, ChatCall, Source, members, remove},
+        completion::Completion,
+        delta::End,
+        error::RequestError,
+        event,
+        facts::{Facts, Stamp},
+        field::{Field, Treatment},
+        quirks::ThinkingStyle,
+        seal,
+        target::{Target, UpstreamRequest},
+        usage::RawUsage,
+    },
+    protocols::anthropic::provider,
+};
+
+/// Members for the gateway that chat completions do not know.
+const GATEWAY: &str = "fallbacks";
+
+/// Whether the model accepts the request as it came. Other models get it as a chat completion, whose encoder knows how to replace what they do not
+/// accept.
+pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
+    let body = &source.body;
+    let value = |name: &str| source.members.iter().find(|member| member.key.is(body, name)).map(|member| member.value.of(body));
+    let has = |name: &str, word: &[u8]| value(name).is_some_and(|value| memchr::memmem::find(value, word).is_some());
+    let thinks = match target.quirks.thinking {
+        ThinkingStyle::None => value("thinking").is_none() || has("thinking", b"\"disabled\""),
+        ThinkingStyle::Budget => !has("thinking", b"\"adaptive\"") && !has("output_config", b"\"effort\""),
+        ThinkingStyle::EffortOrBudget => true,
+        ThinkingStyle::Effort => !has("thinking", b"\"enabled\""),
+    };
+    // This finds only roles: a role is a string in quotes, and a quote inside a text is escaped.
+    thinks && (target.quirks.late_system || !has("messages", b"\"system\""))
+}
+
+/// Writes the caller's own request for an upstream that speaks the same API.
+pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
+    let body = &source.body;
+    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
+    for member in &source.members {
+        let name = member.key.decode(body);
+        let refused = target.quirks.refuses(&name, || call.thinking());
+        let is_kept = match (&*name, member.field) {
+            _ if member.kind == Kind::Null => false,
+            ("model" | "messages" | "max_tokens" | "stream" | "cache_control", _) => true,
+            (GATEWAY, _) => false,
+            ("metadata", _) => target.user.is_some(),
+            (_, Some(field)) if field.treatment() == Treatment::Gateway => target.quirks.aggregator && field != Field::Models,
+            (_, Some(field)) if refused || !(target.supports)(&name) => {
+                dropped.push(field.name());
+                false
+            }
+            _ => !refused,
+        };
+        removed.push(!is_kept);
+        match &*name {
+            "model" if is_kept => edits.replace(member.value, quoted(target.model)),
+            "metadata" => {
+                if let Some(user) = target.user {
+                    edits.replace(member.value, [b"{\"user_id\":".as_slice(), &quoted(user), b"}"].concat());
+                }
+            }
+            "messages" => forget_foreign_thoughts(body, member.value, &mut edits)
+                .map_err(|error| RequestError::invalid("messages", error.to_string()))?,
+            _ => {}
+        }
+    }
+    remove(&source.members, &removed, &mut edits);
+    let mut appended = Vec::new();
+    let mut members = Json::continuing(&mut appended);
+    // A caller may name several models instead.
+    if !source.has("model") {
+        members.string_at("model", target.model);
+    }
+    if !source.has("max_tokens") {
+        // The API demands `max_tokens`.
+        members.member_bytes("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
+    }
+    if let (Some(last), false) = (source.members.last(), appended.is_empty()) {
+        edits.insert(last.value.end, appended);
+    }
+    Ok(UpstreamRequest {
+        path: provider::path(target),
+        body: edits.apply(&source.body),
+        headers: provider::version(target).into_iter().collect(),
+        dropped,
+        changed: SmallVec::new(),
+        answer_fits: true,
+    })
+}
+
+/// Removes the thoughts of other vendors: this vendor refuses signatures that are not its own.
+fn forget_foreign_thoughts(body: &Body, messages: Span, edits: &mut Edits) -> Result<(), ScanError> {
+    if memchr::memmem::find(messages.of(body), seal::MARK.as_bytes()).is_none() {
+        return Ok(());
+    }
+    for message in body.objects(messages.start)? {
+        let message = body.members(message)?;
+        let Some(content) = message.iter().find(|member| member.kind == Kind::Array && member.key.is(body, "content")) else { continue };
+        let is_foreign = |at: usize| -> Result<bool, ScanError> {
+            let block = body.members(at)?;
+            let seals = block.iter().filter(|member| member.key.is(body, "signature") || member.key.is(body, "data"));
+            Ok(seals.into_iter().any(|member| member.kind == Kind::String && seal::is_marked(member.value.text(body))))
+        };
+        let blocks = body.objects(content.value.start)?;
+        let mut kept: Vec<&[u8]> = Vec::with_capacity(blocks.len());
+        for &at in &blocks {
+            if !is_foreign(at)? {
+                kept.push(body.span(at)?.of(body));
+            }
+        }
+        if kept.len() < blocks.len() {
+            edits.replace(content.value, [b"[".as_slice(), &kept.join(&b','), b"]"].concat());
+        }
+    }
+    Ok(())
+}
+
+/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
+    let mut head = Vec::with_capacity(body.len() + 512);
+    // The body was already read as JSON.
+    let usage = copy_message(body, 0, stamp, &mut head).ok().flatten();
+    Completion::new(Api::Messages, facts, head, usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end))))
+}
+
+/// Copies the message at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
+fn copy_message(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Result<Option<Span>, ScanError> {
+    out.push(b'{');
+    let mut message = Json::new(out);
+    message.string_at("id", &stamp.generation_id);
+    message.string_at("model", &stamp.model);
+    message.string_at("provider", &stamp.provider);
+    let mut usage = None;
+    for member in members(bytes, at)? {
+        match member.key.inner.of(bytes) {
+            b"id" | b"model" | b"provider" => {}
+            b"usage" if member.kind == Kind::Object => usage = Some(member.value),
+            _ => message.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+        }
+    }
+    Ok(usage)
+}
+
+/// Forwards the upstream's events.
+#[derive(Debug, Default)]
+pub(crate) struct Forwarder {
+    /// The event that says why the model stopped. It is held back until the price is known.
+    last: Option<Vec<u8>>,
+}
+
+impl Forwarder {
+    /// Appends an event that was already read and is no error.
+    pub(crate) fn forward(&mut self, event: &Event<'_>, stamp: &Stamp, out: &mut BytesMut) {
+        if event.data == b"[DONE]" {
+            return;
+        }
+        let name = event::name_of(event);
+        match name {
+            b"message_stop" => {}
+            b"message_delta" => {
+                if let Some(last) = self.last.replace(event.data.to_vec()) {
+                    event::write(out, b"message_delta", &last);
+                }
+            }
+            b"message_start" => match start(event.data, stamp) {
+                Ok(Some(data)) => event::write(out, name, &data),
+                _ => event::write(out, name, event.data),
+            },
+            _ => event::write(out, name, event.data),
+        }
+    }
+
+    /// Appends the last events, with the cost.
+    pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
+        let last = self.last.take().unwrap_or_else(|| b"{\"type\":\"message_delta\",\"delta\":{\"stop_reason\":\"end_turn\"}}".to_vec());
+        let mut data = Vec::with_capacity(last.len() + 256);
+        data.push(b'{');
+        let mut event = Json::new(&mut data);
+        let mut theirs = None;
+        for member in members(&last, 0).unwrap_or_default() {
+            if member.key.is(&last, "usage") {
+                theirs = Some(member.value.of(&last));
+            } else {
+                event.copy_raw(member.key.outer().of(&last), member.value.of(&last));
+            }
+        }
+        usage::write_usage(event.key("usage"), end.facts.usage.as_ref(), theirs, end.closing);
+        data.push(b'}');
+        event::write(out, b"message_delta", &data);
+        stop(end, out);
+    }
+}
+
+/// The first event, with our identity.
+fn start(data: &[u8], stamp: &Stamp) -> Result<Option<BytesMut>, ScanError> {
+    let event = members(data, 0)?;
+    let Some(message) = event.iter().find(|member| member.kind == Kind::Object && member.key.is(data, "message")) else { return Ok(None) };
+    let mut copy = Vec::with_capacity(data.len() + 256);
+    if let Some(usage) = copy_message(data, message.value.start, stamp, &mut copy)? {
+        Json::continuing(&mut copy).member_bytes("usage", usage.of(data));
+    }
+    copy.push(b'}');
+    let mut out = BytesMut::with_capacity(copy.len() + 64);
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.string_at("type", "message_start");
+    json.member_bytes("message", &copy);
+    json.close_object();
+    Ok(Some(out))
+}

@@ -1,0 +1,219 @@
+//! Reads a request, and rewrites it as a chat completion.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{Json, JsonStr, Text, scan::Checked};
+
+use super::{content, tools};
+use crate::model::{
+    api::Api,
+    at::At,
+    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    context::Context,
+    error::RequestError,
+    reasoning::Effort,
+};
+
+/// Reads a request body.
+pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    let source = Source::read(body, limits)?;
+    let mut chat = source.body.room_for_translation();
+    let mut writer = Writer {
+        json: Json::new(&mut chat),
+        lost: Untranslatable::default(),
+        system: None,
+        messages: None,
+        thinking: None,
+        effort: None,
+        session: None,
+    };
+    writer.json.open_object();
+    for (name, _, value) in source.given() {
+        writer.member(&name, value)?;
+    }
+    writer.write_thinking();
+    writer.write_messages()?;
+    writer.json.close_object();
+    let Writer { lost, session, .. } = writer;
+    let session = session.map(|session| session.decode().into_owned());
+    let call = ChatCall::made_of(source, Api::Messages, chat.freeze(), lost, Context::default(), limits)?;
+    Ok(match session {
+        Some(session) => call.in_session(&session),
+        None => call,
+    })
+}
+
+struct Writer<'w, 'a> {
+    json: Json<'w>,
+    lost: Untranslatable,
+    system: Option<Checked<'a>>,
+    messages: Option<Checked<'a>>,
+    thinking: Option<Thinking<'a>>,
+    effort: Option<Text<'a>>,
+    session: Option<JsonStr<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Thinking<'a> {
+    #[serde(borrow, rename = "type")]
+    kind: Text<'a>,
+    #[serde(default)]
+    budget_tokens: Option<u32>,
+    #[serde(borrow, default)]
+    display: Option<Text<'a>>,
+}
+
+#[derive(Deserialize)]
+struct OutputConfig<'a> {
+    #[serde(borrow, default)]
+    effort: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    format: Option<&'a RawValue>,
+}
+
+impl<'a> Writer<'_, 'a> {
+    fn member(&mut self, name: &str, checked: Checked<'a>) -> Result<(), RequestError> {
+        let value = checked.get();
+        match name {
+            "messages" => self.messages = Some(checked),
+            "system" => self.system = Some(checked),
+            "stop_sequences" => {
+                let stops: Vec<&RawValue> =
+                    serde_json::from_str(value).map_err(|_| RequestError::invalid(name, "`stop_sequences` must be an array of strings"))?;
+                if stops.len() > MOST_STOPS {
+                    self.lost.need(name, "only an endpoint of Anthropic's API takes more than four stop sequences");
+                } else if !stops.is_empty() {
+                    self.json.copy("stop", value);
+                }
+            }
+            "tools" => tools::write(checked, &mut self.json, &mut self.lost)?,
+            "tool_choice" => tools::write_choice(value, &mut self.json)?,
+            "metadata" => {
+                #[derive(Deserialize)]
+                struct Metadata<'a> {
+                    #[serde(borrow, default)]
+                    user_id: Option<JsonStr<'a>>,
+                }
+                let metadata: Metadata<'a> = serde_json::from_str(value)
+                    .map_err(|_| RequestError::invalid(name, "`metadata` must be an object whose `user_id` is a string"))?;
+                if let Some(user) = metadata.user_id {
+                    self.json.literal_at("user", user);
+                    self.session = Some(user);
+                }
+            }
+            "thinking" => {
+                let thinking = serde_json::from_str(value);
+                let invalid = "`thinking` must be an object of type enabled with `budget_tokens`, adaptive, between_tools or disabled";
+                self.thinking = Some(thinking.map_err(|_| RequestError::invalid(name, invalid))?);
+            }
+            "output_config" => {
+                let config: OutputConfig<'a> = serde_json::from_str(value)
+                    .map_err(|_| RequestError::invalid(name, "`output_config` must be an object; its `effort` is a string"))?;
+                if let Some(effort) = config.effort {
+                    if Effort::parse(&effort).is_none() {
+                        return Err(RequestError::invalid("output_config.effort", "expected low, medium, high, xhigh or max"));
+                    }
+                    self.effort = Some(effort);
+                }
+                if let Some(format) = config.format.filter(|format| format.get() != "null") {
+                    self.format("output_config.format", format.get())?;
+                }
+            }
+            "output_format" => self.format(name, value)?,
+            "service_tier" => self.json.string_at("service_tier", if value == "\"standard_only\"" { "default" } else { "auto" }),
+            "fallbacks" => {
+                #[derive(Deserialize)]
+                struct Fallback<'a> {
+                    #[serde(borrow)]
+                    model: JsonStr<'a>,
+                }
+                let models: Vec<Fallback<'_>> = serde_json::from_str(value)
+                    .map_err(|_| RequestError::invalid(name, "`fallbacks` must be a list of objects with a `model`"))?;
+                self.json.array_at("models");
+                models.iter().for_each(|fallback| self.json.literal(fallback.model));
+                self.json.close_array();
+            }
+            "context_management" => self.lost.note("context_management"),
+            "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
+            "speed" if value != "\"standard\"" => self.lost.note("speed"),
+            "speed" => {}
+            "inference_geo" => {
+                self.lost.need(name, "only Anthropic's own API knows this member. Elsewhere `provider.data_region` says where")
+            }
+            "container" => self.lost.need(name, "only Anthropic's own API has containers"),
+            "mcp_servers" if value != "[]" => self.lost.need(name, "only Anthropic's own API connects to MCP servers by itself"),
+            "mcp_servers" => {}
+            _ => self.json.copy(name, value),
+        }
+        Ok(())
+    }
+
+    /// Writes the format that the answer must have.
+    fn format(&mut self, path: &str, value: &str) -> Result<(), RequestError> {
+        #[derive(Deserialize)]
+        struct Format<'a> {
+            #[serde(borrow)]
+            schema: &'a RawValue,
+        }
+        let format: Format<'_> = serde_json::from_str(value)
+            .map_err(|_| RequestError::invalid(path, format!("`{path}` must be an object of type json_schema with a `schema`")))?;
+        self.json.object_at("response_format");
+        self.json.string_at("type", "json_schema");
+        self.json.object_at("json_schema");
+        self.json.string_at("name", "answer");
+        self.json.key("schema");
+        self.json.raw(format.schema.get());
+        self.json.key("strict");
+        self.json.boolean(true);
+        self.json.close_object();
+        self.json.close_object();
+        Ok(())
+    }
+
+    /// Writes whether and how hard the model thinks. If the request does not mention thinking, the effort is about the length of the answer.
+    fn write_thinking(&mut self) {
+        let json = &mut self.json;
+        let Some(thinking) = &self.thinking else {
+            if let Some(effort) = &self.effort {
+                json.string_at("verbosity", effort);
+            }
+            return;
+        };
+        json.object_at("reasoning");
+        match (&*thinking.kind, thinking.budget_tokens, &self.effort) {
+            ("disabled" | "between_tools", ..) => {
+                json.key("enabled");
+                json.boolean(false);
+            }
+            (_, _, Some(effort)) => json.string_at("effort", effort),
+            (_, Some(budget), None) => {
+                json.key("max_tokens");
+                json.integer(budget);
+            }
+            (_, None, None) => {
+                json.key("enabled");
+                json.boolean(true);
+            }
+        }
+        if thinking.display.as_deref() == Some("omitted") {
+            json.key("exclude");
+            json.boolean(true);
+        }
+        json.close_object();
+    }
+
+    fn write_messages(&mut self) -> Result<(), RequestError> {
+        let messages = self.messages.ok_or_else(|| RequestError::invalid("messages", "`messages` is required"))?;
+        self.json.array_at("messages");
+        if let Some(system) = self.system {
+            content::write_system(system, &At::Top("system"), &mut self.json)?;
+        }
+        content::write(messages, &mut self.json, &mut self.lost)?;
+        self.json.close_array();
+        Ok(())
+    }
+}
+
+/// Most stop sequences that chat completions accept.
+const MOST_STOPS: usize = 4;

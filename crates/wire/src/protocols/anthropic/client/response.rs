@@ -1,0 +1,104 @@
+//! A whole answer.
+
+use bytes::BytesMut;
+use tidegate_json::{Json, JsonStr};
+
+use super::{stop_reason, stream::write_citation};
+use crate::{
+    model::{
+        choice::Choice,
+        content::{Detail, Piece, write_input},
+        facts::{Facts, Stamp},
+        reasoning::Thoughts,
+        seal,
+    },
+    protocols::anthropic::provider::REASONING_FORMAT,
+};
+
+/// The answer up to its usage, without its closing brace. This API has only one choice.
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: &[Choice<'_>]) -> Vec<u8> {
+    let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.string_at("id", &stamp.generation_id);
+    json.string_at("type", "message");
+    json.string_at("role", "assistant");
+    json.string_at("model", &stamp.model);
+    json.string_at("provider", &stamp.provider);
+    json.array_at("content");
+    if let Some(choice) = choices.first() {
+        write_thoughts(&choice.details, thoughts, &mut json);
+        write_text(choice, &mut json);
+        for call in &choice.calls {
+            json.open_object();
+            json.string_at("type", "tool_use");
+            json.string_at("id", &call.id);
+            json.literal_at("name", call.name);
+            json.key("input");
+            write_input(call.arguments, &mut json);
+            json.close_object();
+        }
+    }
+    json.close_array();
+    json.string_at("stop_reason", stop_reason(facts));
+    json.key("stop_sequence");
+    json.null();
+    out.into()
+}
+
+/// Writes the thoughts. A seal that came as a block of its own belongs to the summary before it.
+fn write_thoughts(details: &[Detail<'_>], thoughts: Thoughts, json: &mut Json<'_>) {
+    let mut text: Vec<JsonStr<'_>> = Vec::new();
+    for detail in details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
+        text.extend(detail.text());
+        let mut sealed = BytesMut::new();
+        if !seal::write(&detail, REASONING_FORMAT, &mut Json::new(&mut sealed)) {
+            continue;
+        }
+        json.open_object();
+        if text.is_empty() && detail.is_encrypted() {
+            json.string_at("type", "redacted_thinking");
+            json.member_bytes("data", &sealed);
+        } else {
+            json.string_at("type", "thinking");
+            json.key("thinking");
+            json.joined(&text);
+            json.member_bytes("signature", &sealed);
+        }
+        json.close_object();
+        text.clear();
+    }
+    if !text.is_empty() {
+        json.open_object();
+        json.string_at("type", "thinking");
+        json.key("thinking");
+        json.joined(&text);
+        json.string_at("signature", "");
+        json.close_object();
+    }
+}
+
+fn write_text(choice: &Choice<'_>, json: &mut Json<'_>) {
+    if !choice.text.is_empty() {
+        json.open_object();
+        json.string_at("type", "text");
+        json.key("text");
+        Piece::write_all(&choice.text, json);
+        if !choice.annotations.is_empty() {
+            json.array_at("citations");
+            for annotation in &choice.annotations {
+                json.open_object();
+                write_citation(annotation, json);
+                json.close_object();
+            }
+            json.close_array();
+        }
+        json.close_object();
+    }
+    if let Some(refusal) = choice.refusal {
+        json.open_object();
+        json.string_at("type", "text");
+        json.literal_at("text", refusal);
+        json.close_object();
+    }
+}

@@ -1,0 +1,291 @@
+//! Writes a stream as blocks, one after the other; each block has a start, deltas and an end.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use tidegate_json::{Json, JsonStr};
+
+use super::{stop_reason, usage};
+use crate::{
+    model::{
+        content::{Annotation, Call, Detail, Piece, Source},
+        delta::{Delta, End},
+        facts::Stamp,
+        seal,
+    },
+    protocols::anthropic::provider::REASONING_FORMAT,
+};
+
+/// Writes one stream.
+#[derive(Debug, Default)]
+pub(crate) struct StreamWriter {
+    begun: bool,
+    /// Number of blocks that have begun, which is the index of the next one.
+    blocks: u32,
+    open: Open,
+    /// Calls that began while another one was open. This API has only one open block at a time, but upstreams may return to an earlier call.
+    waiting: BTreeMap<u32, Waiting>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Open {
+    #[default]
+    Nothing,
+    Text,
+    /// The number of the thought's block at the vendor. A thought with another number becomes another block here.
+    Thought(u32),
+    /// The number of the call in the upstream's deltas.
+    Call(u32),
+}
+
+/// The texts are as written in JSON: the name with its quotes, the arguments without.
+#[derive(Debug)]
+struct Waiting {
+    id: String,
+    name: String,
+    arguments: BytesMut,
+}
+
+impl StreamWriter {
+    /// Appends the events for a delta.
+    pub(crate) fn write(&mut self, stamp: &Stamp, delta: &Delta<'_>, out: &mut BytesMut) {
+        self.begin(stamp, out);
+        match delta {
+            Delta::Text(text) => self.text(*text, out),
+            Delta::Refusal(text) => self.text(Piece::Literal(*text), out),
+            Delta::Thought(Some(detail)) => self.thought(detail, out),
+            Delta::CallBegins { index, id, name } => self.call_begins(*index, id, *name, out),
+            Delta::CallArguments { index, arguments } => self.call_arguments(*index, *arguments, out),
+            Delta::Call { index, call: Call { id, name, arguments } } => {
+                self.call_begins(*index, id, *name, out);
+                self.call_arguments(*index, *arguments, out);
+            }
+            Delta::Annotations(annotations) => self.citations(annotations, out),
+            Delta::Finish { refusal, .. } => {
+                if let Some(refusal) = refusal {
+                    self.text(Piece::Literal(*refusal), out);
+                }
+                self.end_block(out);
+            }
+            // This API has no place for pictures or probabilities, and the caller does not want to read a hidden thought.
+            Delta::Thought(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
+        }
+    }
+
+    /// Appends the last events: why the model stopped, and what the answer cost.
+    pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
+        self.begin(end.stamp, out);
+        self.end_block(out);
+        let mut counts = Vec::with_capacity(256);
+        usage::write_usage(&mut counts, end.facts.usage.as_ref(), None, end.closing);
+        event(out, "message_delta", |json| {
+            json.object_at("delta");
+            json.string_at("stop_reason", stop_reason(end.facts));
+            json.key("stop_sequence");
+            json.null();
+            json.close_object();
+            json.member_bytes("usage", &counts);
+        });
+        stop(end, out);
+    }
+
+    fn begin(&mut self, stamp: &Stamp, out: &mut BytesMut) {
+        if std::mem::replace(&mut self.begun, true) {
+            return;
+        }
+        event(out, "message_start", |json| {
+            json.object_at("message");
+            json.string_at("id", &stamp.generation_id);
+            json.string_at("type", "message");
+            json.string_at("role", "assistant");
+            json.string_at("model", &stamp.model);
+            json.string_at("provider", &stamp.provider);
+            json.array_at("content");
+            json.close_array();
+            json.key("stop_reason");
+            json.null();
+            json.key("stop_sequence");
+            json.null();
+            // Usage is not known yet; the last event has it.
+            json.copy("usage", "{\"input_tokens\":0,\"output_tokens\":0}");
+            json.close_object();
+        });
+    }
+
+    fn begin_block(&mut self, open: Open, out: &mut BytesMut, members: impl FnOnce(&mut Json<'_>)) {
+        self.end_block(out);
+        let index = self.blocks;
+        self.blocks += 1;
+        self.open = open;
+        event(out, "content_block_start", |json| {
+            json.key("index");
+            json.integer(index);
+            json.object_at("content_block");
+            members(json);
+            json.close_object();
+        });
+    }
+
+    fn delta(&self, out: &mut BytesMut, kind: &str, members: impl FnOnce(&mut Json<'_>)) {
+        event(out, "content_block_delta", |json| {
+            json.key("index");
+            json.integer(self.blocks - 1);
+            json.object_at("delta");
+            json.string_at("type", kind);
+            members(json);
+            json.close_object();
+        });
+    }
+
+    /// Ends the open block, and writes the calls that were waiting for its end.
+    fn end_block(&mut self, out: &mut BytesMut) {
+        if std::mem::take(&mut self.open) != Open::Nothing {
+            let index = self.blocks - 1;
+            event(out, "content_block_stop", |json| {
+                json.key("index");
+                json.integer(index);
+            });
+        }
+        for (number, Waiting { id, name, arguments }) in std::mem::take(&mut self.waiting) {
+            self.begin_block(Open::Call(number), out, |json| write_call(&id, &name, json));
+            if !arguments.is_empty() {
+                self.delta(out, "input_json_delta", |json| json.inner_at("partial_json", &arguments));
+            }
+            self.end_block(out);
+        }
+    }
+
+    fn text(&mut self, text: Piece<'_>, out: &mut BytesMut) {
+        if self.open != Open::Text {
+            self.begin_block(Open::Text, out, |json| {
+                json.string_at("type", "text");
+                json.string_at("text", "");
+            });
+        }
+        self.delta(out, "text_delta", |json| {
+            json.key("text");
+            text.write(json);
+        });
+    }
+
+    fn thought(&mut self, detail: &Detail<'_>, out: &mut BytesMut) {
+        let is_open = self.open == Open::Thought(detail.index);
+        // A seal that comes as a block of its own belongs to the summary before it.
+        let belongs = matches!(self.open, Open::Thought(_)) && detail.text().is_none();
+        let mut seal = BytesMut::new();
+        let is_sealed = seal::write(detail, REASONING_FORMAT, &mut Json::new(&mut seal));
+        if !is_open && !belongs && detail.text().is_none() && is_sealed && detail.is_encrypted() {
+            self.begin_block(Open::Thought(detail.index), out, |json| {
+                json.string_at("type", "redacted_thinking");
+                json.member_bytes("data", &seal);
+            });
+            return self.end_block(out);
+        }
+        if !is_open && !belongs {
+            self.begin_block(Open::Thought(detail.index), out, |json| {
+                json.string_at("type", "thinking");
+                json.string_at("thinking", "");
+                json.string_at("signature", "");
+            });
+        }
+        if let Some(text) = detail.text() {
+            self.delta(out, "thinking_delta", |json| json.literal_at("thinking", text));
+        }
+        if is_sealed {
+            self.delta(out, "signature_delta", |json| json.member_bytes("signature", &seal));
+            self.end_block(out);
+        }
+    }
+
+    fn call_begins(&mut self, number: u32, id: &str, name: JsonStr<'_>, out: &mut BytesMut) {
+        let name = name.literal();
+        if matches!(self.open, Open::Call(_)) {
+            self.waiting.insert(number, Waiting { id: id.to_owned(), name: name.to_owned(), arguments: BytesMut::new() });
+        } else {
+            self.begin_block(Open::Call(number), out, |json| write_call(id, name, json));
+        }
+    }
+
+    fn call_arguments(&mut self, number: u32, arguments: Piece<'_>, out: &mut BytesMut) {
+        if self.open == Open::Call(number) {
+            self.delta(out, "input_json_delta", |json| {
+                json.key("partial_json");
+                arguments.write(json);
+            });
+        } else if let Some(waiting) = self.waiting.get_mut(&number) {
+            arguments.write_inner(&mut Json::new(&mut waiting.arguments));
+        }
+    }
+
+    fn citations(&mut self, annotations: &[Annotation<'_>], out: &mut BytesMut) {
+        if self.open != Open::Text {
+            return;
+        }
+        for annotation in annotations {
+            self.delta(out, "citations_delta", |json| {
+                json.object_at("citation");
+                write_citation(annotation, json);
+                json.close_object();
+            });
+        }
+    }
+}
+
+fn write_call(id: &str, name: &str, json: &mut Json<'_>) {
+    json.string_at("type", "tool_use");
+    json.string_at("id", id);
+    json.copy("name", name);
+    json.object_at("input");
+    json.close_object();
+}
+
+/// Writes the members of a citation. Clients need all of them.
+pub(super) fn write_citation(annotation: &Annotation<'_>, json: &mut Json<'_>) {
+    match annotation.source {
+        Source::Url(url) => {
+            json.string_at("type", "web_search_result_location");
+            json.literal_at("url", url);
+            json.string_at("encrypted_index", "");
+            json.key("title");
+        }
+        Source::Document(index) => {
+            json.string_at("type", "char_location");
+            json.key("document_index");
+            json.integer(index);
+            json.key("start_char_index");
+            json.integer(annotation.range.0);
+            json.key("end_char_index");
+            json.integer(annotation.range.1);
+            json.key("document_title");
+        }
+    }
+    match annotation.title {
+        Some(title) => json.literal(title),
+        None => json.null(),
+    }
+    json.key("cited_text");
+    match annotation.quote {
+        Some(quote) => json.literal(quote),
+        None => json.string(""),
+    }
+}
+
+/// Appends `message_stop`, which carries the router metadata.
+pub(super) fn stop(end: &End<'_>, out: &mut BytesMut) {
+    let mut data = b"event: message_stop\ndata: {\"type\":\"message_stop\"".to_vec();
+    usage::write_metadata(&mut data, end.closing);
+    data.extend_from_slice(b"}\n\n");
+    out.extend_from_slice(&data);
+}
+
+fn event(out: &mut BytesMut, name: &'static str, members: impl FnOnce(&mut Json<'_>)) {
+    for piece in ["event: ", name, "\ndata: "] {
+        out.extend_from_slice(piece.as_bytes());
+    }
+    let mut json = Json::new(out);
+    json.open_object();
+    json.string_at("type", name);
+    members(&mut json);
+    json.close_object();
+    out.extend_from_slice(b"\n\n");
+}

@@ -1,0 +1,227 @@
+//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//!
+//! Members for the gateway, and members that the model is known to refuse, are removed from a request. An answer gets our identity, and the cost
+//! at its end.
+
+use bytes::{Bytes, BytesMut};
+use memchr::memmem;
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits, Json,
+    scan::{Kind, ScanError, Span},
+    sse::Event,
+};
+
+use super::{
+    frames::Frames,
+    history,
+    object::camel,
+    request::{NUMBERS, is_for_gateway},
+    usage,
+};
+use crate::{
+    model::{
+        api::{Api, Framing},
+        call::{Body, ChatCall, Source, members, remove},
+        change::Change,
+        completion::Completion,
+        delta::End,
+        error::{ErrorBody, RequestError},
+        facts::{Facts, Stamp},
+        field::{Field, Treatment},
+        target::{Target, UpstreamRequest},
+        usage::RawUsage,
+    },
+    protocols::gemini::provider,
+};
+
+/// Writes the caller's own request for an upstream that speaks the same API.
+pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let mut writer =
+        Writer { call, target, body: &source.body, edits: Edits::default(), dropped: SmallVec::new(), changed: SmallVec::new() };
+    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
+    for member in &source.members {
+        let name = member.key.decode(&source.body);
+        // The path names the model.
+        let is_kept = member.kind != Kind::Null && name != "model" && !is_for_gateway(&name) && !writer.refuses(&name);
+        removed.push(!is_kept);
+        let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
+        match &*camel(name.as_ref().into()) {
+            "contents" if is_kept && call.history().may_be_refused(target.quirks) => {
+                history::fit(writer.body, member, target.quirks, &mut writer.edits).map_err(unread)?;
+            }
+            "generationConfig" if member.kind == Kind::Object => writer.config(member.value).map_err(unread)??,
+            _ => {}
+        }
+    }
+    remove(&source.members, &removed, &mut writer.edits);
+    let Writer { edits, dropped, changed, .. } = writer;
+    Ok(UpstreamRequest {
+        path: provider::path(target),
+        body: edits.apply(&source.body),
+        headers: SmallVec::new(),
+        dropped,
+        changed,
+        answer_fits: true,
+    })
+}
+
+struct Writer<'a> {
+    call: &'a ChatCall,
+    target: &'a Target<'a>,
+    body: &'a Body,
+    edits: Edits,
+    dropped: SmallVec<[&'static str; 4]>,
+    changed: SmallVec<[Change; 2]>,
+}
+
+impl Writer<'_> {
+    fn refuses(&self, name: &str) -> bool {
+        self.target.quirks.refuses(name, || self.call.thinking())
+    }
+
+    /// Removes the settings that the model does not accept.
+    fn config(&mut self, config: Span) -> Result<Result<(), RequestError>, ScanError> {
+        let members = self.body.members(config.start)?;
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
+        for member in &members {
+            let name = camel(member.key.decode(self.body));
+            let is_kept = match &*name {
+                _ if member.kind == Kind::Null => false,
+                "thinkingConfig" => match self.thinking(member.value) {
+                    Ok(is_kept) => is_kept,
+                    Err(error) => return Ok(Err(error)),
+                },
+                _ => self.takes(&name, member.value.text(self.body)),
+            };
+            removed.push(!is_kept);
+        }
+        remove(&members, &removed, &mut self.edits);
+        Ok(Ok(()))
+    }
+
+    fn takes(&mut self, name: &str, value: &str) -> bool {
+        let others = [("stopSequences", "stop"), ("responseLogprobs", "logprobs"), ("responseModalities", "modalities")];
+        let Some((_, chat)) = NUMBERS.iter().chain(&others).find(|(own, _)| *own == name) else { return true };
+        let is_parameter = Field::from_name(chat.as_bytes()).is_some_and(|field| field.treatment() == Treatment::Parameter);
+        if !is_parameter || (!self.refuses(chat) && (self.target.supports)(chat)) {
+            return true;
+        }
+        // A value of zero changes nothing, so the caller need not be told that it was removed.
+        if value.parse::<f64>() != Ok(0.0) {
+            self.dropped.push(Api::Gemini.member(chat));
+        }
+        false
+    }
+
+    /// Changes the setting for thinking into the form that this model understands. Returns whether it is kept.
+    fn thinking(&mut self, config: Span) -> Result<bool, RequestError> {
+        let name = Api::Gemini.member("reasoning");
+        match provider::fitted(config.text(self.body), self.call, self.target)? {
+            provider::Fitted::AsSent => Ok(true),
+            provider::Fitted::Changed(nearest) => {
+                self.edits.replace(config, nearest);
+                self.changed.push(Change { field: name, instead: "the model thinks as nearly so much as it can be told" });
+                Ok(true)
+            }
+            provider::Fitted::Unable => {
+                self.dropped.push(name);
+                Ok(false)
+            }
+        }
+    }
+}
+
+/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
+    let mut head = Vec::with_capacity(body.len() + 512);
+    // The body was already read as JSON; some hosts put the answer into a list.
+    let start = memchr::memchr(b'{', body).unwrap_or_default();
+    let usage = copy_answer(body, start, stamp, &mut head).ok().flatten();
+    Completion::new(Api::Gemini, facts, head, usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end))))
+}
+
+/// Copies the answer at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
+fn copy_answer(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Result<Option<Span>, ScanError> {
+    out.push(b'{');
+    let mut answer = Json::new(out);
+    let mut usage = None;
+    for member in members(bytes, at)? {
+        match member.key.inner.of(bytes) {
+            b"responseId" | b"modelVersion" | b"provider" => {}
+            b"usageMetadata" if member.kind == Kind::Object => usage = Some(member.value),
+            _ => answer.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+        }
+    }
+    answer.string_at("modelVersion", &stamp.model);
+    answer.string_at("responseId", &stamp.generation_id);
+    answer.string_at("provider", &stamp.provider);
+    Ok(usage)
+}
+
+/// Forwards the upstream's chunks.
+#[derive(Debug)]
+pub(crate) struct Forwarder {
+    frames: Frames,
+    /// The chunk that says why the model stopped. It is held back until the price is known.
+    last: Option<Last>,
+}
+
+#[derive(Debug)]
+struct Last {
+    /// The chunk without its usage and its closing brace.
+    answer: Vec<u8>,
+    usage: Option<Vec<u8>>,
+}
+
+impl Forwarder {
+    pub(crate) fn new(framing: Framing) -> Self {
+        Self { frames: Frames::new(framing), last: None }
+    }
+
+    /// Appends a chunk that was already read and is no error.
+    pub(crate) fn forward(&mut self, event: &Event<'_>, stamp: &Stamp, out: &mut BytesMut) {
+        if event.data == b"[DONE]" {
+            return;
+        }
+        let mut answer = Vec::with_capacity(event.data.len() + 256);
+        // The chunk was already read as JSON.
+        let Ok(usage) = copy_answer(event.data, 0, stamp, &mut answer) else { return };
+        let piece = Last { answer, usage: usage.map(|usage| usage.of(event.data).to_vec()) };
+        if let Some(before) = self.last.take() {
+            self.write(before, out);
+        }
+        let ends = |word: &[u8]| memmem::find(event.data, word).is_some();
+        if ends(b"\"finishReason\"") || ends(b"\"blockReason\"") {
+            self.last = Some(piece);
+        } else {
+            self.write(piece, out);
+        }
+    }
+
+    /// Appends the last chunk, with the cost.
+    pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
+        let Last { mut answer, usage } = self.last.take().unwrap_or_else(|| {
+            let last = br#"{"candidates":[{"content":{"parts":[{"text":""}],"role":"model"},"finishReason":"STOP","index":0}]"#;
+            Last { answer: last.to_vec(), usage: None }
+        });
+        usage::write_closing(&mut answer, end.facts.usage.as_ref(), usage.as_deref(), end.closing);
+        answer.push(b'}');
+        self.frames.write(&answer, out);
+        self.frames.finish(out);
+    }
+
+    /// Ends a stream that failed.
+    pub(crate) fn fail(&mut self, body: &ErrorBody<'_>, out: &mut BytesMut) {
+        self.frames.fail(&super::error(body), out);
+    }
+
+    fn write(&mut self, piece: Last, out: &mut BytesMut) {
+        let Last { mut answer, usage } = piece;
+        if let Some(usage) = usage {
+            Json::continuing(&mut answer).member_bytes("usageMetadata", &usage);
+        }
+        answer.push(b'}');
+        self.frames.write(&answer, out);
+    }
+}

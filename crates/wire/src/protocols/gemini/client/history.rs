@@ -1,0 +1,166 @@
+//! The earlier turns of a conversation, changed so that Google accepts them: without what other vendors have left in them.
+//!
+//! Other vendors may have served a part of the conversation. Google refuses their seals. Newer Google models also refuse calls that no Google
+//! model has made, unless these carry the value that Google defines for such calls.
+
+use std::borrow::Cow;
+
+use smallvec::{SmallVec, smallvec};
+use tidegate_json::{
+    Edits, Json,
+    scan::{Kind, ScanError},
+};
+
+use super::{object::camel, signature};
+use crate::{
+    model::{
+        call::{Body, Member},
+        context::History,
+        quirks::{CallIds, Quirks},
+    },
+    protocols::gemini::provider::FOREIGN_CALL,
+};
+
+impl History {
+    /// Whether [`fit`] may have something to change.
+    pub(super) fn may_be_refused(self, quirks: &Quirks) -> bool {
+        self.has_foreign_seal || (self.has_unsigned_call && quirks.signs_calls) || (self.has_call && quirks.call_ids == CallIds::None)
+    }
+}
+
+/// Changes `contents`, a member of `body`, so that Google accepts it.
+pub(super) fn fit(body: &Body, contents: &Member, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
+    let found = starts(body, contents)?.into_iter().map(|at| Content::read(body, at)).collect::<Result<Vec<_>, _>>()?;
+    // Where the current turn begins; Google demands no signatures before it.
+    let current = found.iter().rposition(|content| content.begins_turn).unwrap_or(0);
+    let mut kept: Vec<Cow<'_, [u8]>> = Vec::with_capacity(found.len());
+    let mut is_changed = false;
+    for (index, content) in found.iter().enumerate() {
+        let fitted = content.fitted(body, quirks, index > current)?;
+        is_changed |= !matches!(fitted, Some(Cow::Borrowed(_)));
+        kept.extend(fitted);
+    }
+    if is_changed {
+        edits.replace(contents.value, [b"[".as_slice(), &kept.join(&b','), b"]"].concat());
+    }
+    Ok(())
+}
+
+/// Where the objects of a list begin. A single object counts as a list, too.
+fn starts(body: &Body, list: &Member) -> Result<SmallVec<[usize; 8]>, ScanError> {
+    if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
+}
+
+/// The members of the object at `at` that are not null. To Google, a member that is null is one that is not there.
+fn given(body: &Body, at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+    let mut members = body.members(at)?;
+    members.retain(|member| member.kind != Kind::Null);
+    Ok(members)
+}
+
+/// One of the contents.
+struct Content {
+    at: usize,
+    of_model: bool,
+    /// Whether the user says something here, and does not only send results of functions.
+    begins_turn: bool,
+    parts: SmallVec<[usize; 8]>,
+}
+
+impl Content {
+    fn read(body: &Body, at: usize) -> Result<Self, ScanError> {
+        let mut content = Self { at, of_model: false, begins_turn: false, parts: SmallVec::new() };
+        for member in given(body, at)? {
+            if member.key.is(body, "role") {
+                content.of_model = member.value.of(body) == b"\"model\"";
+            } else if member.key.is(body, "parts") {
+                content.parts = starts(body, &member)?;
+            }
+        }
+        for part in content.parts.iter().filter(|_| !content.of_model) {
+            let is_result = |name: &str| name == "functionResponse";
+            content.begins_turn |= !given(body, *part)?.iter().any(|member| is_result(&camel(member.key.decode(body))));
+        }
+        Ok(content)
+    }
+
+    /// The content in the form that Google accepts; `None` if nothing of it is left.
+    fn fitted<'a>(&self, body: &'a Body, quirks: &Quirks, in_turn: bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+        let mut parts: Vec<Cow<'_, [u8]>> = Vec::with_capacity(self.parts.len());
+        // Of several parallel calls, only the first has a signature.
+        let mut signs = quirks.signs_calls && self.of_model && in_turn;
+        let mut is_changed = false;
+        for &at in &self.parts {
+            let fitted = fitted_part(body, at, quirks, &mut signs)?;
+            is_changed |= !matches!(fitted, Some(Cow::Borrowed(_)));
+            parts.extend(fitted);
+        }
+        if !is_changed {
+            return Ok(Some(Cow::Borrowed(body.span(self.at)?.of(body))));
+        }
+        if parts.is_empty() {
+            return Ok(None);
+        }
+        let mut content = b"{".to_vec();
+        let mut out = Json::new(&mut content);
+        for member in body.members(self.at)? {
+            if !member.key.is(body, "parts") {
+                out.copy_raw(member.key.outer().of(body), member.value.of(body));
+            }
+        }
+        out.member_bytes("parts", &[b"[".as_slice(), &parts.join(&b','), b"]"].concat());
+        content.push(b'}');
+        Ok(Some(Cow::Owned(content)))
+    }
+}
+
+/// `signs` says whether the next call needs a signature.
+fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+    let mut kept = SmallVec::<[_; 4]>::new();
+    let (mut is_changed, mut says, mut is_call, mut is_signed) = (false, false, false, false);
+    for member in given(body, at)? {
+        let (key, value) = (member.key.outer().of(body), member.value.of(body));
+        match &*camel(member.key.decode(body)) {
+            "thoughtSignature" if signature::is_marked(member.value.text(body)) => {
+                is_changed = true;
+                continue;
+            }
+            "thoughtSignature" => is_signed = true,
+            "text" => says |= value != b"\"\"",
+            "thought" => {}
+            name @ ("functionCall" | "functionResponse") => {
+                says = true;
+                is_call = name == "functionCall";
+                let ids = body.members(member.value.start)?;
+                if quirks.call_ids == CallIds::None && ids.iter().any(|member| member.key.is(body, "id")) {
+                    is_changed = true;
+                    let mut without = b"{".to_vec();
+                    let mut inner = Json::new(&mut without);
+                    for member in ids.iter().filter(|member| !member.key.is(body, "id")) {
+                        inner.copy_raw(member.key.outer().of(body), member.value.of(body));
+                    }
+                    without.push(b'}');
+                    kept.push((key, Cow::Owned(without)));
+                    continue;
+                }
+            }
+            _ => says = true,
+        }
+        kept.push((key, Cow::Borrowed(value)));
+    }
+    if is_changed && !says {
+        return Ok(None);
+    }
+    let lacks_signature = is_call && std::mem::take(signs) && !is_signed;
+    if !is_changed && !lacks_signature {
+        return Ok(Some(body.span(at)?.of(body).into()));
+    }
+    let mut part = b"{".to_vec();
+    let mut out = Json::new(&mut part);
+    kept.iter().for_each(|(key, value)| out.copy_raw(key, value));
+    if lacks_signature {
+        out.string_at("thoughtSignature", FOREIGN_CALL);
+    }
+    part.push(b'}');
+    Ok(Some(part.into()))
+}

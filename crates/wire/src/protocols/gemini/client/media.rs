@@ -1,0 +1,141 @@
+//! Pictures, sounds, videos and documents, by their media type.
+
+use std::borrow::Cow;
+
+use tidegate_json::{Json, JsonStr, scan::Checked};
+
+use super::{
+    object::{members, string},
+    signature::decode,
+};
+use crate::{
+    model::{at::At, call::Untranslatable, error::RequestError},
+    protocols::gemini::provider::{UPLOADS, is_video_page, media_type_of},
+};
+
+/// Writes a part of text.
+pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
+    json.open_object();
+    json.string_at("type", "text");
+    json.literal_at("text", text);
+    json.close_object();
+}
+
+/// Writes a medium that is sent with its data.
+pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    let (mut media_type, mut data, mut name) = (None, None, None);
+    for (member, value) in members(raw, at)? {
+        let at = At::Member(at, &member);
+        match &*member {
+            "mimeType" => media_type = Some(string(value, &at)?.decode()),
+            "data" => data = Some(string(value, &at)?),
+            "displayName" => name = Some(string(value, &at)?),
+            _ => return Err(at.invalid("is not known here")),
+        }
+    }
+    let media_type = media_type.ok_or_else(|| At::Member(at, "mimeType").invalid("is required"))?;
+    let data = data.ok_or_else(|| At::Member(at, "data").invalid("is required"))?;
+    let (kind, subtype) = media_type.split_once('/').unwrap_or((&media_type, ""));
+    if kind == "text" {
+        let text = decode(&data.decode()).ok_or_else(|| At::Member(at, "data").invalid("must be base64"))?;
+        json.open_object();
+        json.string_at("type", "text");
+        json.string_at("text", &String::from_utf8_lossy(&text));
+        json.close_object();
+        return Ok(());
+    }
+    let data = plain(data.inner());
+    json.open_object();
+    if kind == "audio" {
+        json.string_at("type", "input_audio");
+        json.object_at("input_audio");
+        json.plain_at("data", &data);
+        json.string_at("format", audio_format(subtype));
+        json.close_object();
+    } else {
+        let address = |json: &mut Json<'_>| {
+            json.open_string();
+            for piece in ["data:", &media_type.replace(['"', '\\'], ""), ";base64,", &data] {
+                json.buffer().extend_from_slice(piece.as_bytes());
+            }
+            json.close_string();
+        };
+        write_addressed(kind, name, address, json);
+    }
+    json.close_object();
+    Ok(())
+}
+
+/// Writes a medium that is sent as an address.
+pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+    let (mut media_type, mut address, mut name) = (None, None, None);
+    for (member, value) in members(raw, at)? {
+        let at = At::Member(at, &member);
+        match &*member {
+            "mimeType" => media_type = Some(string(value, &at)?.decode()),
+            "fileUri" => address = Some(string(value, &at)?),
+            "displayName" => name = Some(string(value, &at)?),
+            _ => return Err(at.invalid("is not known here")),
+        }
+    }
+    let address = address.ok_or_else(|| At::Member(at, "fileUri").invalid("is required"))?;
+    let uri = address.decode();
+    if !(uri.starts_with("https://") || uri.starts_with("http://")) || uri.starts_with(UPLOADS) {
+        lost.need(at.to_string(), "only Google can read a file that is stored there; send it with its data or by a public address");
+        return Ok(());
+    }
+    let guessed = || if is_video_page(&uri) { "video/mp4" } else { media_type_of(&uri).unwrap_or("application/pdf") };
+    let media_type = media_type.unwrap_or_else(|| guessed().into());
+    let kind = media_type.split('/').next().unwrap_or_default();
+    if kind == "audio" {
+        lost.need(at.to_string(), "only Google fetches sounds by their address; send it as `inlineData`");
+        return Ok(());
+    }
+    json.open_object();
+    write_addressed(kind, name, |json| json.literal(address), json);
+    json.close_object();
+    Ok(())
+}
+
+/// Writes the members of a part with an address. The address may also be a data URL.
+fn write_addressed(kind: &str, name: Option<JsonStr<'_>>, address: impl FnOnce(&mut Json<'_>), json: &mut Json<'_>) {
+    let (part, member) = match kind {
+        "image" => ("image_url", "url"),
+        "video" => ("video_url", "url"),
+        _ => ("file", "file_data"),
+    };
+    json.string_at("type", part);
+    json.object_at(part);
+    if part == "file" {
+        match name {
+            Some(name) => json.literal_at("filename", name),
+            None => json.string_at("filename", "document.pdf"),
+        }
+    }
+    json.key(member);
+    address(json);
+    json.close_object();
+}
+
+/// Base64 in its usual alphabet. Google also accepts the URL-safe alphabet, which SDKs for Python write, but other vendors do not.
+fn plain(data: &str) -> Cow<'_, str> {
+    if memchr::memchr2(b'-', b'_', data.as_bytes()).is_none() {
+        return data.into();
+    }
+    data.chars()
+        .map(|letter| match letter {
+            '-' => '+',
+            '_' => '/',
+            letter => letter,
+        })
+        .collect()
+}
+
+/// The name of an audio format in chat completions.
+fn audio_format(subtype: &str) -> &str {
+    match subtype {
+        "mpeg" | "mpeg3" | "x-mp3" => "mp3",
+        "x-wav" | "wave" | "vnd.wave" => "wav",
+        other => other,
+    }
+}

@@ -1,0 +1,161 @@
+//! The parts that whole answers and streams have in common.
+
+use bytes::BytesMut;
+use serde::Deserialize;
+use tidegate_json::{Json, JsonStr};
+
+use crate::model::{
+    content::{Annotation, Media, Piece, Source, write_input},
+    facts::Stamp,
+};
+
+/// Writes texts as one part.
+pub(super) fn text(pieces: &[Piece<'_>], json: &mut Json<'_>) {
+    json.open_object();
+    json.key("text");
+    Piece::write_all(pieces, json);
+    json.close_object();
+}
+
+/// A piece of thought.
+pub(super) fn thought(text: JsonStr<'_>, json: &mut Json<'_>) {
+    json.open_object();
+    json.literal_at("text", text);
+    json.key("thought");
+    json.boolean(true);
+    json.close_object();
+}
+
+/// Writes a part without text, to carry a seal, a reason or sources. It has an empty `text`, because SDKs ignore a part without any member.
+pub(super) fn empty(of_thought: bool, signature: Option<&[u8]>, json: &mut Json<'_>) {
+    json.open_object();
+    json.string_at("text", "");
+    if of_thought {
+        json.key("thought");
+        json.boolean(true);
+    }
+    if let Some(signature) = signature {
+        json.member_bytes("thoughtSignature", signature);
+    }
+    json.close_object();
+}
+
+/// A call; `name` is a JSON string.
+pub(super) fn call(id: &str, name: &str, arguments: Piece<'_>, signature: Option<&[u8]>, json: &mut Json<'_>) {
+    let mut object = BytesMut::new();
+    write_input(arguments, &mut Json::new(&mut object));
+    // The call is written within one line; in JSON a line break can only be white space.
+    object.iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+    json.open_object();
+    json.object_at("functionCall");
+    json.string_at("id", id);
+    json.key("name");
+    json.raw(name);
+    json.member_bytes("args", &object);
+    json.close_object();
+    if let Some(signature) = signature {
+        json.member_bytes("thoughtSignature", signature);
+    }
+    json.close_object();
+}
+
+/// A picture or sound.
+pub(super) fn media(media: &Media<'_>, json: &mut Json<'_>) {
+    json.open_object();
+    json.object_at("inlineData");
+    json.plain_at("mimeType", media.media_type);
+    json.plain_at("data", media.data);
+    json.close_object();
+    json.close_object();
+}
+
+/// Writes `groundingMetadata`. It counts positions in bytes, so `text` is needed to calculate them.
+pub(super) fn grounding(annotations: &[Annotation<'_>], text: &str, json: &mut Json<'_>) {
+    // This API cannot refer to documents of the request.
+    let pages = || {
+        annotations.iter().filter_map(|annotation| if let Source::Url(url) = annotation.source { Some((url, annotation)) } else { None })
+    };
+    json.object_at("groundingMetadata");
+    json.array_at("groundingChunks");
+    for (url, page) in pages() {
+        json.open_object();
+        json.object_at("web");
+        json.literal_at("uri", url);
+        if let Some(title) = page.title {
+            json.literal_at("title", title);
+        }
+        json.close_object();
+        json.close_object();
+    }
+    json.close_array();
+    json.array_at("groundingSupports");
+    let starts: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
+    for (index, (_, page)) in pages().enumerate() {
+        json.open_object();
+        json.object_at("segment");
+        let byte = |character: u64| starts.get(usize::try_from(character).ok()?).copied().or(Some(text.len()));
+        if let (true, Some(start), Some(end)) = (page.range.1 > 0 && !text.is_empty(), byte(page.range.0), byte(page.range.1)) {
+            json.key("startIndex");
+            json.integer(start);
+            json.key("endIndex");
+            json.integer(end);
+        }
+        if let Some(quote) = page.quote {
+            json.literal_at("text", quote);
+        }
+        json.close_object();
+        json.array_at("groundingChunkIndices");
+        json.integer(index);
+        json.close_array();
+        json.close_object();
+    }
+    json.close_array();
+    json.close_object();
+}
+
+/// Writes `logprobsResult`, from the form of chat completions.
+pub(super) fn logprobs(chat: &BytesMut, json: &mut Json<'_>) {
+    #[derive(Deserialize)]
+    struct Logprobs<'a> {
+        #[serde(borrow, default)]
+        content: Option<Vec<Token<'a>>>,
+    }
+    #[derive(Deserialize)]
+    struct Token<'a> {
+        #[serde(borrow)]
+        token: JsonStr<'a>,
+        logprob: f64,
+        #[serde(borrow, default)]
+        top_logprobs: Vec<Token<'a>>,
+    }
+    fn write(token: &Token<'_>, json: &mut Json<'_>) {
+        json.open_object();
+        json.literal_at("token", token.token);
+        json.key("logProbability");
+        json.float(token.logprob);
+        json.close_object();
+    }
+
+    let Ok(Logprobs { content: Some(tokens) }) = serde_json::from_slice(chat) else { return };
+    json.object_at("logprobsResult");
+    json.array_at("chosenCandidates");
+    tokens.iter().for_each(|token| write(token, json));
+    json.close_array();
+    json.array_at("topCandidates");
+    for token in &tokens {
+        json.open_object();
+        json.array_at("candidates");
+        token.top_logprobs.iter().for_each(|token| write(token, json));
+        json.close_array();
+        json.close_object();
+    }
+    json.close_array();
+    json.close_object();
+}
+
+/// Ends the `candidates`, and writes the members that say who answers.
+pub(super) fn identity(stamp: &Stamp, json: &mut Json<'_>) {
+    json.string_at("modelVersion", &stamp.model);
+    json.string_at("responseId", &stamp.generation_id);
+    json.string_at("provider", &stamp.provider);
+}

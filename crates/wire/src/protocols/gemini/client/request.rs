@@ -1,0 +1,317 @@
+//! Reads a request, and rewrites it as a chat completion.
+
+use bytes::Bytes;
+use tidegate_json::{
+    Json,
+    scan::{Checked, Kind},
+};
+
+use super::{
+    History, MEMBERS, content,
+    object::{camel, elements, members, number, string},
+    schema, tools,
+};
+use crate::model::{
+    api::{Api, InPath},
+    at::At,
+    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    context::Context,
+    error::RequestError,
+    field::Field,
+};
+
+/// Reads a request body, and what its path says.
+pub(crate) fn read(body: Bytes, path: &InPath, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    let source = Source::read(body, limits)?;
+    let mut chat = source.body.room_for_translation();
+    let mut writer = Writer { json: Json::new(&mut chat), lost: Untranslatable::default(), given: Given::default(), shows_thoughts: false };
+    writer.json.open_object();
+    for (name, _, value) in source.given() {
+        writer.member(&name, value)?;
+    }
+    let history = writer.write(path)?;
+    writer.json.close_object();
+    let Writer { lost, shows_thoughts, .. } = writer;
+    let call = ChatCall::made_of(source, Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
+    let call = call.framed(path.framing).with_history(history);
+    // Only callers who ask for the model's thoughts get them.
+    Ok(if shows_thoughts { call } else { call.hiding_thoughts() })
+}
+
+/// The request whose tokens are to be counted: the value of `generateContentRequest`, if the body has it.
+pub(crate) fn prompt(body: Bytes, limits: &ReadLimits) -> Result<Bytes, RequestError> {
+    let source = Source::read(body, limits)?;
+    let inner = source.members.iter().find(|member| camel(member.key.decode(&source.body)) == "generateContentRequest");
+    Ok(match inner.filter(|member| member.kind == Kind::Object) {
+        Some(inner) => source.body.slice(inner.value.start..inner.value.end),
+        None => Bytes::clone(&source.body),
+    })
+}
+
+struct Writer<'w, 'a> {
+    json: Json<'w>,
+    lost: Untranslatable,
+    given: Given<'a>,
+    shows_thoughts: bool,
+}
+
+/// Members that must be written in a certain order, whatever order they came in.
+#[derive(Default)]
+struct Given<'a> {
+    model: Option<Checked<'a>>,
+    contents: Option<Checked<'a>>,
+    system: Option<Checked<'a>>,
+    tools: Option<Checked<'a>>,
+    tool_config: Option<Checked<'a>>,
+    config: Option<Checked<'a>>,
+}
+
+impl<'a> Writer<'_, 'a> {
+    fn member(&mut self, name: &str, value: Checked<'a>) -> Result<(), RequestError> {
+        let own = camel(name.into());
+        let place = match &*own {
+            "model" => &mut self.given.model,
+            "contents" => &mut self.given.contents,
+            "systemInstruction" => &mut self.given.system,
+            "tools" => &mut self.given.tools,
+            "toolConfig" => &mut self.given.tool_config,
+            "generationConfig" => &mut self.given.config,
+            _ => return self.other(&own, name, value),
+        };
+        // To the earlier check for duplicate names, the two spellings of a name were different names.
+        if place.replace(value).is_some() { Err(At::Top(&own).invalid("is given twice")) } else { Ok(()) }
+    }
+
+    fn other(&mut self, own: &str, name: &str, value: Checked<'_>) -> Result<(), RequestError> {
+        match own {
+            "safetySettings" if value != "[]" => self.lost.note("safetySettings"),
+            "cacheControl" => self.lost.note("cacheControl"),
+            "labels" if value != "{}" => self.lost.note("labels"),
+            "store" if value == "true" => self.lost.note("store"),
+            "safetySettings" | "labels" | "store" => {}
+            "cachedContent" => {
+                self.lost.need(own, "only Google's own API has this cache. Elsewhere the beginning of a prompt is kept by itself")
+            }
+            "continuationToken" => self.lost.need(own, "only Google's own API can go on with an answer of its own"),
+            "serviceTier" => match &*string(value, &At::Top(own))?.decode().to_ascii_lowercase() {
+                "unspecified" | "service_tier_unspecified" => {}
+                "standard" => self.json.string_at("service_tier", "default"),
+                tier => self.json.string_at("service_tier", tier),
+            },
+            "stream" => {
+                return Err(RequestError::invalid(name, "this API streams by `:streamGenerateContent` in the place of `:generateContent`"));
+            }
+            "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
+            _ => {
+                if let Some((_, instead)) = MEMBERS.iter().find(|(other, _)| *other == name) {
+                    let message = format!("`{name}` belongs to POST /v1/chat/completions; in this API it is `{instead}`");
+                    return Err(RequestError::invalid(name, message));
+                }
+                // A member for the gateway, or one that is newer than this code.
+                self.json.copy(name, &value);
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, path: &InPath) -> Result<History, RequestError> {
+        let Given { model, contents, system, tools, tool_config, config } = self.given;
+        let in_body = model.map(|model| string(model, &At::Top("model"))).transpose()?.map(|model| model.decode());
+        let model = if path.model.is_empty() { in_body.as_deref().unwrap_or_default() } else { &path.model };
+        if !model.is_empty() {
+            self.json.string_at("model", model.strip_prefix("models/").unwrap_or(model));
+        }
+        if path.stream {
+            self.json.key("stream");
+            self.json.boolean(true);
+        }
+        if let Some(config) = config {
+            self.config(config)?;
+        }
+        let choice = tool_config.map(|config| tools::read_config(config, &mut self.lost)).transpose()?.unwrap_or_default();
+        tools::write(tools, &choice, &mut self.json, &mut self.lost)?;
+        let contents = contents.ok_or_else(|| At::Top("contents").invalid("is required"))?;
+        self.json.array_at("messages");
+        if let Some(system) = system {
+            content::write_system(system, &mut self.json, &mut self.lost)?;
+        }
+        let history = content::write(contents, &mut self.json, &mut self.lost)?;
+        self.json.close_array();
+        Ok(history)
+    }
+
+    /// `generationConfig`.
+    fn config(&mut self, raw: Checked<'_>) -> Result<(), RequestError> {
+        let top = At::Top("generationConfig");
+        let (mut media_type, mut answer_schema) = (None, None);
+        for (name, value) in members(raw, &top)? {
+            let at = At::Member(&top, &name);
+            if let Some((_, chat)) = NUMBERS.iter().find(|(own, _)| *own == name) {
+                self.json.key(chat);
+                self.json.raw(number(&value));
+                continue;
+            }
+            match &*name {
+                "stopSequences" => {
+                    if elements(value, &at)?.count() > MOST_STOPS {
+                        self.lost.need(at.to_string(), "only an endpoint of Google's API takes more than four stop sequences");
+                    } else if value != "[]" {
+                        self.json.copy("stop", &value);
+                    }
+                }
+                "responseLogprobs" => self.json.copy("logprobs", &value),
+                "responseMimeType" => media_type = Some(string(value, &at)?.decode()),
+                "responseSchema" => answer_schema = Some(schema::closed(&value, &at)?),
+                "responseJsonSchema" | "_responseJsonSchema" => {
+                    let parsed = crate::model::schema::parse(&value).map_err(|error| at.invalid(error))?;
+                    answer_schema = Some(parsed.ok_or_else(|| at.invalid("must be a JSON Schema"))?);
+                }
+                "responseModalities" => self.modalities(value, &at)?,
+                "thinkingConfig" => self.thinking(value, &at)?,
+                "imageConfig" => self.image(value, &at)?,
+                "speechConfig" => self.lost.note("generationConfig.speechConfig"),
+                "mediaResolution" => self.lost.note("generationConfig.mediaResolution"),
+                "enableEnhancedCivicAnswers" => self.lost.note("generationConfig.enableEnhancedCivicAnswers"),
+                _ => self.lost.note("generationConfig"),
+            }
+        }
+        self.format(media_type.as_deref(), answer_schema.as_ref());
+        Ok(())
+    }
+
+    /// Writes the format that the answer must have.
+    fn format(&mut self, media_type: Option<&str>, schema: Option<&serde_json::Value>) {
+        match media_type {
+            Some("text/x.enum") => {
+                let message = "only Google's own API answers with one of several words. Ask for `application/json`";
+                return self.lost.need("generationConfig.responseMimeType", message);
+            }
+            None | Some("text/plain") if schema.is_none() => return,
+            _ => {}
+        }
+        let json = &mut self.json;
+        json.object_at("response_format");
+        match schema {
+            None => json.string_at("type", "json_object"),
+            Some(schema) => {
+                json.string_at("type", "json_schema");
+                json.object_at("json_schema");
+                json.string_at("name", "answer");
+                json.key("schema");
+                json.raw(&schema.to_string());
+                json.key("strict");
+                json.boolean(schema::is_strict(schema));
+                json.close_object();
+            }
+        }
+        json.close_object();
+    }
+
+    fn modalities(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
+        let mut wanted = Vec::new();
+        for (index, modality) in elements(raw, at)?.enumerate() {
+            wanted.push(string(modality, &At::Element(at, index))?.decode().to_ascii_lowercase());
+        }
+        if wanted.iter().any(|modality| modality == "audio") {
+            self.lost.need(at.to_string(), "only an endpoint of Google's API speaks in this way");
+        } else if wanted != ["text"] && !wanted.is_empty() {
+            self.json.array_at("modalities");
+            wanted.iter().for_each(|modality| self.json.string(modality));
+            self.json.close_array();
+        }
+        Ok(())
+    }
+
+    /// Writes whether and how hard the model thinks, and whether its thoughts are shown.
+    fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
+        let (mut budget, mut level) = (None, None);
+        for (name, value) in members(raw, at)? {
+            let at = At::Member(at, &name);
+            match &*name {
+                "includeThoughts" => self.shows_thoughts = value == "true",
+                "thinkingBudget" => {
+                    budget = Some(number(&value).parse::<i64>().map_err(|_| at.invalid("must be a whole number"))?);
+                }
+                "thinkingLevel" => {
+                    let word = string(value, &at)?.decode().to_ascii_lowercase();
+                    if !["minimal", "low", "medium", "high", "xhigh", "thinking_level_unspecified"].contains(&&*word) {
+                        return Err(at.invalid("must be one of MINIMAL, LOW, MEDIUM, HIGH, XHIGH"));
+                    }
+                    level = Some(word).filter(|word| !word.ends_with("unspecified"));
+                }
+                _ => self.lost.note("generationConfig.thinkingConfig"),
+            }
+        }
+        let json = &mut self.json;
+        if budget.is_none() && level.is_none() {
+            if self.shows_thoughts {
+                json.key("include_reasoning");
+                json.boolean(true);
+            }
+            return Ok(());
+        }
+        json.object_at("reasoning");
+        match (level, budget) {
+            (Some(level), _) => json.string_at("effort", &level),
+            (None, Some(tokens @ 1..)) => {
+                json.key("max_tokens");
+                json.integer(tokens);
+            }
+            // With a negative budget, the model decides.
+            (None, budget) => {
+                json.key("enabled");
+                json.boolean(budget != Some(0));
+            }
+        }
+        if !self.shows_thoughts {
+            json.key("exclude");
+            json.boolean(true);
+        }
+        json.close_object();
+        Ok(())
+    }
+
+    fn image(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
+        self.json.object_at("image_config");
+        for (name, value) in members(raw, at)? {
+            match &*name {
+                "aspectRatio" => self.json.copy("aspect_ratio", &value),
+                "imageSize" => self.json.copy("image_size", &value),
+                _ => self.lost.note("generationConfig.imageConfig"),
+            }
+        }
+        self.json.close_object();
+        Ok(())
+    }
+}
+
+/// Names the members in an error as the caller wrote them, and not as chat completions name them.
+fn in_own_words(mut error: RequestError) -> RequestError {
+    let param = error.param.clone().unwrap_or_default();
+    if let Some((chat, own)) = MEMBERS.iter().find(|(chat, _)| *chat == param) {
+        error.message = error.message.replace(&format!("`{chat}`"), &format!("`{own}`"));
+        error.param = Some((*own).to_owned());
+    }
+    error
+}
+
+/// Whether a name is a member for the gateway. Members of this API are read too, but only they are sent to Google.
+pub(super) fn is_for_gateway(name: &str) -> bool {
+    let own = ["model", "tools", "store", "cache_control", "service_tier"];
+    !own.contains(&name) && Field::from_name(name.as_bytes()).is_some()
+}
+
+/// Members of `generationConfig` that chat completions have under another name.
+pub(super) const NUMBERS: [(&str, &str); 9] = [
+    ("maxOutputTokens", "max_tokens"),
+    ("temperature", "temperature"),
+    ("topP", "top_p"),
+    ("topK", "top_k"),
+    ("candidateCount", "n"),
+    ("presencePenalty", "presence_penalty"),
+    ("frequencyPenalty", "frequency_penalty"),
+    ("seed", "seed"),
+    ("logprobs", "top_logprobs"),
+];
+/// Most stop sequences that chat completions accept.
+const MOST_STOPS: usize = 4;

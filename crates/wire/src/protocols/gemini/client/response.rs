@@ -1,0 +1,82 @@
+//! A whole answer.
+
+use bytes::BytesMut;
+use tidegate_json::Json;
+
+use super::{
+    finish_reason, parts, signature,
+    stream::{Seal, begin_candidate, end_candidate, end_parts, take_seals},
+};
+use crate::model::{
+    choice::Choice,
+    content::{DetailBody, Piece},
+    facts::{Facts, FinishReason, Stamp},
+    reasoning::Thoughts,
+};
+
+/// The answer up to its usage, without its closing brace.
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: &[Choice<'_>]) -> Vec<u8> {
+    let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.array_at("candidates");
+    for (index, choice) in (0..).zip(choices) {
+        begin_candidate(&mut json);
+        write_parts(choice, thoughts, &mut json);
+        end_parts(&mut json);
+        let native = choice.native_finish.map(|native| native.decode()).unwrap_or_default();
+        json.string_at("finishReason", finish_reason(choice.finish, &native));
+        if let Some(message) = choice.refusal.filter(|_| is_filtered(choice)) {
+            json.literal_at("finishMessage", message);
+        }
+        if !choice.annotations.is_empty() {
+            parts::grounding(&choice.annotations, &text_of(choice), &mut json);
+        }
+        if let Some(logprobs) = &choice.logprobs {
+            parts::logprobs(logprobs, &mut json);
+        }
+        end_candidate(index, &mut json);
+    }
+    json.close_array();
+    parts::identity(stamp, &mut json);
+    out.into()
+}
+
+fn write_parts(choice: &Choice<'_>, thoughts: Thoughts, json: &mut Json<'_>) {
+    let mut seals = Vec::new();
+    for detail in choice.details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
+        if let Some(text) = detail.text().filter(|text| !text.is_empty()) {
+            parts::thought(text, json);
+        }
+        let Some(signature) = signature::write(&detail) else { continue };
+        match &detail.body {
+            DetailBody::Encrypted { id, .. } => seals.push(Seal { call: id.as_deref().map(str::to_owned), signature }),
+            DetailBody::Text { .. } | DetailBody::Summary { .. } => parts::empty(true, Some(&signature), json),
+        }
+    }
+    let ids: Vec<&str> = choice.calls.iter().map(|call| &*call.id).collect();
+    let seals_of_calls = take_seals(&mut seals, &ids);
+    if !choice.text.is_empty() {
+        parts::text(&choice.text, json);
+    }
+    if let Some(refusal) = choice.refusal.filter(|_| !is_filtered(choice)) {
+        parts::text(&[Piece::Literal(refusal)], json);
+    }
+    choice.media.iter().for_each(|media| parts::media(media, json));
+    for (call, seal) in choice.calls.iter().zip(&seals_of_calls) {
+        parts::call(&call.id, call.name.literal(), call.arguments, seal.as_ref().map(|seal| &*seal.signature), json);
+    }
+    seals.iter().for_each(|seal| parts::empty(false, Some(&seal.signature), json));
+    if json.buffer().ends_with(b"[") {
+        parts::empty(false, None, json);
+    }
+}
+
+/// Whether a content filter stopped the answer. The text of a filter is about the answer; the text of a model that refuses is the answer itself.
+fn is_filtered(choice: &Choice<'_>) -> bool {
+    choice.finish == Some(FinishReason::ContentFilter)
+}
+
+fn text_of(choice: &Choice<'_>) -> String {
+    choice.text.iter().map(Piece::decode).collect()
+}

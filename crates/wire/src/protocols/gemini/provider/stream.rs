@@ -1,0 +1,145 @@
+//! Reads a stream: every event is a partial answer, whose parts become deltas.
+
+use smallvec::SmallVec;
+use tidegate_json::sse;
+
+use super::{
+    REASONING_FORMAT, finish_reason,
+    logprobs::Logprobs,
+    response::{Answer, Candidate, Part},
+};
+use crate::model::{
+    content::{Detail, DetailBody, Piece},
+    delta::Position,
+    facts::FinishReason,
+    failure::Failure,
+    sse_decoder::{DecodeEvents, SseDecoder},
+};
+
+/// This dialect streams server-sent events.
+pub(crate) type StreamDecoder = SseDecoder<EventDecoder>;
+
+/// The state between two events. The API has no end marker; its streams end with the HTTP body.
+#[derive(Debug, Default)]
+pub(crate) struct EventDecoder {
+    choices: SmallVec<[ChoiceState; 1]>,
+    images: u64,
+    ended: bool,
+}
+
+/// What has been written of one choice.
+#[derive(Debug, Default)]
+struct ChoiceState {
+    calls: u32,
+    images: usize,
+    details: u32,
+    /// Whether the last part was a readable thought, which the next one continues.
+    in_thought: bool,
+    finished: bool,
+}
+
+impl DecodeEvents for EventDecoder {
+    fn push_event(&mut self, event: sse::Event<'_>, at: &mut Position<'_>) -> Result<(), Failure> {
+        // This is not part of the API, but proxies in front of it add OpenAI's end marker.
+        if event.data == b"[DONE]" {
+            self.ended = true;
+            return Ok(());
+        }
+        let answer = Answer::parse(event.data)?;
+        if at.facts.upstream_id.is_none() {
+            at.facts.upstream_id = answer.response_id.as_deref().map(str::to_owned);
+        }
+        for candidate in &answer.candidates {
+            // No model offers more choices than this. A wrong number must not make us store that many states.
+            at.choice = candidate.index.unwrap_or(0).min(MAX_CHOICE);
+            self.candidate(candidate, at);
+        }
+        if let Some(blocked) = answer.block()
+            && answer.candidates.is_empty()
+        {
+            at.finish(FinishReason::ContentFilter, blocked.reason, blocked.message);
+            self.ended = true;
+        }
+        if let Some(reported) = &answer.usage_metadata {
+            at.facts.usage = Some(reported.usage(self.images));
+        }
+        Ok(())
+    }
+
+    fn finished(&self) -> bool {
+        self.ended
+    }
+}
+
+impl EventDecoder {
+    fn candidate(&mut self, candidate: &Candidate<'_>, at: &mut Position<'_>) {
+        let place = at.choice as usize;
+        if self.choices.len() <= place {
+            self.choices.resize_with(place + 1, ChoiceState::default);
+        }
+        for part in candidate.parts() {
+            self.part(part, at);
+        }
+        if let Some(logprobs) = candidate.logprobs_result.as_ref().and_then(Logprobs::to_json) {
+            at.logprobs(&logprobs);
+        }
+        // The text that the sources refer to is no longer available, so they have no positions.
+        if let Some(grounding) = &candidate.grounding_metadata {
+            at.annotations(&grounding.annotations(""));
+        }
+        let state = &mut self.choices[place];
+        if let Some(native) = candidate.finish_reason
+            && !state.finished
+        {
+            state.finished = true;
+            let reason = finish_reason(native.inner(), state.calls > 0);
+            let refusal = candidate.finish_message.filter(|_| reason == FinishReason::ContentFilter);
+            at.finish(reason, native, refusal);
+        }
+    }
+
+    fn part(&mut self, part: &Part<'_>, at: &mut Position<'_>) {
+        let Self { choices, images, .. } = self;
+        let state = &mut choices[at.choice as usize];
+        let mut signed = None;
+        if let Some(text) = part.text.filter(|text| !text.is_empty()) {
+            if part.thought == Some(true) {
+                if !state.in_thought {
+                    state.in_thought = true;
+                    state.details += 1;
+                }
+                let body = DetailBody::Text { text: Some(text), signature: None };
+                at.detail(&Detail { body, format: REASONING_FORMAT, index: state.details - 1 });
+            } else {
+                state.in_thought = false;
+                at.text(Piece::Literal(text));
+            }
+        }
+        let call = part.function_call.as_ref().map(|function| function.call(at.stamp, at.choice, state.calls));
+        if let Some(call) = &call {
+            signed = Some(call.id.clone());
+        }
+        // The signature comes before the call, so that a caller who stops reading at the call has it.
+        if let Some(data) = part.thought_signature {
+            state.in_thought = false;
+            let body = DetailBody::Encrypted { data, id: signed };
+            at.detail(&Detail { body, format: REASONING_FORMAT, index: state.details });
+            state.details += 1;
+        }
+        if let Some(call) = call {
+            at.call(state.calls, &call);
+            state.calls += 1;
+            state.in_thought = false;
+        }
+        if let Some(media) = part.media() {
+            at.media(state.images, &media);
+            if !media.is_audio() {
+                state.images += 1;
+                *images += 1;
+            }
+        }
+    }
+}
+
+/// Highest index of a choice; the API offers eight.
+const MAX_CHOICE: u32 = 63;

@@ -1,0 +1,65 @@
+//! An error: as the whole answer, or as the end of a stream.
+
+use bytes::{BufMut, BytesMut};
+use tidegate_json::Json;
+
+use super::CHUNK;
+use crate::model::{error::ErrorBody, facts::Stamp};
+
+/// The whole answer.
+pub(crate) fn error(error: &ErrorBody<'_>) -> Vec<u8> {
+    let mut out = Vec::with_capacity(256);
+    out.push(b'{');
+    write_members(error, &mut out);
+    out.push(b'}');
+    out
+}
+
+fn write_members(body: &ErrorBody<'_>, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"\"error\":{\"code\":");
+    Json::new(out).integer(u64::from(body.code));
+    let mut error = Json::continuing(out);
+    error.string_at("message", body.message);
+    error.optional_string_at("param", body.param);
+    body.write_details(&mut error);
+    out.push(b'}');
+    body.write_siblings(&mut Json::continuing(out));
+}
+
+/// Writes the last event of a stream that failed after its first byte: a chunk with the error at its top level and
+/// `finish_reason: "error"`, then `[DONE]`.
+pub(crate) fn write_stream_error(stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
+    let mut chunk = Vec::with_capacity(384);
+    chunk.push(b'{');
+    let mut members = Json::new(&mut chunk);
+    members.string_at("id", &stamp.generation_id);
+    members.string_at("object", CHUNK);
+    members.integer_at("created", stamp.created);
+    members.string_at("model", &stamp.model);
+    members.string_at("provider", &stamp.provider);
+    chunk.push(b',');
+    write_members(error, &mut chunk);
+    chunk.extend_from_slice(b",\"choices\":[{\"index\":0,\"delta\":{\"role\":\"assistant\",\"content\":\"\"},\"finish_reason\":\"error\",\"native_finish_reason\":\"error\"}]}");
+    out.reserve(chunk.len() + 24);
+    out.put_slice(b"data: ");
+    out.put_slice(&chunk);
+    out.put_slice(b"\n\ndata: [DONE]\n\n");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_error_is_one_chunk_and_the_end() {
+        let stamp = Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "A".into(), created: 7 };
+        let mut out = BytesMut::new();
+        write_stream_error(&stamp, &ErrorBody { code: 502, message: "cut", ..ErrorBody::default() }, &mut out);
+        let text = std::str::from_utf8(&out).unwrap();
+        let chunk = text.strip_prefix("data: ").unwrap().strip_suffix("\n\ndata: [DONE]\n\n").unwrap();
+        let chunk = serde_json::from_str::<serde_json::Value>(chunk).unwrap();
+        assert_eq!(chunk["error"]["code"], 502);
+        assert_eq!(chunk["choices"][0]["finish_reason"], "error");
+        assert_eq!(chunk["choices"][0]["delta"]["content"], "");
+    }
+}

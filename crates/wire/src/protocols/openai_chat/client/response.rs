@@ -1,0 +1,125 @@
+//! A whole answer.
+
+use bytes::BytesMut;
+use tidegate_json::Json;
+
+use super::{COMPLETION, custom, parts};
+use crate::model::{
+    choice::Choice,
+    content::Piece,
+    custom::is_in,
+    facts::{Facts, Stamp},
+    response_options::Wanted,
+};
+
+/// The members that say who answers, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
+pub(crate) fn preamble(stamp: &Stamp, object: &str, out: &mut Vec<u8>) {
+    let mut members = Json::new(out);
+    members.string_at("id", &stamp.generation_id);
+    members.string_at("provider", &stamp.provider);
+    members.string_at("model", &stamp.model);
+    members.string_at("object", object);
+}
+
+/// The answer up to its usage, without its closing brace.
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &Wanted, choices: &[Choice<'_>]) -> Vec<u8> {
+    let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.string_at("id", &stamp.generation_id);
+    json.string_at("object", COMPLETION);
+    json.key("created");
+    json.integer(stamp.created);
+    json.string_at("model", &stamp.model);
+    json.string_at("provider", &stamp.provider);
+    if let Some(tier) = &facts.service_tier {
+        json.string_at("service_tier", tier);
+    }
+    json.key("system_fingerprint");
+    json.null();
+    json.array_at("choices");
+    choices.iter().enumerate().for_each(|(index, choice)| write_choice(choice, index, wanted, &mut json));
+    json.close_array();
+    out.into()
+}
+
+fn write_choice(choice: &Choice<'_>, index: usize, wanted: &Wanted, json: &mut Json<'_>) {
+    json.open_object();
+    json.key("index");
+    json.integer(index);
+    json.key("finish_reason");
+    match choice.finish {
+        Some(finish) => json.string(finish.as_str()),
+        None => json.null(),
+    }
+    json.key("native_finish_reason");
+    match choice.native_finish {
+        Some(native) => json.literal(native),
+        None => json.null(),
+    }
+    json.key("logprobs");
+    match &choice.logprobs {
+        Some(logprobs) => json.raw_bytes(logprobs),
+        None => json.null(),
+    }
+    json.object_at("message");
+    write_message(choice, wanted, json);
+    json.close_object();
+    json.close_object();
+}
+
+fn write_message(choice: &Choice<'_>, wanted: &Wanted, json: &mut Json<'_>) {
+    json.string_at("role", "assistant");
+    json.key("content");
+    if choice.text.is_empty() {
+        json.null();
+    } else {
+        Piece::write_all(&choice.text, json);
+    }
+    json.key("refusal");
+    match choice.refusal {
+        Some(refusal) => json.literal(refusal),
+        None => json.null(),
+    }
+    let details: Vec<_> = choice.details.iter().filter_map(|detail| detail.as_seen(wanted.thoughts)).collect();
+    if !details.is_empty() {
+        let texts: Vec<_> = details.iter().filter_map(|detail| detail.text()).collect();
+        json.key("reasoning");
+        if texts.is_empty() {
+            json.null();
+        } else {
+            json.joined(&texts);
+        }
+        json.array_at("reasoning_details");
+        details.iter().for_each(|detail| parts::detail(detail, json));
+        json.close_array();
+    }
+    if !choice.calls.is_empty() {
+        json.array_at("tool_calls");
+        for call in &choice.calls {
+            json.open_object();
+            if is_in(&wanted.custom, call.name) {
+                custom::call(call, json);
+            } else {
+                parts::call(call, json);
+            }
+            json.close_object();
+        }
+        json.close_array();
+    }
+    if choice.media.iter().any(|media| !media.is_audio()) {
+        json.array_at("images");
+        let images = choice.media.iter().filter(|media| !media.is_audio());
+        images.enumerate().for_each(|(index, image)| parts::image(image, index, json));
+        json.close_array();
+    }
+    if let Some(audio) = choice.media.iter().find(|media| media.is_audio()) {
+        json.key("audio");
+        parts::audio(audio, json);
+    }
+    if !choice.annotations.is_empty() {
+        json.array_at("annotations");
+        choice.annotations.iter().for_each(|annotation| parts::annotation(annotation, json));
+        json.close_array();
+    }
+}

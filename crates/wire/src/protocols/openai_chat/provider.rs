@@ -1,0 +1,20 @@
+//! The OpenAI chat dialect. Most callers speak it too; then the bytes of requests and answers are edited and never written again.
+
+mod calls;
+mod choices;
+mod deltas;
+mod envelope;
+mod form;
+mod history;
+mod parts;
+mod reasoning;
+mod request;
+mod response;
+mod stream;
+mod turns;
+
+pub(crate) use self::{
+    request::encode,
+    response::{calls_of, read_completion},
+    stream::StreamDecoder,
+};

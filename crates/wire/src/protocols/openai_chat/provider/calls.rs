@@ -1,0 +1,277 @@
+//! Calls of tools in the form that OpenAI's client libraries need: each has a number of its own, an id, a type, and arguments as text.
+//!
+//! Hosts leave out one of these members, give every call the number 0, write arguments as an object, or repeat id and name in each delta of a
+//! call, which the libraries would join.
+
+use std::collections::BTreeMap;
+
+use tidegate_json::{
+    Json, quoted,
+    scan::{Cursor, Kind, ScanError, Span},
+};
+
+use super::choices::{Edits, replace};
+use crate::model::{
+    call::{fold, members},
+    facts::{Facts, Stamp, own_call_id},
+};
+
+/// The calls that an answer has begun, over all chunks of a stream.
+#[derive(Debug, Default)]
+pub(super) struct Begun {
+    calls: Vec<Call>,
+    /// Positions in `calls`.
+    index: BTreeMap<Key, usize>,
+}
+
+/// The ways to find a call. Ids are hashed.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    LastOfChoice(u32),
+    LastWithNumber { choice: u32, theirs: u64 },
+    LastWithId { choice: u32, id: u64 },
+    FirstWithId(u64),
+}
+
+#[derive(Debug, Default)]
+struct Call {
+    /// The position among the calls of its choice.
+    number: usize,
+    /// The number that the host gave the call.
+    theirs: Option<u64>,
+    /// The id that the host gave the call, as written in JSON.
+    id: Vec<u8>,
+    /// Whether the caller already has these members. Client libraries would join a value that comes twice.
+    has_id: bool,
+    has_type: bool,
+    has_name: bool,
+}
+
+/// Whether calls come whole or in deltas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pieces {
+    Whole,
+    Streamed,
+}
+
+/// One element of `tool_calls`: a whole call, or a delta of one.
+#[derive(Debug, Default)]
+struct Piece {
+    /// Offset after its opening brace.
+    start: usize,
+    /// Whether it has no member.
+    is_empty: bool,
+    index: Option<Span>,
+    id: Option<Span>,
+    kind: Option<Span>,
+    /// Whether it has a member `custom`, with the text for a custom tool.
+    is_custom: bool,
+    /// Offset after the opening brace of `function`.
+    function: Option<usize>,
+    name: Option<Span>,
+    arguments: Option<(Span, Kind)>,
+}
+
+impl Begun {
+    /// Consumes the array at the cursor, and corrects what callers could not use. Returns the text of the arguments, if the array only
+    /// continues those of one call.
+    pub(super) fn read(
+        &mut self,
+        cursor: &mut Cursor<'_>,
+        choice: u32,
+        pieces: Pieces,
+        stamp: &Stamp,
+        facts: &mut Facts,
+        edits: &mut Edits,
+    ) -> Result<Option<Span>, ScanError> {
+        let bytes = cursor.bytes();
+        let before = self.calls.len();
+        let (mut count, mut continued) = (0, None);
+        let mut array = cursor.enter_array()?;
+        while cursor.next_element(&mut array)? {
+            if cursor.kind()? != Kind::Object {
+                cursor.skip()?;
+                continue;
+            }
+            let piece = Piece::read(cursor, facts)?;
+            if piece.is_empty {
+                continue;
+            }
+            facts.content_seen = true;
+            let at = match pieces {
+                Pieces::Whole => None,
+                Pieces::Streamed => self.known(&piece, choice, bytes, before),
+            };
+            let at = at.unwrap_or_else(|| self.begin(choice, piece.index.and_then(|index| index.text(bytes).parse().ok())));
+            let number = self.calls[at].number;
+            let own_id = || quoted(&own_call_id(stamp, choice, u32::try_from(number).unwrap_or(u32::MAX)));
+            let (id, name) = (string_in(piece.id, bytes), string_in(piece.name, bytes));
+            let is_taken = !id.is_empty() && !self.calls[at].has_id && self.register_id(at, choice, id);
+            let mut missing = Vec::new();
+            let call = &mut self.calls[at];
+            if pieces == Pieces::Streamed && call.theirs != u64::try_from(number).ok() {
+                put(piece.index, "index", number.to_string().into_bytes(), &mut missing, edits);
+            }
+            let was_known = call.has_id || call.has_name;
+            if !id.is_empty() {
+                match piece.id.filter(|_| call.has_id || is_taken) {
+                    Some(again) if call.has_id => edits.push(replace(again, *b"\"\"")),
+                    Some(taken) => edits.push(replace(taken, own_id())),
+                    None => {}
+                }
+                if !call.has_id {
+                    call.id = id.to_vec();
+                }
+                call.has_id = true;
+            }
+            call.has_type |= !string_in(piece.kind, bytes).is_empty();
+            if !name.is_empty() {
+                match piece.name.filter(|_| call.has_name) {
+                    Some(again) => edits.push(replace(again, *b"\"\"")),
+                    None => {
+                        if !call.has_id {
+                            put(piece.id, "id", own_id(), &mut missing, edits);
+                        }
+                        if !call.has_type {
+                            put(piece.kind, "type", quoted(if piece.is_custom { "custom" } else { "function" }), &mut missing, edits);
+                        }
+                        (call.has_id, call.has_type) = (true, true);
+                    }
+                }
+                call.has_name = true;
+            }
+            facts.tool_calls += u32::from(!was_known && (call.has_id || call.has_name));
+            if !missing.is_empty() {
+                edits.push(replace(Span { start: piece.start, end: piece.start }, missing));
+            }
+            piece.correct_arguments(pieces, bytes, edits);
+            count += 1;
+            continued = piece.arguments.filter(|(_, kind)| *kind == Kind::String && id.is_empty() && name.is_empty());
+        }
+        Ok(continued.filter(|_| count == 1).map(|(arguments, _)| arguments.unquoted()))
+    }
+
+    /// Adds a call and returns its position.
+    fn begin(&mut self, choice: u32, theirs: Option<u64>) -> usize {
+        let at = self.calls.len();
+        let number = self.index.insert(Key::LastOfChoice(choice), at).map_or(0, |last| self.calls[last].number + 1);
+        self.index.extend(theirs.map(|theirs| (Key::LastWithNumber { choice, theirs }, at)));
+        self.calls.push(Call { number, theirs, ..Call::default() });
+        at
+    }
+
+    /// Indexes the call at `at` by its id. Returns whether an earlier call has the same id.
+    fn register_id(&mut self, at: usize, choice: u32, id: &[u8]) -> bool {
+        let hash = fold(id);
+        let last = self.index.entry(Key::LastWithId { choice, id: hash }).or_insert(at);
+        *last = at.max(*last);
+        let first = self.index.entry(Key::FirstWithId(hash)).or_insert(at);
+        *first = at.min(*first);
+        *first < at
+    }
+
+    /// The call that the delta continues, if any. Calls from index `before` on began in the same array.
+    fn known(&self, piece: &Piece, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
+        let theirs: Option<u64> = piece.index.and_then(|index| index.text(bytes).parse().ok());
+        let (id, is_named) = (string_in(piece.id, bytes), !string_in(piece.name, bytes).is_empty());
+        let key = match theirs {
+            Some(theirs) => Key::LastWithNumber { choice, theirs },
+            None if id.is_empty() => Key::LastOfChoice(choice),
+            None => Key::LastWithId { choice, id: fold(id) },
+        };
+        self.index.get(&key).copied().filter(|&at| {
+            // A delta with a name and another id, or with a further name, begins another call, even if it has the same number.
+            !is_named || (id == self.calls[at].id && !id.is_empty()) || (id.is_empty() && theirs.is_some() && at < before)
+        })
+    }
+}
+
+impl Piece {
+    fn read(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<Self, ScanError> {
+        let bytes = cursor.bytes();
+        let mut piece = Self { is_empty: true, ..Self::default() };
+        let mut object = cursor.enter_object()?;
+        piece.start = cursor.position();
+        while let Some(key) = cursor.next_key(&mut object)? {
+            piece.is_empty = false;
+            let kind = cursor.kind()?;
+            match (key.inner.of(bytes), kind) {
+                (b"index", _) => piece.index = Some(cursor.skip()?),
+                (b"id", _) => piece.id = Some(cursor.skip()?),
+                (b"type", _) => piece.kind = Some(cursor.skip()?),
+                (b"function", Kind::Object) => {
+                    let start = cursor.position();
+                    piece.read_function(cursor)?;
+                    facts.output_bytes += (cursor.position() - start) as u64;
+                }
+                // Some hosts write an empty `custom` next to every function.
+                (b"custom", Kind::Object) => {
+                    let custom = cursor.skip()?;
+                    if let Some(name) = members(bytes, custom.start)?.iter().find(|member| member.key.is(bytes, "name")) {
+                        (piece.is_custom, piece.name) = (true, Some(name.value));
+                    }
+                    facts.output_bytes += custom.len() as u64;
+                }
+                _ => {
+                    cursor.skip()?;
+                }
+            }
+        }
+        Ok(piece)
+    }
+
+    fn read_function(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ScanError> {
+        let bytes = cursor.bytes();
+        let mut object = cursor.enter_object()?;
+        self.function = Some(cursor.position());
+        while let Some(key) = cursor.next_key(&mut object)? {
+            let kind = cursor.kind()?;
+            let value = cursor.skip()?;
+            match key.inner.of(bytes) {
+                b"name" => self.name = Some(value),
+                b"arguments" => self.arguments = Some((value, kind)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn correct_arguments(&self, pieces: Pieces, bytes: &[u8], edits: &mut Edits) {
+        match self.arguments {
+            Some((span, Kind::Object | Kind::Array)) => {
+                let mut text = Vec::new();
+                Json::new(&mut text).string(span.text(bytes));
+                edits.push(replace(span, text));
+            }
+            Some((span, Kind::Null)) if pieces == Pieces::Whole => edits.push(replace(span, NO_ARGUMENTS.to_vec())),
+            None if pieces == Pieces::Whole && self.name.is_some() => {
+                if let Some(at) = self.function {
+                    let text = [b"\"arguments\":", NO_ARGUMENTS, b","].concat();
+                    edits.push(replace(Span { start: at, end: at }, text));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Replaces the value of a member that exists, or adds the whole member, with its comma, to `missing`.
+fn put(there: Option<Span>, name: &str, value: Vec<u8>, missing: &mut Vec<u8>, edits: &mut Edits) {
+    match there {
+        Some(span) => edits.push(replace(span, value)),
+        None => {
+            Json::new(missing).string(name);
+            missing.push(b':');
+            missing.extend_from_slice(&value);
+            missing.push(b',');
+        }
+    }
+}
+
+/// The content of a string, as written in JSON; empty for any other value.
+fn string_in(value: Option<Span>, bytes: &[u8]) -> &[u8] {
+    let value = value.map(|span| span.of(bytes)).unwrap_or_default();
+    value.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\"")).unwrap_or_default()
+}
+
+const NO_ARGUMENTS: &[u8] = b"\"{}\"";

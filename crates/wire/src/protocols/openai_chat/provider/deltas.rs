@@ -1,0 +1,255 @@
+//! Splits an answer or a chunk into deltas, for callers of other APIs.
+//!
+//! It is read after it was corrected for callers of chat completions: hosts differ in the names for thoughts, in how they number calls and in what
+//! they leave out, and it is enough if one place knows that.
+
+use std::borrow::Cow;
+
+use bytes::BytesMut;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{JsonStr, Text};
+
+use crate::model::{
+    canonical::{DataUrl, ReasoningDetail},
+    choice::{Choice, WriteResponse},
+    completion::Completion,
+    content::{Annotation, Call, Detail, DetailBody, Media, Piece, Source},
+    delta::{Delta, WriteDelta},
+    facts::{Facts, FinishReason, Stamp},
+    failure::{Failure, FailureKind},
+    limits::MAX_CHOICES,
+    response_options::Wanted,
+    seal::format_of,
+};
+
+#[derive(Deserialize)]
+struct Answer<'a> {
+    #[serde(borrow, default)]
+    choices: Vec<UpstreamChoice<'a>>,
+}
+
+#[derive(Deserialize)]
+struct UpstreamChoice<'a> {
+    #[serde(default)]
+    index: u32,
+    #[serde(borrow, default, alias = "delta")]
+    message: Option<Message<'a>>,
+    #[serde(borrow, default)]
+    logprobs: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    finish_reason: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    native_finish_reason: Option<JsonStr<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+struct Message<'a> {
+    #[serde(borrow, default)]
+    content: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    refusal: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    reasoning_details: Option<Vec<ReasoningDetail<'a>>>,
+    #[serde(borrow, default)]
+    tool_calls: Option<Vec<ToolCall<'a>>>,
+    #[serde(borrow, default)]
+    images: Option<Vec<Image<'a>>>,
+    #[serde(borrow, default)]
+    annotations: Option<Vec<Cited<'a>>>,
+}
+
+#[derive(Deserialize)]
+struct ToolCall<'a> {
+    #[serde(default)]
+    index: u32,
+    #[serde(borrow, default)]
+    id: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    function: Option<Function<'a>>,
+    #[serde(borrow, default)]
+    custom: Option<Custom<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Custom<'a> {
+    #[serde(borrow, default)]
+    name: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    input: Option<JsonStr<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Function<'a> {
+    #[serde(borrow, default)]
+    name: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    arguments: Option<JsonStr<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Image<'a> {
+    #[serde(borrow, default)]
+    image_url: Option<Address<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Address<'a> {
+    #[serde(borrow)]
+    url: JsonStr<'a>,
+}
+
+#[derive(Deserialize)]
+struct Cited<'a> {
+    #[serde(borrow, default)]
+    url_citation: Option<Page<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Page<'a> {
+    #[serde(borrow)]
+    url: JsonStr<'a>,
+    #[serde(borrow, default)]
+    title: Option<JsonStr<'a>>,
+    #[serde(default)]
+    start_index: Option<u64>,
+    #[serde(default)]
+    end_index: Option<u64>,
+}
+
+/// Sends the deltas of finished chunks (`data: {…}` and an empty line each) to the writer of another API. Their facts were already noted.
+pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelta, out: &mut BytesMut) -> Result<(), Failure> {
+    for chunk in chunks.split(|byte| *byte == b'\n').filter_map(|line| line.strip_prefix(b"data: ")) {
+        // A chunk that still cannot be read has unknown members that were not corrected; it is skipped.
+        let Ok(answer) = serde_json::from_slice::<Answer<'_>>(chunk) else { continue };
+        for choice in &answer.choices {
+            // Writers keep state for every choice up to the highest index.
+            if choice.index >= MAX_CHOICES {
+                return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's stream has more than {MAX_CHOICES} choices")));
+            }
+            choice.for_each(|delta| writer.write(stamp, choice.index, delta, out));
+        }
+    }
+    Ok(())
+}
+
+/// Writes a whole answer for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.
+pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Completion {
+    let whole = [answer, b"}"].concat();
+    let answer: Answer<'_> = serde_json::from_slice(&whole).unwrap_or(Answer { choices: Vec::new() });
+    let choices = answer.choices.iter().map(UpstreamChoice::choice).collect::<Vec<_>>();
+    let head = write(wanted, stamp, &facts, &choices);
+    Completion::new(wanted.api, facts, head, None)
+}
+
+impl<'a> UpstreamChoice<'a> {
+    fn for_each(&self, mut write: impl FnMut(&Delta<'_>)) {
+        if let Some(message) = &self.message {
+            for detail in message.details() {
+                write(&Delta::Thought(Some(&detail)));
+            }
+            if let Some(text) = message.content.filter(|text| !text.is_empty()) {
+                write(&Delta::Text(Piece::Literal(text)));
+            }
+            if let Some(refusal) = message.refusal.filter(|text| !text.is_empty()) {
+                write(&Delta::Refusal(refusal));
+            }
+            for (index, media) in message.media().iter().enumerate() {
+                write(&Delta::Media { index, media });
+            }
+            for call in message.tool_calls.iter().flatten() {
+                call.for_each(&mut write);
+            }
+            let annotations: Vec<_> = message.annotations().collect();
+            if !annotations.is_empty() {
+                write(&Delta::Annotations(&annotations));
+            }
+        }
+        if let Some(logprobs) = self.logprobs() {
+            write(&Delta::Logprobs(&logprobs));
+        }
+        if let Some((reason, native)) = self.finish() {
+            write(&Delta::Finish { reason, native, refusal: None });
+        }
+    }
+
+    fn choice(&self) -> Choice<'a> {
+        let mut choice = Choice { logprobs: self.logprobs(), ..Choice::default() };
+        if let Some((reason, native)) = self.finish() {
+            (choice.finish, choice.native_finish) = (Some(reason), Some(native));
+        }
+        let Some(message) = &self.message else { return choice };
+        choice.text.extend(message.content.filter(|text| !text.is_empty()).map(Piece::Literal));
+        choice.refusal = message.refusal.filter(|text| !text.is_empty());
+        choice.details.extend(message.details());
+        choice.media = message.media();
+        choice.annotations.extend(message.annotations());
+        for call in message.tool_calls.iter().flatten() {
+            if let (Some(id), Some(name)) = (&call.id, call.name()) {
+                let arguments = call.said().unwrap_or(Piece::Json("{}"));
+                choice.calls.push(Call { id: id.0.clone(), name, arguments });
+            }
+        }
+        choice
+    }
+
+    fn logprobs(&self) -> Option<BytesMut> {
+        self.logprobs.filter(|logprobs| logprobs.get().starts_with('{')).map(|logprobs| BytesMut::from(logprobs.get()))
+    }
+
+    fn finish(&self) -> Option<(FinishReason, JsonStr<'a>)> {
+        let reason = self.finish_reason.filter(|reason| !reason.is_empty())?;
+        Some((FinishReason::from_native(reason.inner()), self.native_finish_reason.unwrap_or(reason)))
+    }
+}
+
+impl<'a> Message<'a> {
+    fn details(&self) -> impl Iterator<Item = Detail<'a>> {
+        self.reasoning_details.iter().flatten().enumerate().filter_map(|(place, detail)| {
+            let body = match (detail.data, detail.summary, detail.text, detail.signature) {
+                (Some(data), ..) => DetailBody::Encrypted { data, id: detail.id.as_ref().map(|id| Cow::clone(&id.0)) },
+                (None, Some(text), ..) => DetailBody::Summary { text },
+                (None, None, None, None) => return None,
+                (None, None, text, signature) => DetailBody::Text { text, signature },
+            };
+            let index = detail.index.unwrap_or_else(|| u32::try_from(place).unwrap_or(u32::MAX));
+            Some(Detail { body, format: detail.format.as_deref().map_or("unknown", format_of), index })
+        })
+    }
+
+    fn media(&self) -> Vec<Media<'a>> {
+        let addresses = self.images.iter().flatten().filter_map(|image| Some(image.image_url.as_ref()?.url.inner()));
+        let inline = addresses.filter_map(|url| DataUrl::parse(url)?.ok());
+        inline.map(|DataUrl { media_type, data }| Media { media_type, data }).collect()
+    }
+
+    fn annotations(&self) -> impl Iterator<Item = Annotation<'a>> {
+        self.annotations.iter().flatten().filter_map(|cited| {
+            let page = cited.url_citation.as_ref()?;
+            let range = (page.start_index.unwrap_or(0), page.end_index.unwrap_or(0));
+            Some(Annotation { source: Source::Url(page.url), title: page.title, quote: None, range })
+        })
+    }
+}
+
+impl<'a> ToolCall<'a> {
+    fn for_each(&self, write: &mut impl FnMut(&Delta<'_>)) {
+        let index = self.index;
+        if let (Some(id), Some(name)) = (&self.id, self.name().filter(|name| !name.is_empty())) {
+            write(&Delta::CallBegins { index, id, name });
+        }
+        if let Some(arguments) = self.said().filter(|arguments| !arguments.is_empty()) {
+            write(&Delta::CallArguments { index, arguments });
+        }
+    }
+
+    fn name(&self) -> Option<JsonStr<'a>> {
+        self.function.as_ref().and_then(|function| function.name).or_else(|| self.custom.as_ref()?.name)
+    }
+
+    /// The arguments, or the text for a custom tool.
+    fn said(&self) -> Option<Piece<'a>> {
+        let arguments = self.function.as_ref().and_then(|function| function.arguments).map(Piece::Literal);
+        arguments.or_else(|| self.custom.as_ref()?.input.map(Piece::Input))
+    }
+}

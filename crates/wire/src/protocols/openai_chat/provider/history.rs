@@ -1,0 +1,327 @@
+//! The parts of earlier answers that callers send back, in the form that this vendor accepts.
+//!
+//! Clients append the message of an answer to the conversation as it came, with members that only its vendor or a gateway knows. The next turn may
+//! go to another vendor, and several of them answer an unknown member with 400. So members that a vendor is known to refuse are removed, and
+//! thoughts are put into the member where the vendor reads them. Everything else in a message is forwarded as it came.
+
+use serde::{Deserialize, de::IgnoredAny};
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits, Json, quoted,
+    scan::{Cursor, Kind, ScanError, Span},
+};
+
+use crate::model::{
+    call::{Body, ChatCall, Member, fold, is_empty, remove},
+    canonical::Function,
+    error::RequestError,
+    field::Field,
+    quirks::{CallIds, Quirks, ResultMedia, ThoughtsMember},
+    schema::without_choice,
+};
+
+const CACHE_MARK: &str = "cache_control";
+const REASONING: &str = "reasoning";
+const REASONING_CONTENT: &str = "reasoning_content";
+const REASONING_DETAILS: &str = "reasoning_details";
+
+/// The thoughts for a message that has none, for vendors that demand some: they refuse an empty text as well.
+const NO_THOUGHTS: &str = " ";
+
+/// Edits the messages and tools of `call` for a vendor with these `quirks`. It can only fail for a body that was never checked.
+pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
+    let messages = call.messages();
+    let as_it_is = quirks.message_rejects.is_empty()
+        && quirks.thoughts == ThoughtsMember::AsSent
+        && quirks.call_ids == CallIds::Any
+        && !quirks.reads_arguments;
+    if as_it_is && !messages.empty_calls {
+        return Ok(());
+    }
+    let mut history = History { body: call.outlined(), quirks, edits };
+    if quirks.thoughts == ThoughtsMember::ReasoningContentAlways {
+        for message in call.outlined().objects(messages.span.start)? {
+            history.message(message)?;
+        }
+    } else {
+        for &message in &messages.rich {
+            history.message(message)?;
+        }
+    }
+    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    if let Some(tools) = tools.filter(|_| history.refuses(CACHE_MARK))
+        && memchr::memmem::find(tools.value.of(call.outlined()), CACHE_MARK.as_bytes()).is_some()
+    {
+        for tool in call.outlined().objects(tools.value.start)? {
+            let members = call.outlined().members(tool)?;
+            let removed: Removed = members.iter().map(|member| member.key.is(call.outlined(), CACHE_MARK)).collect();
+            remove(&members, &removed, history.edits);
+        }
+    }
+    Ok(())
+}
+
+/// Rewrites tool schemas that have a choice such as `anyOf` at their top, and returns whether there were any.
+pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, RequestError> {
+    let unread = |error: ScanError| RequestError::invalid(Field::Tools.name(), error.to_string());
+    let body = call.outlined();
+    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    // `anyOf`, `oneOf` and `allOf` are rare, so this search is usually all that is done.
+    let Some(tools) = tools.filter(|tools| memchr::memmem::find(tools.value.of(body), b"Of\"").is_some()) else { return Ok(false) };
+    let object = |at: usize, name: &str| -> Result<Option<Span>, ScanError> {
+        Ok(body.members(at)?.iter().find(|member| member.kind == Kind::Object && member.key.is(body, name)).map(|member| member.value))
+    };
+    let mut found = false;
+    for (index, tool) in body.objects(tools.value.start).map_err(unread)?.into_iter().enumerate() {
+        let Some(function) = object(tool, "function").map_err(unread)? else { continue };
+        let Some(schema) = object(function.start, "parameters").map_err(unread)? else { continue };
+        if let Some(plain) = without_choice(schema.text(body)).map_err(|error| error.in_tool(index))? {
+            edits.replace(schema, plain);
+            found = true;
+        }
+    }
+    Ok(found)
+}
+
+/// For a vendor that accepts only one system message, and only as the first: turns all further ones into messages of the user. Returns whether
+/// there were any.
+pub(super) fn one_system(call: &ChatCall, edits: &mut Edits) -> Result<bool, ScanError> {
+    let (body, messages) = (call.outlined(), call.messages());
+    let mut found = false;
+    if !messages.has_system() {
+        return Ok(found);
+    }
+    for (number, message) in body.objects(messages.span.start)?.into_iter().enumerate() {
+        let members = body.members(message)?;
+        let Some(role) = members.iter().find(|member| member.key.is(body, "role")) else { continue };
+        match (role.value.of(body), number) {
+            (b"\"developer\"", 0) => edits.replace(role.value, *b"\"system\""),
+            (b"\"system\"" | b"\"developer\"", 1..) => {
+                edits.replace(role.value, *b"\"user\"");
+                found = true;
+            }
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// Gives tools without `parameters` the schema of an empty object.
+pub(super) fn give_parameters(call: &ChatCall, edits: &mut Edits) -> Result<(), ScanError> {
+    let body = call.outlined();
+    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    let Some(tools) = tools else { return Ok(()) };
+    for tool in body.objects(tools.value.start)? {
+        let function = body.members(tool)?.into_iter().find(|member| member.kind == Kind::Object && member.key.is(body, "function"));
+        let Some(function) = function else { continue };
+        let members = body.members(function.value.start)?;
+        if let (Some(last), false) = (members.last(), members.iter().any(|member| member.key.is(body, "parameters"))) {
+            edits.insert(last.value.end, *br#","parameters":{"type":"object","properties":{}}"#);
+        }
+    }
+    Ok(())
+}
+
+/// For a vendor that accepts only text from tools: moves the pictures and files in results into a message of the user after the results. Returns
+/// whether there were any.
+pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<bool, ScanError> {
+    if quirks.result_media != ResultMedia::None || !call.messages().media_in_results {
+        return Ok(false);
+    }
+    let (body, messages) = (call.outlined(), call.messages().span);
+    let mut moved = Vec::new();
+    for message in body.objects(messages.start)? {
+        let members = body.members(message)?;
+        if !members.iter().any(|member| member.key.is(body, "role") && member.value.of(body) == b"\"tool\"") {
+            if !moved.is_empty() {
+                edits.insert(message, [&shown(&std::mem::take(&mut moved)), b",".as_slice()].concat());
+            }
+            continue;
+        }
+        let Some(content) = members.iter().find(|member| member.kind == Kind::Array && member.key.is(body, "content")) else { continue };
+        let (texts, media) = parts(body, content.value.start, quirks)?;
+        if !media.is_empty() {
+            // This edit begins before all edits of single parts, so it replaces them too.
+            let rest = if texts.is_empty() { b"\"It is in the next message.\"".to_vec() } else { list(&texts) };
+            edits.replace(content.value, rest);
+            moved.extend(media);
+        }
+    }
+    if !moved.is_empty() {
+        edits.insert(messages.end - 1, [b",".as_slice(), &shown(&moved)].concat());
+    }
+    Ok(true)
+}
+
+/// The message with the pictures and files from the results.
+fn shown(media: &[Vec<u8>]) -> Vec<u8> {
+    [br#"{"role":"user","content":"#.as_slice(), &list(media), b"}"].concat()
+}
+
+fn list(items: &[Vec<u8>]) -> Vec<u8> {
+    [b"[".as_slice(), &items.join(&b','), b"]"].concat()
+}
+
+/// Parts of a message, in the form that is sent.
+type Written = Vec<Vec<u8>>;
+
+/// The texts among the parts at `at`, and the other parts. Members that the vendor refuses are removed.
+fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
+    let (mut texts, mut media) = (Written::new(), Written::new());
+    for part in body.objects(at)? {
+        let members = body.members(part)?;
+        let taken = members.iter().filter(|member| !quirks.message_rejects.iter().any(|refused| member.key.is(body, refused)));
+        let taken: Vec<&[u8]> = taken.map(|member| &body[member.key.outer().start..member.value.end]).collect();
+        let is_text = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == b"\"text\"");
+        let part = [b"{".as_slice(), &taken.join(&b','), b"}"].concat();
+        if is_text { &mut texts } else { &mut media }.push(part);
+    }
+    Ok((texts, media))
+}
+
+/// Which members of an object are removed.
+type Removed = SmallVec<[bool; 8]>;
+
+struct History<'a> {
+    body: &'a Body,
+    quirks: &'a Quirks,
+    edits: &'a mut Edits,
+}
+
+impl History<'_> {
+    fn message(&mut self, at: usize) -> Result<(), ScanError> {
+        let body = self.body;
+        let members = body.members(at)?;
+        let mut removed = self.refused(&members);
+        for (at, member) in members.iter().enumerate() {
+            removed[at] |= member.kind == Kind::Array && member.key.is(body, "tool_calls") && is_empty(member.value.of(body));
+            if member.kind == Kind::Array && (member.key.is(body, "content") || member.key.is(body, "tool_calls")) {
+                for part in body.objects(member.value.start)? {
+                    self.part(part)?;
+                }
+            } else if member.key.is(body, "tool_call_id") {
+                self.change_id(member)?;
+            }
+        }
+        let is_assistant = |member: &Member| member.key.is(body, "role") && member.value.of(body) == b"\"assistant\"";
+        if self.quirks.thoughts != ThoughtsMember::AsSent && members.iter().any(is_assistant) {
+            self.move_thoughts(&members, &mut removed);
+        }
+        remove(&members, &removed, self.edits);
+        Ok(())
+    }
+
+    /// Puts the thoughts under the one name that the vendor reads, wherever the caller had them.
+    fn move_thoughts(&mut self, members: &[Member], removed: &mut Removed) {
+        let (wanted, other) = match self.quirks.thoughts {
+            ThoughtsMember::AsSent => return,
+            ThoughtsMember::Reasoning => (REASONING, REASONING_CONTENT),
+            ThoughtsMember::ReasoningContent | ThoughtsMember::ReasoningContentAlways => (REASONING_CONTENT, REASONING),
+        };
+        let body = self.body;
+        let place = |name: &str| members.iter().position(|member| member.key.is(body, name));
+        let text = |name: &str| place(name).filter(|at| members[*at].kind == Kind::String && members[*at].value.of(body) != b"\"\"");
+        let source = text(wanted).or_else(|| text(other));
+        for at in [REASONING, REASONING_CONTENT, REASONING_DETAILS].into_iter().filter_map(place) {
+            removed[at] = source != Some(at);
+        }
+        if let Some(at) = source {
+            if !members[at].key.is(body, wanted) {
+                self.edits.replace(members[at].key.inner, wanted);
+            }
+            return;
+        }
+        let details = place(REASONING_DETAILS).and_then(|at| thoughts_of(members[at].value.of(body)));
+        let always = self.quirks.thoughts == ThoughtsMember::ReasoningContentAlways;
+        let thoughts = details.or_else(|| always.then(|| NO_THOUGHTS.to_owned()));
+        if let (Some(thoughts), Some(last)) = (thoughts, members.last()) {
+            // The member `role` is always kept, so the new member can follow another one.
+            let mut member = Vec::with_capacity(thoughts.len() + 32);
+            Json::continuing(&mut member).string_at(wanted, &thoughts);
+            self.edits.insert(last.value.end, member);
+        }
+    }
+
+    /// Removes refused members from a part of the content or from a call.
+    fn part(&mut self, at: usize) -> Result<(), ScanError> {
+        let members = self.body.members(at)?;
+        if let Some(id) = members.iter().find(|member| member.key.is(self.body, "id")) {
+            self.change_id(id)?;
+        }
+        if self.quirks.reads_arguments
+            && let Some(function) = members.iter().find(|member| member.kind == Kind::Object && member.key.is(self.body, "function"))
+        {
+            self.mend_arguments(function.value)?;
+        }
+        remove(&members, &self.refused(&members), self.edits);
+        Ok(())
+    }
+
+    /// Replaces arguments that are not valid JSON.
+    fn mend_arguments(&mut self, function: Span) -> Result<(), ScanError> {
+        let members = self.body.members(function.start)?;
+        let Some(arguments) = members.iter().find(|member| member.key.is(self.body, "arguments")) else { return Ok(()) };
+        let text: Option<String> = serde_json::from_str(arguments.value.text(self.body)).ok();
+        if text.is_none_or(|text| serde_json::from_str::<IgnoredAny>(&text).is_err())
+            && let Ok(function) = serde_json::from_str::<Function<'_>>(function.text(self.body))
+        {
+            self.edits.replace(arguments.value, quoted(&function.arguments_object()));
+        }
+        Ok(())
+    }
+
+    /// Gives a call another id if the vendor does not accept this one. The new id is calculated from the old one, so that a call and its result
+    /// get the same.
+    fn change_id(&mut self, member: &Member) -> Result<(), ScanError> {
+        if member.kind != Kind::String {
+            return Ok(());
+        }
+        let id = Cursor::resume(self.body, member.value.start).string()?.decode(self.body);
+        let is_taken = match self.quirks.call_ids {
+            CallIds::Any => true,
+            CallIds::AtMostForty => id.len() <= 40 || id.chars().count() <= 40,
+            // Chat completions always need an id, so it is kept.
+            CallIds::None => true,
+            CallIds::ExactlyNine => id.len() == 9 && id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
+        };
+        if !is_taken {
+            self.edits.replace(member.value, format!("\"{}\"", nine_digits(fold(id.as_bytes()))));
+        }
+        Ok(())
+    }
+
+    fn refused(&self, members: &[Member]) -> Removed {
+        let refused = &self.quirks.message_rejects;
+        members.iter().map(|member| refused.iter().any(|name| member.key.is(self.body, name))).collect()
+    }
+
+    fn refuses(&self, name: &str) -> bool {
+        self.quirks.message_rejects.iter().any(|refused| refused == name)
+    }
+}
+
+/// An id of nine letters and digits, which every vendor accepts: 53 bits of the hash.
+fn nine_digits(mut hash: u64) -> String {
+    const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let mut digit = || {
+        let digit = DIGITS[(hash % 62) as usize];
+        hash /= 62;
+        char::from(digit)
+    };
+    (0..9).map(|_| digit()).collect()
+}
+
+/// The readable thoughts of `reasoning_details`.
+fn thoughts_of(details: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Detail {
+        #[serde(default)]
+        text: Option<String>,
+        #[serde(default)]
+        summary: Option<String>,
+    }
+
+    let details: Vec<Detail> = serde_json::from_slice(details).ok()?;
+    let thoughts: String = details.into_iter().filter_map(|detail| detail.text.or(detail.summary)).collect();
+    (!thoughts.is_empty()).then_some(thoughts)
+}

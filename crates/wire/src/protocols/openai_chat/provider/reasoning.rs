@@ -1,0 +1,89 @@
+//! How hard to think: translates the gateway's several spellings into that of the vendor.
+
+use smallvec::SmallVec;
+
+use crate::model::{
+    call::ChatCall,
+    field::Field,
+    quirks::{Quirks, ReasoningStyle},
+    reasoning::{Effort, Thinking},
+};
+
+/// Output limit that is assumed when a token budget must be translated into an effort and the caller set no limit.
+const ASSUMED_OUTPUT: u32 = 32_768;
+
+/// What happens to one of the spellings.
+pub(super) enum Keep {
+    /// The vendor reads it as it is.
+    AsSent,
+    /// [`translate`] writes all spellings as one member.
+    Replaced,
+    /// The vendor has no setting for it.
+    Unknown,
+}
+
+pub(super) fn keep(call: &ChatCall, field: Field, quirks: &Quirks) -> Keep {
+    match quirks.reasoning {
+        ReasoningStyle::None => Keep::Unknown,
+        ReasoningStyle::Object => Keep::AsSent,
+        ReasoningStyle::Effort if field == Field::ReasoningEffort && call.raw(Field::Reasoning).is_none() => {
+            let taken = |effort| quirks.efforts.is_empty() || quirks.efforts.contains(&effort);
+            let given = call.raw(field).and_then(|raw| Effort::parse(raw.trim_matches('"')));
+            if given.is_none_or(taken) { Keep::AsSent } else { Keep::Replaced }
+        }
+        ReasoningStyle::Effort
+        | ReasoningStyle::NoneOrDefault
+        | ReasoningStyle::Thinking
+        | ReasoningStyle::EnableThinking
+        | ReasoningStyle::TemplateKwargs => Keep::Replaced,
+    }
+}
+
+/// The settings for the vendor.
+#[derive(Default)]
+pub(super) struct Translated {
+    /// Empty if the caller asked for nothing that the vendor can be told.
+    pub(super) members: SmallVec<[(&'static str, String); 2]>,
+    /// Whether this differs from what the caller asked for.
+    pub(super) changed: bool,
+}
+
+/// The members that make this vendor think as `thinking` says.
+pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) -> Translated {
+    let mut translated = Translated::default();
+    let asked = match thinking {
+        Thinking::Unset => return translated,
+        Thinking::Off => Effort::None,
+        Thinking::Effort(effort) => effort,
+        Thinking::Budget(tokens) => Effort::covering(tokens, call.max_output().unwrap_or(ASSUMED_OUTPUT)),
+    };
+    let on = asked != Effort::None;
+    let members = &mut translated.members;
+    let effort = |translated: &mut bool| {
+        let nearest = asked.nearest(&quirks.efforts).unwrap_or(asked);
+        *translated |= nearest != asked;
+        ("reasoning_effort", format!("\"{}\"", nearest.as_str()))
+    };
+    match quirks.reasoning {
+        ReasoningStyle::Effort => members.push(effort(&mut translated.changed)),
+        ReasoningStyle::NoneOrDefault => members.push(("reasoning_effort", if on { "\"default\"" } else { "\"none\"" }.to_owned())),
+        ReasoningStyle::Thinking => {
+            let word = if on { "enabled" } else { "disabled" };
+            members.push(("thinking", format!("{{\"type\":\"{word}\"}}")));
+            if on && !quirks.efforts.is_empty() {
+                members.push(effort(&mut translated.changed));
+            }
+        }
+        ReasoningStyle::EnableThinking => {
+            members.push(("enable_thinking", on.to_string()));
+            if let Thinking::Budget(tokens) = thinking {
+                members.push(("thinking_budget", tokens.to_string()));
+            }
+        }
+        ReasoningStyle::TemplateKwargs => members.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
+        ReasoningStyle::Object | ReasoningStyle::None => {}
+    }
+    // If the caller already uses the vendor's own spelling, that one stays: the caller knows better, and no member may come twice.
+    members.retain(|member| member.0 == "reasoning_effort" || call.field(member.0).is_none());
+    translated
+}

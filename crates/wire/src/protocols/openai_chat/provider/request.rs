@@ -1,0 +1,361 @@
+//! The request: the caller's bytes with a few members replaced, renamed, removed or added.
+
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits, Json, quoted,
+    scan::{Kind, ScanError},
+};
+
+use super::{history, reasoning, turns};
+use crate::model::{
+    aggregator::provider_constraints,
+    call::{ChatCall, Member, ResponseFormat, remove},
+    canonical::{OutputFormat, OutputShape, in_words},
+    change::Change,
+    error::RequestError,
+    field::{Field, Treatment},
+    quirks::{ChatTools, ForcedTools, MaxTokensField, Quirks},
+    reasoning::Thinking,
+    target::{Target, UpstreamRequest},
+};
+
+/// Writes `call` for an upstream that speaks the same dialect.
+pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let refuses_tools = target.quirks.chat_refuses_tools(call);
+    if refuses_tools && target.quirks.chat_tools == ChatTools::Never {
+        return Err(RequestError::invalid(Field::Tools.name(), "this model takes no tools by the API that its provider is asked by"));
+    }
+    let unthinking = if refuses_tools {
+        Some("the model does not reason, because it takes no tools then")
+    } else if target.quirks.forced_tools == ForcedTools::WithoutThinking && call.forces_tool() && call.thinking() != Thinking::Off {
+        Some("the model does not reason, because it cannot be made to call a tool then")
+    } else {
+        None
+    };
+    let mut writer = Writer {
+        call,
+        target,
+        quirks: target.quirks,
+        edits: Edits::default(),
+        unthinking,
+        appended: Vec::new(),
+        dropped: SmallVec::new(),
+        changed: SmallVec::new(),
+    };
+    writer.write();
+    let unread = |error: ScanError| RequestError::invalid(Field::Messages.name(), error.to_string());
+    if !target.quirks.schema_choices && history::spell_out_choices(call, &mut writer.edits)? {
+        writer.change(Field::Tools.name(), "a choice at the top of a schema is told in words");
+    }
+    if target.quirks.one_system && history::one_system(call, &mut writer.edits).map_err(unread)? {
+        writer.change(Field::Messages.name(), "the user says what a further system message said");
+    }
+    if target.quirks.alternates && turns::take_turns(call, &mut writer.edits).map_err(unread)? {
+        writer.change(Field::Messages.name(), "the user says what a further system message said");
+    }
+    if target.quirks.needs_parameters {
+        history::give_parameters(call, &mut writer.edits).map_err(unread)?;
+    }
+    if history::move_media(call, target.quirks, &mut writer.edits).map_err(unread)? {
+        writer.change(Field::Messages.name(), "what a tool showed stands after its result");
+    }
+    let Writer { mut edits, dropped, changed, .. } = writer;
+    history::adapt(call, target.quirks, &mut edits).map_err(unread)?;
+    Ok(UpstreamRequest {
+        path: target.provider.chat_path.clone().unwrap_or_else(|| "/chat/completions".to_owned()),
+        body: edits.apply(call.body()),
+        headers: SmallVec::new(),
+        dropped,
+        changed,
+        answer_fits: true,
+    })
+}
+
+struct Writer<'a> {
+    call: &'a ChatCall,
+    target: &'a Target<'a>,
+    quirks: &'a Quirks,
+    edits: Edits,
+    /// Why the model must not reason although the caller did not ask for that; `None` if it may.
+    unthinking: Option<&'static str>,
+    /// New members, each with a leading comma.
+    appended: Vec<u8>,
+    dropped: SmallVec<[&'static str; 4]>,
+    changed: SmallVec<[Change; 2]>,
+}
+
+/// What happens to one member.
+enum Fate {
+    Keep,
+    Remove,
+    /// A new value under the same key.
+    Value(Vec<u8>),
+    /// A new key for the same value.
+    Key(&'static str),
+}
+
+impl Writer<'_> {
+    fn write(&mut self) {
+        let members = self.call.members();
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
+        for member in members {
+            let fate = if member.kind == Kind::Null { Fate::Remove } else { self.fate(member) };
+            removed.push(matches!(fate, Fate::Remove));
+            match fate {
+                Fate::Keep | Fate::Remove => {}
+                Fate::Value(value) => self.edits.replace(member.value, value),
+                Fate::Key(name) => self.edits.replace(member.key.inner, name),
+            }
+        }
+        remove(members, &removed, &mut self.edits);
+        self.append_missing();
+        // `messages` is always kept, so the new members follow another one.
+        if let (Some(last), false) = (members.last(), self.appended.is_empty()) {
+            self.edits.insert(last.value.end, std::mem::take(&mut self.appended));
+        }
+    }
+
+    fn fate(&mut self, member: &Member) -> Fate {
+        let Some(field) = member.field else {
+            // Unknown fields pass, unless this vendor is known to refuse them.
+            let refused = !self.quirks.rejects.is_empty() && self.rejects(&member.key.decode(self.call.body()));
+            return if refused { Fate::Remove } else { Fate::Keep };
+        };
+        match field.treatment() {
+            Treatment::Core => self.core(field, member),
+            Treatment::Gateway => self.gateway(field),
+            Treatment::Reasoning => self.reasoning(field),
+            Treatment::Parameter => self.parameter(field, member),
+            Treatment::Extra if self.rejects(field.name()) => self.drop(field),
+            Treatment::Extra => Fate::Keep,
+        }
+    }
+
+    fn core(&mut self, field: Field, member: &Member) -> Fate {
+        match field {
+            Field::Model => Fate::Value(quoted(self.target.model)),
+            Field::Messages => {
+                // If the vendor accepts only one system message, `history::one_system` sets the roles.
+                if !self.quirks.developer_role && !self.quirks.one_system {
+                    for role in &self.call.messages().developer_roles {
+                        self.edits.replace(*role, *b"\"system\"");
+                    }
+                }
+                Fate::Keep
+            }
+            Field::Stream if self.call.stream() == self.target.stream => Fate::Keep,
+            Field::Stream => Fate::Value(self.target.stream.to_string().into_bytes()),
+            Field::StreamOptions => self.stream_options(member),
+            Field::User => match self.target.user {
+                Some(user) if self.quirks.user && !self.rejects("user") => Fate::Value(quoted(user)),
+                _ => Fate::Remove,
+            },
+            Field::MaxTokens | Field::MaxCompletionTokens => self.output_limit(field),
+            _ => Fate::Keep,
+        }
+    }
+
+    /// Vendors refuse the two names together, so only one limit is sent: the lower one, under the name that the vendor knows.
+    fn output_limit(&mut self, field: Field) -> Fate {
+        let both = self.call.raw(Field::MaxTokens).is_some() && self.call.raw(Field::MaxCompletionTokens).is_some();
+        if both && field == Field::MaxTokens {
+            return Fate::Remove;
+        }
+        let name = match self.quirks.max_tokens_field {
+            MaxTokensField::AsSent => field.name(),
+            MaxTokensField::MaxTokens => Field::MaxTokens.name(),
+            MaxTokensField::MaxCompletionTokens => Field::MaxCompletionTokens.name(),
+        };
+        match self.call.max_output() {
+            Some(limit) if both => {
+                self.append(name, limit.to_string().as_bytes());
+                Fate::Remove
+            }
+            _ if name == field.name() => Fate::Keep,
+            _ => Fate::Key(name),
+        }
+    }
+
+    fn stream_options(&mut self, member: &Member) -> Fate {
+        if !self.target.stream || !self.quirks.stream_options {
+            return Fate::Remove;
+        }
+        let raw = member.value.of(self.call.body());
+        let mut options: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(raw).unwrap_or_default();
+        if options.get("include_usage") == Some(&serde_json::Value::Bool(true)) {
+            return Fate::Keep;
+        }
+        options.insert("include_usage".to_owned(), true.into());
+        Fate::Value(serde_json::Value::Object(options).to_string().into_bytes())
+    }
+
+    fn gateway(&mut self, field: Field) -> Fate {
+        if !self.quirks.aggregator || self.rejects(field.name()) {
+            return Fate::Remove;
+        }
+        match field {
+            // Which model to use, and what to echo, has been decided here.
+            Field::Models | Field::Route | Field::Preset | Field::Debug => Fate::Remove,
+            Field::Provider => provider_constraints(self.call.provider().unwrap_or_default()).map_or(Fate::Remove, Fate::Value),
+            _ => Fate::Keep,
+        }
+    }
+
+    fn reasoning(&mut self, field: Field) -> Fate {
+        if self.unthinking.is_some() {
+            return Fate::Remove;
+        }
+        let supported = (self.target.supports)("reasoning") && !self.rejects(field.name());
+        let first =
+            [Field::Reasoning, Field::ReasoningEffort, Field::IncludeReasoning].into_iter().find(|field| self.call.raw(*field).is_some());
+        if supported {
+            match reasoning::keep(self.call, field, self.quirks) {
+                reasoning::Keep::AsSent => return Fate::Keep,
+                reasoning::Keep::Replaced => {
+                    // The several spellings become the one of the vendor, which is written once, at the end.
+                    if first == Some(field) {
+                        self.tell(self.call.thinking());
+                    }
+                    return Fate::Remove;
+                }
+                reasoning::Keep::Unknown => {}
+            }
+        }
+        self.drop(field)
+    }
+
+    fn parameter(&mut self, field: Field, member: &Member) -> Fate {
+        let name = field.name();
+        // Without tools, an empty list of tools and settings for their use have no meaning, and several vendors refuse them.
+        let of_tools = matches!(field, Field::Tools | Field::ToolChoice | Field::ParallelToolCalls);
+        if of_tools && !self.call.has_tools() {
+            return Fate::Remove;
+        }
+        let orphan = of_tools && !(self.target.supports)("tools");
+        if orphan || self.rejects(name) || !(self.target.supports)(name) {
+            return self.drop(field);
+        }
+        if field == Field::Verbosity && !self.quirks.aggregator {
+            // The scale of OpenAI and its copies ends at `high`.
+            let beyond = matches!(member.value.of(self.call.body()), b"\"xhigh\"" | b"\"max\"");
+            if beyond {
+                self.change(name, "the answer is as long as the model can be told");
+                return Fate::Value(quoted("high"));
+            }
+        }
+        if field == Field::Stop && self.quirks.stop_as_list && member.kind == Kind::String {
+            return Fate::Value([b"[", member.value.of(self.call.body()), b"]"].concat());
+        }
+        if field == Field::Temperature && self.quirks.temperature_to_one {
+            let temperature = member.value.text(self.call.body()).parse::<f64>();
+            if temperature.is_ok_and(|temperature| temperature > 1.0) {
+                self.change(name, "the highest that the model takes is 1");
+                return Fate::Value(b"1".to_vec());
+            }
+        }
+        if field == Field::ToolChoice && self.quirks.forced_tools == ForcedTools::Never && self.call.forces_tool() {
+            self.change(name, "the model is left to choose, because it cannot be made to call a tool");
+            return Fate::Value(quoted("auto"));
+        }
+        if field == Field::ResponseFormat && self.call.response_format() == Some(ResponseFormat::JsonSchema) && !self.takes_schemas() {
+            return self.schema_in_words(member);
+        }
+        Fate::Keep
+    }
+
+    fn takes_schemas(&self) -> bool {
+        let name = Field::StructuredOutputs.name();
+        !self.rejects(name) && (self.target.supports)(name)
+    }
+
+    /// Asks for any JSON by the vendor's own setting, and puts the schema into a system message before the conversation.
+    fn schema_in_words(&mut self, member: &Member) -> Fate {
+        let raw = member.value.text(self.call.body());
+        let format: Option<OutputFormat<'_>> = serde_json::from_str(raw).ok();
+        if let Some(OutputShape::Schema(schema)) = format.as_ref().and_then(|format| format.shape().ok()) {
+            let mut message = b"{\"role\":\"system\",\"content\":".to_vec();
+            Json::new(&mut message).string(&in_words(Some(schema)));
+            message.extend_from_slice(b"},");
+            self.edits.insert(self.call.messages().span.start + 1, message);
+        }
+        self.change(Field::ResponseFormat.name(), "the answer is JSON, and its schema is told in words");
+        Fate::Value(b"{\"type\":\"json_object\"}".to_vec())
+    }
+
+    /// Tells the vendor how hard to think.
+    fn tell(&mut self, thinking: Thinking) {
+        let translated = reasoning::translate(self.call, thinking, self.quirks);
+        for (name, value) in translated.members {
+            self.append(name, value.as_bytes());
+        }
+        if translated.changed {
+            self.change("reasoning", "the model thinks as nearly so much as it can be told");
+        }
+    }
+
+    fn append_missing(&mut self) {
+        let target = self.target;
+        if self.call.raw(Field::Model).is_none() {
+            self.append("model", &quoted(target.model));
+        }
+        if target.stream {
+            if self.call.raw(Field::Stream).is_none() {
+                self.append("stream", b"true");
+            }
+            if self.quirks.stream_options && self.call.raw(Field::StreamOptions).is_none() {
+                self.append("stream_options", b"{\"include_usage\":true}");
+            }
+        }
+        if let Some(instead) = self.unthinking {
+            // If the vendor refuses an effort together with tools, leaving it out has the same effect as `none`.
+            if self.quirks.chat_tools != ChatTools::WithoutEffort {
+                self.tell(Thinking::Off);
+            }
+            self.change("reasoning", instead);
+        }
+        if let Some(user) = target.user
+            && self.quirks.user
+            && self.call.raw(Field::User).is_none()
+            && !self.rejects("user")
+        {
+            self.append("user", &quoted(user));
+        }
+    }
+
+    fn append(&mut self, name: &str, value: &[u8]) {
+        Json::continuing(&mut self.appended).escaped_key(name).extend_from_slice(value);
+    }
+
+    /// Leaves a field out, and reports that unless it makes no difference.
+    fn drop(&mut self, field: Field) -> Fate {
+        if !self.call.raw(field).is_some_and(|value| is_usual(field, value)) {
+            self.dropped.push(field.name());
+        }
+        Fate::Remove
+    }
+
+    fn change(&mut self, field: &'static str, instead: &'static str) {
+        if !self.changed.iter().any(|change| change.field == field) {
+            self.changed.push(Change { field, instead });
+        }
+    }
+
+    fn rejects(&self, name: &str) -> bool {
+        self.quirks.refuses(name, || self.call.thinking())
+    }
+}
+
+/// Whether `value` is the default, so that leaving the field out changes nothing.
+fn is_usual(field: Field, value: &str) -> bool {
+    let number = |usual: f64| value.parse::<f64>().is_ok_and(|number| number == usual);
+    match field {
+        Field::FrequencyPenalty | Field::PresencePenalty | Field::MinP | Field::TopA | Field::TopK => number(0.0),
+        Field::Temperature | Field::TopP | Field::RepetitionPenalty => number(1.0),
+        Field::Logprobs | Field::Store => value == "false",
+        Field::ParallelToolCalls => value == "true",
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

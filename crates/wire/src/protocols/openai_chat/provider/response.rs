@@ -1,0 +1,75 @@
+//! A whole answer: the upstream's bytes with our identity and normalised finish reasons.
+
+use bytes::Bytes;
+use tidegate_json::{Json, scan::Span};
+
+use super::{
+    calls::{Begun, Pieces},
+    choices::Reading,
+    deltas,
+    envelope::{Answer, Template},
+};
+use crate::{
+    model::{
+        api::Api,
+        choice::WriteResponse,
+        completion::Completion,
+        facts::{Facts, Stamp},
+        failure::{self, Failure, FailureKind},
+        reasoning::Thoughts,
+        response_options::Wanted,
+        usage::RawUsage,
+    },
+    protocols::openai_chat::client,
+};
+
+/// The `tool_calls` of a whole answer, if it has any.
+pub(crate) fn calls_of(answer: &[u8]) -> Option<Span> {
+    let stamp = Stamp { generation_id: "".into(), model: "".into(), provider: "".into(), created: 0 };
+    let mut reading = Reading {
+        pieces: Pieces::Whole,
+        stamp: &stamp,
+        thoughts: Thoughts::Shown,
+        facts: &mut Facts::default(),
+        begun: &mut Begun::default(),
+    };
+    Answer::read(answer, &mut reading).ok()?.choices.calls
+}
+
+/// Reads an answer that came with a success status. Some vendors send their errors that way too.
+pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Result<Completion, Failure> {
+    let mut facts = Facts::default();
+    let mut reading = Reading { pieces: Pieces::Whole, stamp, thoughts: wanted.thoughts, facts: &mut facts, begun: &mut Begun::default() };
+    let mut answer = match Answer::read(&body, &mut reading) {
+        Ok(answer) => answer,
+        Err(error) => {
+            return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {error}")));
+        }
+    };
+    if let Some(error) = answer.error {
+        return Err(failure::reported_in_body(error.of(&body)));
+    }
+    if answer.choices.count == 0 {
+        return Err(failure::without_choices(&body));
+    }
+    let usage = answer.take_usage().map(|(raw, theirs)| RawUsage::new(body.slice_ref(raw), theirs));
+    // Leaves room for what is added here and at the end.
+    let mut head = Vec::with_capacity(body.len() + 1024);
+    head.push(b'{');
+    client::preamble(stamp, client::COMPLETION, &mut head);
+    if answer.created.is_none() {
+        Json::continuing(&mut head).integer_at("created", stamp.created);
+    }
+    if !answer.fingerprint {
+        // Clients that check a schema need the member, and hosts other than OpenAI often leave it out.
+        Json::continuing(&mut head).member_bytes("system_fingerprint", b"null");
+    }
+    // The template is used only once, so the text is copied with everything around it.
+    answer.choices.text = None;
+    let mut template = Template { bytes: head, ..Template::default() };
+    answer.write(&mut template);
+    if wanted.api != Api::Chat || !wanted.custom.is_empty() {
+        return Ok(deltas::rewrite(&template.bytes, facts, stamp, wanted, write));
+    }
+    Ok(Completion::new(Api::Chat, facts, template.bytes, usage))
+}

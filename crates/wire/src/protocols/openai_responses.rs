@@ -1,0 +1,4 @@
+//! OpenAI's Responses API.
+
+pub(crate) mod client;
+pub(crate) mod provider;

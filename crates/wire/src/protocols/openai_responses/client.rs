@@ -1,0 +1,73 @@
+//! OpenAI's Responses API, as coding agents and OpenAI's newer SDKs speak it. Stateless: the caller sends the whole conversation each time.
+//!
+//! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]). For every other upstream, the
+//! request is rewritten as a chat completion ([`request`]), and the answer is written as items and events ([`stream`]).
+
+mod error;
+mod forward;
+mod input;
+mod request;
+mod stream;
+mod tools;
+mod usage;
+
+use tidegate_json::Json;
+
+pub(crate) use self::{
+    error::error,
+    forward::{Forwarder, encode, read_completion},
+    request::read,
+    stream::{StreamWriter, answer},
+    tools::flat_name,
+    usage::write_closing,
+};
+
+use crate::model::{
+    call::ChatCall,
+    context::{ALWAYS, Context},
+    facts::Stamp,
+    target::Target,
+};
+
+/// Whether an upstream of this API accepts the request as it came. Copies of the API and OpenAI's older models know only functions; they get the
+/// request as a chat completion first.
+pub(crate) fn is_taken(call: &ChatCall, target: &Target<'_>) -> bool {
+    target.quirks.custom_tools || !call.lost().is_some_and(|lost| lost.for_openai)
+}
+
+/// Members of chat completions under the names of this API.
+pub(crate) const MEMBERS: [(&str, &str); 7] = [
+    ("messages", "input"),
+    ("max_tokens", "max_output_tokens"),
+    ("max_completion_tokens", "max_output_tokens"),
+    ("response_format", "text.format"),
+    ("verbosity", "text.verbosity"),
+    ("web_search_options", "tools"),
+    ("logprobs", "include"),
+];
+
+/// The `response` object up to its `output`: `{"id":…,"output":`.
+fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&str>, out: &mut Vec<u8>) {
+    out.push(b'{');
+    let mut members = Json::new(out);
+    members.string_at("id", &stamp.generation_id);
+    members.string_at("object", "response");
+    members.integer_at("created_at", stamp.created);
+    members.string_at("status", status);
+    members.string_at("model", &stamp.model);
+    members.string_at("provider", &stamp.provider);
+    members.member_bytes("error", error.unwrap_or(b"null"));
+    let details = members.key("incomplete_details");
+    match incomplete {
+        None => details.extend_from_slice(b"null"),
+        Some(reason) => {
+            details.push(b'{');
+            Json::new(details).string_at("reason", reason);
+            details.push(b'}');
+        }
+    }
+    members.member_bytes("instructions", b"null");
+    members.member_bytes("previous_response_id", b"null");
+    members.member_bytes("store", b"false");
+    members.key("output");
+}

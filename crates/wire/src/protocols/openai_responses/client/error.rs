@@ -1,0 +1,56 @@
+//! An error in OpenAI's form: SDKs read `message`, `type`, `param` and `code`.
+
+use tidegate_json::Json;
+
+use crate::model::error::{ErrorBody, ErrorType};
+
+/// The error as a whole answer.
+pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
+    let mut out = b"{\"error\":{".to_vec();
+    let mut error = Json::new(&mut out);
+    error.string_at("message", body.message);
+    error.string_at("type", kind(body.code));
+    match body.param {
+        Some(param) => error.string_at("param", param),
+        None => error.member_bytes("param", b"null"),
+    }
+    error.string_at("code", code(body));
+    body.write_details(&mut error);
+    out.push(b'}');
+    body.write_siblings(&mut Json::continuing(&mut out));
+    out.push(b'}');
+    out
+}
+
+/// The `error` of a response that failed while it was streamed.
+pub(super) fn of_response(body: &ErrorBody<'_>) -> Vec<u8> {
+    let mut out = b"{".to_vec();
+    let mut error = Json::new(&mut out);
+    error.string_at("code", code(body));
+    error.string_at("message", body.message);
+    body.write_details(&mut error);
+    out.push(b'}');
+    out
+}
+
+fn kind(status: u16) -> &'static str {
+    match status {
+        401 => "authentication_error",
+        402 => "insufficient_quota",
+        403 => "permission_error",
+        429 => "rate_limit_error",
+        500.. => "server_error",
+        _ => "invalid_request_error",
+    }
+}
+
+/// From this code, agents decide whether to wait, to shorten the conversation, or to give up.
+fn code(body: &ErrorBody<'_>) -> &'static str {
+    match body.error_type {
+        Some(ErrorType::ProviderOverloaded) => "server_is_overloaded",
+        Some(ErrorType::PaymentRequired) => "insufficient_quota",
+        Some(ErrorType::Authentication) => "invalid_api_key",
+        Some(ErrorType::ProviderUnavailable | ErrorType::Server | ErrorType::Unmapped | ErrorType::Timeout) | None => "server_error",
+        Some(other) => other.as_str(),
+    }
+}

@@ -1,0 +1,356 @@
+//! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
+//!
+//! Members for the gateway, and members that the vendor is known to refuse, are removed from a request. An answer gets our identity, and usage and
+//! cost at its end.
+
+use bytes::{Bytes, BytesMut};
+use smallvec::SmallVec;
+use tidegate_json::{
+    Edits, Json, quoted,
+    scan::{Kind, ScanError, Span},
+    sse::Event,
+};
+
+use crate::{
+    model::{
+        api::Api,
+        call::{ChatCall, Source, members, remove},
+        change::Change,
+        completion::Completion,
+        delta::End,
+        error::{ErrorBody, RequestError},
+        event,
+        facts::{Facts, Stamp},
+        field::{Field, Treatment},
+        quirks::ReasoningStyle,
+        reasoning::Effort,
+        schema::without_choice,
+        seal,
+        target::{Target, UpstreamRequest},
+        usage::RawUsage,
+    },
+    protocols::openai_responses::provider::{LEAST_OUTPUT, path},
+};
+
+/// Asks the vendor to seal its thoughts, so that they can be sent back to it in the next turn.
+const SEALED: &str = "reasoning.encrypted_content";
+
+/// Writes the caller's own request for an upstream that speaks the same API.
+pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let able = (target.supports)("reasoning") && target.quirks.reasoning != ReasoningStyle::None;
+    let mut writer = Writer {
+        call,
+        source,
+        target,
+        able,
+        edits: Edits::default(),
+        appended: Vec::new(),
+        dropped: SmallVec::new(),
+        changed: SmallVec::new(),
+    };
+    writer.write()?;
+    let Writer { edits, dropped, changed, .. } = writer;
+    Ok(UpstreamRequest {
+        path: path(target).to_owned(),
+        body: edits.apply(&source.body),
+        headers: SmallVec::new(),
+        dropped,
+        changed,
+        answer_fits: true,
+    })
+}
+
+struct Writer<'a> {
+    call: &'a ChatCall,
+    source: &'a Source,
+    target: &'a Target<'a>,
+    /// Whether the model has settings for reasoning.
+    able: bool,
+    edits: Edits,
+    /// New members, each with a leading comma.
+    appended: Vec<u8>,
+    dropped: SmallVec<[&'static str; 4]>,
+    changed: SmallVec<[Change; 2]>,
+}
+
+impl Writer<'_> {
+    fn write(&mut self) -> Result<(), RequestError> {
+        let members = &self.source.members;
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
+        let (mut names_model, mut stores, mut names_user, mut includes) = (false, false, false, false);
+        for member in members {
+            let name = member.key.decode(&self.source.body);
+            let raw = || member.value.text(&self.source.body);
+            let is_kept = member.kind != Kind::Null && self.keeps(&name, member.field);
+            removed.push(!is_kept);
+            if !is_kept {
+                continue;
+            }
+            match &*name {
+                "model" => {
+                    names_model = true;
+                    self.edits.replace(member.value, quoted(self.target.model));
+                }
+                "store" => stores = true,
+                "user" => {
+                    names_user = true;
+                    self.edits.replace(member.value, quoted(self.target.user.unwrap_or_default()));
+                }
+                "include" => {
+                    includes = true;
+                    self.include(member.value, raw());
+                }
+                "reasoning" => self.reasoning(member.value, raw()),
+                "max_output_tokens" if raw().parse::<u32>().is_ok_and(|limit| limit < LEAST_OUTPUT) => {
+                    self.change("max_output_tokens", "the model may write 16 tokens, the least that can be asked for");
+                    self.edits.replace(member.value, LEAST_OUTPUT.to_string());
+                }
+                "input" if member.kind == Kind::Array => {
+                    self.input(member.value).map_err(|error| RequestError::invalid("input", error.to_string()))?
+                }
+                "tools" if member.kind == Kind::Array && !self.target.quirks.schema_choices => self.tools(member.value)?,
+                _ => {}
+            }
+        }
+        remove(members, &removed, &mut self.edits);
+        let mut appended = Json::continuing(&mut self.appended);
+        if !names_model {
+            appended.string_at("model", self.target.model);
+        }
+        if !stores {
+            appended.member_bytes("store", b"false");
+        }
+        if let Some(user) = self.target.user.filter(|_| self.target.quirks.user && !names_user) {
+            appended.string_at("user", user);
+        }
+        if self.able && !includes {
+            // The vendor stores nothing, so a thought without a seal could not be sent back to it.
+            appended.member_bytes("include", format!("[\"{SEALED}\"]").as_bytes());
+        }
+        if let (Some(last), false) = (members.last(), self.appended.is_empty()) {
+            self.edits.insert(last.value.end, std::mem::take(&mut self.appended));
+        }
+        Ok(())
+    }
+
+    fn keeps(&mut self, name: &str, field: Option<Field>) -> bool {
+        let quirks = self.target.quirks;
+        let refused = quirks.refuses(name, || self.call.thinking());
+        match (name, field) {
+            ("model" | "input" | "stream" | "instructions", _) => true,
+            ("user", _) => quirks.user && self.target.user.is_some() && !refused,
+            // Codex writes this for its own use. OpenAI's own API refuses it.
+            ("client_metadata", _) => false,
+            // In this API, these members are for the vendor, and not for the gateway.
+            ("max_tool_calls" | "prompt_cache_options" | "stream_options", _) => !refused,
+            ("reasoning", _) if !self.able => self.drop("reasoning"),
+            (_, Some(field)) => match field.treatment() {
+                Treatment::Gateway => {
+                    quirks.aggregator && !refused && !matches!(field, Field::Models | Field::Route | Field::Preset | Field::Debug)
+                }
+                Treatment::Core | Treatment::Reasoning | Treatment::Parameter | Treatment::Extra => {
+                    if refused || !(self.target.supports)(name) { self.drop(field.name()) } else { true }
+                }
+            },
+            (_, None) => !refused,
+        }
+    }
+
+    /// Notes that a member is not sent to the vendor. Always returns false.
+    fn drop(&mut self, name: &'static str) -> bool {
+        self.dropped.push(name);
+        false
+    }
+
+    fn change(&mut self, field: &'static str, instead: &'static str) {
+        if !self.changed.iter().any(|change| change.field == field) {
+            self.changed.push(Change { field, instead });
+        }
+    }
+
+    fn include(&mut self, span: Span, raw: &str) {
+        let mut wanted: Vec<String> = serde_json::from_str(raw).unwrap_or_default();
+        let had = wanted.iter().any(|one| one == SEALED);
+        if had == self.able {
+            return;
+        }
+        wanted.retain(|one| one != SEALED);
+        wanted.extend(self.able.then(|| SEALED.to_owned()));
+        self.edits.replace(span, serde_json::Value::from(wanted).to_string());
+    }
+
+    /// Replaces the effort by the nearest one that this model knows.
+    fn reasoning(&mut self, span: Span, raw: &str) {
+        let efforts = &self.target.quirks.efforts;
+        let Ok(mut wish) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(raw) else { return };
+        let Some(asked) = wish.get("effort").and_then(|effort| Effort::parse(effort.as_str()?)) else { return };
+        if let Some(nearest) = asked.nearest(efforts).filter(|nearest| *nearest != asked) {
+            wish.insert("effort".to_owned(), nearest.as_str().into());
+            self.edits.replace(span, serde_json::Value::Object(wish).to_string());
+            self.change("reasoning", "the model thinks as nearly so much as it can be told");
+        }
+    }
+
+    /// Removes the thoughts that the vendor could not read: those of other vendors, and those without a seal.
+    fn input(&mut self, span: Span) -> Result<(), ScanError> {
+        let body = &self.source.body;
+        if memchr::memmem::find(span.of(body), b"\"reasoning\"").is_none() {
+            return Ok(());
+        }
+        let reads = self.able && (self.target.supports)("reasoning_details");
+        let starts = body.objects(span.start)?;
+        let mut kept = None;
+        for (at, &start) in starts.iter().enumerate() {
+            let item = body.members(start)?;
+            let value = |name: &str| item.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
+            let is_thought = value("type") == Some("\"reasoning\"");
+            let seal = value("encrypted_content").filter(|seal| seal.len() > 2 && *seal != "null" && !seal::is_marked(seal));
+            let end = item.last().map_or(start + 1, |member| member.value.end);
+            let end = end + body[end..].iter().position(|byte| *byte == b'}').map_or(0, |at| at + 1);
+            if !is_thought || (reads && seal.is_some()) {
+                kept = Some(end);
+                continue;
+            }
+            // Also remove the comma before the thought, or, if no item before it is kept, the comma after it.
+            match (kept, starts.get(at + 1)) {
+                (Some(before), _) => {
+                    self.edits.remove(Span { start: before, end });
+                    kept = Some(end);
+                }
+                (None, Some(&next)) => self.edits.remove(Span { start, end: next }),
+                (None, None) => self.edits.remove(Span { start, end }),
+            }
+        }
+        Ok(())
+    }
+
+    /// Rewrites schemas with a choice at their top, such as `anyOf`, which the vendor refuses for functions.
+    fn tools(&mut self, span: Span) -> Result<(), RequestError> {
+        let unread = |error: ScanError| RequestError::invalid("tools", error.to_string());
+        let body = &self.source.body;
+        if memchr::memmem::find(span.of(body), b"Of\"").is_none() {
+            return Ok(());
+        }
+        for (index, tool) in body.objects(span.start).map_err(unread)?.into_iter().enumerate() {
+            let tool = body.members(tool).map_err(unread)?;
+            let schema = tool.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "parameters"));
+            if let Some(schema) = schema
+                && let Some(plain) = without_choice(schema.value.text(body)).map_err(|error| error.in_tool(index))?
+            {
+                self.edits.replace(schema.value, plain);
+                self.change("tools", "a choice at the top of a schema is told in words");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
+    let mut head = Vec::with_capacity(body.len() + 512);
+    // The body was already read as JSON.
+    let usage = copy_response(body, 0, stamp, &mut head).ok().flatten();
+    Completion::new(Api::Responses, facts, head, usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end))))
+}
+
+/// Copies the `response` object at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
+fn copy_response(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Result<Option<Span>, ScanError> {
+    out.push(b'{');
+    let mut response = Json::new(out);
+    response.string_at("id", &stamp.generation_id);
+    response.string_at("model", &stamp.model);
+    response.string_at("provider", &stamp.provider);
+    let mut usage = None;
+    for member in members(bytes, at)? {
+        match member.key.inner.of(bytes) {
+            b"id" | b"model" | b"provider" => {}
+            b"usage" => usage = Some(member.value).filter(|_| member.kind == Kind::Object),
+            _ => response.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+        }
+    }
+    Ok(usage)
+}
+
+/// Forwards the upstream's events.
+#[derive(Debug, Default)]
+pub(crate) struct Forwarder {
+    events: u64,
+    /// The last event. It is held back until the price is known.
+    last: Option<Last>,
+}
+
+#[derive(Debug)]
+struct Last {
+    name: Vec<u8>,
+    /// The `response` object without its usage and its closing brace.
+    response: Vec<u8>,
+    /// The upstream's own usage object.
+    usage: Option<Vec<u8>>,
+}
+
+impl Forwarder {
+    /// Appends an event that was already read and is no error.
+    pub(crate) fn forward(&mut self, event: &Event<'_>, stamp: &Stamp, out: &mut BytesMut) {
+        if event.data == b"[DONE]" || self.last.is_some() {
+            return;
+        }
+        let name = event::name_of(event);
+        let has_response = matches!(
+            name,
+            b"response.created" | b"response.in_progress" | b"response.queued" | b"response.completed" | b"response.incomplete"
+        );
+        self.events += 1;
+        if !has_response {
+            return event::write(out, name, event.data);
+        }
+        let mut response = Vec::with_capacity(event.data.len() + 512);
+        let at =
+            members(event.data, 0).ok().and_then(|members| members.iter().find(|member| member.key.is(event.data, "response")).copied());
+        let Some(Ok(usage)) = at.map(|member| copy_response(event.data, member.value.start, stamp, &mut response)) else {
+            return event::write(out, name, event.data);
+        };
+        if matches!(name, b"response.completed" | b"response.incomplete") {
+            self.last = Some(Last { name: name.to_vec(), response, usage: usage.map(|usage| usage.of(event.data).to_vec()) });
+            return;
+        }
+        response.extend_from_slice(b",\"usage\":null}");
+        self.write_response(name, &response, self.events - 1, out);
+    }
+
+    /// Appends the last event, with usage and cost.
+    pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
+        let Last { name, mut response, usage } = self.last.take().unwrap_or_else(|| {
+            // Copies of this API may end a stream without this event.
+            let mut response = Vec::with_capacity(512);
+            super::begin(end.stamp, "completed", None, None, &mut response);
+            response.extend_from_slice(b"[]");
+            self.events += 1;
+            Last { name: b"response.completed".to_vec(), response, usage: None }
+        });
+        super::write_closing(&mut response, end.facts.usage.as_ref(), usage.as_deref(), end.closing);
+        response.push(b'}');
+        self.write_response(&name, &response, self.events - 1, out);
+    }
+
+    /// Ends a stream that failed.
+    pub(crate) fn fail(&mut self, stamp: &Stamp, body: &ErrorBody<'_>, out: &mut BytesMut) {
+        let mut response = Vec::with_capacity(512);
+        super::begin(stamp, "failed", Some(&super::error::of_response(body)), None, &mut response);
+        response.extend_from_slice(b"[],\"usage\":null");
+        body.write_siblings(&mut Json::continuing(&mut response));
+        response.push(b'}');
+        self.write_response(b"response.failed", &response, self.events, out);
+    }
+
+    fn write_response(&self, name: &[u8], response: &[u8], number: u64, out: &mut BytesMut) {
+        let mut data = BytesMut::with_capacity(response.len() + 96);
+        let mut event = Json::new(&mut data);
+        event.open_object();
+        event.string_at("type", std::str::from_utf8(name).unwrap_or_default());
+        event.key("sequence_number");
+        event.integer(number);
+        event.member_bytes("response", response);
+        event.close_object();
+        event::write(out, name, &data);
+    }
+}

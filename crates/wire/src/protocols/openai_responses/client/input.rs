@@ -1,0 +1,414 @@
+//! Reads the items of `input`, and writes them as the messages of a chat completion.
+//!
+//! In this API, a thought, a text and a call are separate items; in a chat completion they are one message of the assistant. So all items of the
+//! assistant that follow one another are joined, until somebody else speaks.
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{Json, JsonStr, Text, scan::Checked};
+
+use super::tools::{flat_name, named};
+use crate::{
+    model::{at::At, call::Untranslatable, custom, error::RequestError, seal},
+    protocols::openai_responses::provider::REASONING_FORMAT,
+};
+
+/// Writes the messages into the array that is open in `json`. Returns the lists of tools among the items, each with its path.
+pub(super) fn write<'a>(
+    raw: Checked<'a>,
+    json: &mut Json<'_>,
+    lost: &mut Untranslatable,
+) -> Result<Vec<(String, Checked<'a>)>, RequestError> {
+    if let Some(text) = JsonStr::of(&raw) {
+        json.open_object();
+        json.string_at("role", "user");
+        json.literal_at("content", text);
+        json.close_object();
+        return Ok(Vec::new());
+    }
+    let mut items = raw.elements().map_err(|_| RequestError::invalid("input", "`input` must be a text or a list of items"))?.peekable();
+    if items.peek().is_none() {
+        return Err(RequestError::invalid("input", "`input` must not be empty"));
+    }
+    let mut messages = Messages { input: raw, json, lost, turn: Turn::default(), tools: Vec::new() };
+    for (index, item) in items.enumerate() {
+        let item: Item<'_> = item.read().map_err(|_| {
+            RequestError::invalid(
+                format!("input[{index}]"),
+                "an item must be an object whose members have the types that its `type` gives them",
+            )
+        })?;
+        messages.item(index, item)?;
+    }
+    messages.end_turn();
+    Ok(messages.tools)
+}
+
+/// An item of any type. The members that differ between types are read only when the type is known.
+#[derive(Deserialize)]
+struct Item<'a> {
+    #[serde(borrow, default, rename = "type")]
+    kind: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    role: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    content: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    call_id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    name: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    namespace: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    arguments: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    input: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    output: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    summary: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    encrypted_content: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    tools: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    author: Option<JsonStr<'a>>,
+}
+
+/// A part of a message, of a result or of a thought.
+#[derive(Default, Deserialize)]
+struct Part<'a> {
+    #[serde(borrow, default, rename = "type")]
+    kind: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    text: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    refusal: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    image_url: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    detail: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    file_id: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    file_data: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    file_url: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    filename: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    input_audio: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    cache_control: Option<&'a RawValue>,
+}
+
+/// What the assistant has said since somebody else last spoke.
+#[derive(Default)]
+struct Turn<'a> {
+    thoughts: Vec<Thought<'a>>,
+    parts: Vec<Part<'a>>,
+    calls: Vec<Call<'a>>,
+    has_begun: bool,
+}
+
+struct Thought<'a> {
+    text: Vec<JsonStr<'a>>,
+    seal: Option<JsonStr<'a>>,
+    id: Option<JsonStr<'a>>,
+}
+
+struct Call<'a> {
+    id: JsonStr<'a>,
+    name: JsonStr<'a>,
+    namespace: Option<JsonStr<'a>>,
+    arguments: Arguments<'a>,
+}
+
+enum Arguments<'a> {
+    /// The arguments as the API writes them: JSON within a string.
+    Text(&'a str),
+    /// The text for a custom tool.
+    Input(&'a str),
+}
+
+struct Messages<'w, 'b, 'a> {
+    input: Checked<'a>,
+    json: &'w mut Json<'b>,
+    lost: &'w mut Untranslatable,
+    turn: Turn<'a>,
+    tools: Vec<(String, Checked<'a>)>,
+}
+
+impl<'a> Messages<'_, '_, 'a> {
+    fn item(&mut self, index: usize, item: Item<'a>) -> Result<(), RequestError> {
+        let place = At::Element(&At::Top("input"), index);
+        let required =
+            |name: &str| RequestError::invalid(format!("input[{index}].{name}"), format!("`{name}` is required in an item of this type"));
+        match item.kind.as_deref().unwrap_or("message") {
+            "message" => {
+                let role = item.role.as_deref().ok_or_else(|| required("role"))?;
+                let content = item.content.ok_or_else(|| required("content"))?;
+                self.message(&place, role, content)?;
+            }
+            kind @ ("function_call" | "custom_tool_call") => {
+                let arguments = if kind == "function_call" {
+                    Arguments::Text(item.arguments.map_or("\"{}\"", RawValue::get))
+                } else {
+                    self.lost.for_openai = true;
+                    Arguments::Input(item.input.map_or("\"\"", RawValue::get))
+                };
+                let call = Call {
+                    id: item.call_id.ok_or_else(|| required("call_id"))?,
+                    name: item.name.ok_or_else(|| required("name"))?,
+                    namespace: named(item.namespace),
+                    arguments,
+                };
+                self.turn.calls.push(call);
+                self.turn.has_begun = true;
+            }
+            "function_call_output" | "custom_tool_call_output" => {
+                let id = item.call_id.ok_or_else(|| required("call_id"))?;
+                let output = item.output.ok_or_else(|| required("output"))?;
+                self.end_turn();
+                self.json.open_object();
+                self.json.string_at("role", "tool");
+                self.json.literal_at("tool_call_id", id);
+                self.content(output, &At::Member(&place, "output"))?;
+                self.json.close_object();
+            }
+            "reasoning" => {
+                let parts = |raw: Option<&'a RawValue>| raw.and_then(|raw| self.input.part(raw).read::<Vec<Part<'a>>>().ok());
+                let text = parts(item.summary).into_iter().chain(parts(item.content)).flatten().filter_map(|part| part.text).collect();
+                self.turn.thoughts.push(Thought { text, seal: item.encrypted_content.filter(|seal| !seal.is_empty()), id: item.id });
+                self.turn.has_begun = true;
+            }
+            // The tools of an agent may change in the middle of a conversation. Those at the end are offered.
+            "additional_tools" => {
+                self.lost.for_openai = true;
+                self.tools.extend(item.tools.map(|tools| (format!("input[{index}].tools"), self.input.part(tools))));
+            }
+            // A message from another agent to this one.
+            "agent_message" => {
+                let content = item.content.ok_or_else(|| required("content"))?;
+                let path = At::Member(&place, "content");
+                self.end_turn();
+                self.json.open_object();
+                self.json.string_at("role", "user");
+                self.json.array_at("content");
+                if let Some(author) = item.author {
+                    self.json.open_object();
+                    self.json.string_at("type", "text");
+                    self.json.string_at("text", &format!("Message from the agent {}:", author.decode()));
+                    self.json.close_object();
+                }
+                for (at, part) in parts(self.input.part(content), &path)?.iter().enumerate() {
+                    self.part(part, &At::Element(&path, at))?;
+                }
+                self.json.close_array();
+                self.json.close_object();
+            }
+            "item_reference" => {
+                let message = "this gateway keeps no items that could be referred to. Send the item itself; SDKs do with `store: false`";
+                return Err(RequestError::invalid(format!("input[{index}]"), message));
+            }
+            "compaction" | "compaction_summary" => {
+                self.lost.need(format!("input[{index}]"), "only OpenAI can read a conversation that it has compacted");
+            }
+            // Steps of tools that the vendor ran itself: the text after them says what was found.
+            _ => self.lost.note("input"),
+        }
+        Ok(())
+    }
+
+    fn message(&mut self, place: &At<'_>, role: &str, content: &'a RawValue) -> Result<(), RequestError> {
+        let path = At::Member(place, "content");
+        if role == "assistant" {
+            self.turn.has_begun = true;
+            match JsonStr::from_raw(content) {
+                Some(text) => self.turn.parts.push(Part { text: Some(text), ..Part::default() }),
+                None => self.turn.parts.extend(parts(self.input.part(content), &path)?),
+            }
+            return Ok(());
+        }
+        if !matches!(role, "user" | "system" | "developer") {
+            let message = "`role` must be one of user, assistant, system, developer";
+            return Err(RequestError::invalid(format!("{place}.role"), message));
+        }
+        self.end_turn();
+        self.json.open_object();
+        self.json.string_at("role", role);
+        self.content(content, &path)?;
+        self.json.close_object();
+        Ok(())
+    }
+
+    /// Writes the `content` of a message or of a result.
+    fn content(&mut self, raw: &'a RawValue, path: &At<'_>) -> Result<(), RequestError> {
+        if let Some(text) = JsonStr::from_raw(raw) {
+            self.json.literal_at("content", text);
+            return Ok(());
+        }
+        self.json.array_at("content");
+        for (at, part) in parts(self.input.part(raw), path)?.iter().enumerate() {
+            self.part(part, &At::Element(path, at))?;
+        }
+        self.json.close_array();
+        Ok(())
+    }
+
+    fn part(&mut self, part: &Part<'_>, path: &At<'_>) -> Result<(), RequestError> {
+        let json = &mut *self.json;
+        match (part.kind.as_deref(), part) {
+            (_, Part { text: Some(text), .. }) => {
+                json.open_object();
+                json.string_at("type", "text");
+                json.literal_at("text", *text);
+            }
+            (_, Part { image_url: Some(url), .. }) => {
+                json.open_object();
+                json.string_at("type", "image_url");
+                json.object_at("image_url");
+                json.literal_at("url", *url);
+                if let Some(detail) = part.detail {
+                    json.literal_at("detail", detail);
+                }
+                json.close_object();
+            }
+            // Only OpenAI can read this part.
+            (Some("encrypted_content"), _) => {
+                self.lost.note("input");
+                return Ok(());
+            }
+            (Some("input_image"), Part { file_id: Some(_), .. }) => {
+                self.lost
+                    .need(path.to_string(), "only OpenAI can look at a picture that is stored there; send it as a data URL or by address");
+                return Ok(());
+            }
+            (Some("input_file"), _) => {
+                json.open_object();
+                json.string_at("type", "file");
+                json.object_at("file");
+                for (name, value) in
+                    [("filename", part.filename), ("file_id", part.file_id), ("file_data", part.file_data.or(part.file_url))]
+                {
+                    if let Some(value) = value {
+                        json.literal_at(name, value);
+                    }
+                }
+                json.close_object();
+            }
+            (Some("input_audio"), Part { input_audio: Some(audio), .. }) => {
+                json.open_object();
+                json.string_at("type", "input_audio");
+                json.copy("input_audio", audio.get());
+            }
+            _ => {
+                return Err(RequestError::invalid(
+                    path.to_string(),
+                    "expected input_text, input_image, input_file or input_audio with its members",
+                ));
+            }
+        }
+        if let Some(mark) = part.cache_control.filter(|mark| mark.get() != "null") {
+            json.copy("cache_control", mark.get());
+        }
+        json.close_object();
+        Ok(())
+    }
+
+    /// Writes everything that the assistant has said in this turn as one message.
+    fn end_turn(&mut self) {
+        let turn = std::mem::take(&mut self.turn);
+        if !turn.has_begun {
+            return;
+        }
+        let json = &mut *self.json;
+        json.open_object();
+        json.string_at("role", "assistant");
+        match turn.parts.as_slice() {
+            [] if turn.calls.is_empty() => json.string_at("content", ""),
+            [] => {
+                json.key("content");
+                json.null();
+            }
+            [Part { text: Some(text), .. }] => json.literal_at("content", *text),
+            parts => {
+                json.array_at("content");
+                for part in parts {
+                    let (kind, text) = match (part.text, part.refusal) {
+                        (Some(text), _) => ("text", text),
+                        (None, Some(refusal)) => ("refusal", refusal),
+                        // Chat completions have no place for pictures that the model itself has made.
+                        (None, None) => continue,
+                    };
+                    json.open_object();
+                    json.string_at("type", kind);
+                    json.literal_at(kind, text);
+                    json.close_object();
+                }
+                json.close_array();
+            }
+        }
+        if !turn.thoughts.is_empty() {
+            json.array_at("reasoning_details");
+            turn.thoughts.iter().enumerate().for_each(|(index, thought)| thought.write(index, json));
+            json.close_array();
+        }
+        if !turn.calls.is_empty() {
+            json.array_at("tool_calls");
+            turn.calls.iter().for_each(|call| call.write(json));
+            json.close_array();
+        }
+        json.close_object();
+    }
+}
+
+impl Thought<'_> {
+    fn write(&self, index: usize, json: &mut Json<'_>) {
+        let Some(seal) = self.seal else {
+            if !self.text.is_empty() {
+                seal::unsealed(&self.text, index, json);
+            }
+            return;
+        };
+        if seal::give_back(seal, &self.text, index, json) {
+            return;
+        }
+        if !self.text.is_empty() {
+            seal::summary(&self.text, REASONING_FORMAT, index, json);
+        }
+        json.open_object();
+        json.string_at("type", "reasoning.encrypted");
+        json.literal_at("data", seal);
+        if let Some(id) = self.id {
+            json.literal_at("id", id);
+        }
+        seal::end(REASONING_FORMAT, index, json);
+    }
+}
+
+impl Call<'_> {
+    fn write(&self, json: &mut Json<'_>) {
+        json.open_object();
+        json.literal_at("id", self.id);
+        json.string_at("type", "function");
+        json.object_at("function");
+        match self.namespace {
+            Some(namespace) => json.string_at("name", &flat_name(&namespace.decode(), &self.name.decode())),
+            None => json.literal_at("name", self.name),
+        }
+        json.key("arguments");
+        match self.arguments {
+            Arguments::Text(text) => json.raw(text),
+            Arguments::Input(input) => json.string(&custom::arguments(input)),
+        }
+        json.close_object();
+        json.close_object();
+    }
+}
+
+fn parts<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Part<'a>>, RequestError> {
+    raw.read().map_err(|_| path.invalid("must be a text or a list of parts"))
+}

@@ -1,0 +1,204 @@
+//! Reads a request, and rewrites it as a chat completion.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{
+    Json, JsonStr, Text,
+    scan::{Checked, Kind},
+};
+
+use super::{
+    ALWAYS, Context, input,
+    tools::{self, Offered},
+};
+use crate::model::{
+    api::Api,
+    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    error::RequestError,
+};
+
+/// Reads a request body.
+pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    let source = Source::read(body, limits)?;
+    let mut chat = source.body.room_for_translation();
+    let mut writer = Writer {
+        json: Json::new(&mut chat),
+        lost: Untranslatable::default(),
+        context: Context { repeated: Vec::new(), namespaced: Vec::new(), custom: Vec::new() },
+        input: None,
+        instructions: None,
+        tools: Vec::new(),
+    };
+    writer.json.open_object();
+    for (name, kind, value) in source.given() {
+        writer.member(&name, kind, value)?;
+    }
+    writer.write_messages()?;
+    writer.write_tools()?;
+    writer.json.close_object();
+    for (name, usual) in ALWAYS.iter().filter(|(name, _)| !(REPEATED.contains(name) && source.has(name))) {
+        Json::continuing(&mut writer.context.repeated).copy(name, usual);
+    }
+    let Writer { lost, context, .. } = writer;
+    ChatCall::made_of(source, Api::Responses, chat.freeze(), lost, context, limits)
+}
+
+struct Writer<'w, 'a> {
+    json: Json<'w>,
+    lost: Untranslatable,
+    context: Context,
+    input: Option<Checked<'a>>,
+    instructions: Option<&'a str>,
+    /// Lists of tools, each with its path in the request.
+    tools: Vec<(String, Checked<'a>)>,
+}
+
+impl<'a> Writer<'_, 'a> {
+    fn member(&mut self, name: &str, kind: Kind, checked: Checked<'a>) -> Result<(), RequestError> {
+        let value = checked.get();
+        if REPEATED.contains(&name) && value.len() <= LONGEST_REPEATED {
+            Json::continuing(&mut self.context.repeated).copy(name, value);
+        }
+        match name {
+            "input" => self.input = Some(checked),
+            "instructions" => self.instructions = Some(value),
+            "max_output_tokens" => {
+                if kind != Kind::Number {
+                    return Err(RequestError::invalid(name, "`max_output_tokens` must be a whole number of at least 1"));
+                }
+                self.json.key("max_completion_tokens");
+                self.json.raw(value);
+            }
+            "text" => self.text(value)?,
+            "tools" => self.tools.push((name.to_owned(), checked)),
+            "tool_choice" => tools::write_choice(value, &mut self.json, &mut self.lost)?,
+            "include" => {
+                if value.contains("\"message.output_text.logprobs\"") {
+                    self.json.key("logprobs");
+                    self.json.boolean(true);
+                }
+            }
+            "store" | "background" if value == "true" => return Err(stateless(name)),
+            "previous_response_id" | "conversation" | "prompt" => return Err(stateless(name)),
+            "truncation" if value != "\"disabled\"" => self.lost.note("truncation"),
+            "context_management" => self.lost.note("context_management"),
+            "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
+            // These members ask for what happens anyway, or do not change the answer.
+            "store" | "background" | "truncation" | "stream_options" | "client_metadata" => {}
+            _ => {
+                if let Some((_, instead)) = OF_CHAT.iter().find(|(other, _)| *other == name) {
+                    let message = format!("`{name}` belongs to POST /v1/chat/completions; in this API it is `{instead}`");
+                    return Err(RequestError::invalid(name, message));
+                }
+                self.json.copy(name, value);
+            }
+        }
+        Ok(())
+    }
+
+    fn text(&mut self, value: &str) -> Result<(), RequestError> {
+        #[derive(Deserialize)]
+        struct Options<'a> {
+            #[serde(borrow, default)]
+            format: Option<Format<'a>>,
+            #[serde(borrow, default)]
+            verbosity: Option<&'a RawValue>,
+        }
+        #[derive(Deserialize)]
+        struct Format<'a> {
+            #[serde(borrow, rename = "type")]
+            kind: Text<'a>,
+            #[serde(borrow, default)]
+            name: Option<JsonStr<'a>>,
+            #[serde(borrow, default)]
+            description: Option<JsonStr<'a>>,
+            #[serde(borrow, default)]
+            schema: Option<&'a RawValue>,
+            #[serde(default)]
+            strict: Option<bool>,
+        }
+
+        let invalid =
+            |_| RequestError::invalid("text", "`text` must be an object; its `format` has a `type`, and with json_schema a `schema`");
+        let options: Options<'_> = serde_json::from_str(value).map_err(invalid)?;
+        let json = &mut self.json;
+        if let Some(verbosity) = options.verbosity.filter(|verbosity| verbosity.get() != "null") {
+            json.copy("verbosity", verbosity.get());
+        }
+        let Some(format) = options.format.filter(|format| &*format.kind != "text") else { return Ok(()) };
+        json.object_at("response_format");
+        json.string_at("type", &format.kind);
+        if &*format.kind == "json_schema" {
+            let schema = format.schema.ok_or_else(|| RequestError::invalid("text.format.schema", "is required with type json_schema"))?;
+            json.object_at("json_schema");
+            for (name, value) in [("name", format.name), ("description", format.description)] {
+                if let Some(value) = value {
+                    json.literal_at(name, value);
+                }
+            }
+            json.key("schema");
+            json.raw(schema.get());
+            if let Some(strict) = format.strict {
+                json.key("strict");
+                json.boolean(strict);
+            }
+            json.close_object();
+        }
+        json.close_object();
+        Ok(())
+    }
+
+    fn write_messages(&mut self) -> Result<(), RequestError> {
+        let input = self.input.ok_or_else(|| RequestError::invalid("input", "`input` is required: a text, or a list of items"))?;
+        self.json.array_at("messages");
+        if let Some(instructions) = self.instructions {
+            let Some(text) = JsonStr::of(instructions) else {
+                return Err(RequestError::invalid("instructions", "`instructions` must be a string"));
+            };
+            self.json.open_object();
+            self.json.string_at("role", "system");
+            self.json.literal_at("content", text);
+            self.json.close_object();
+        }
+        let tools = input::write(input, &mut self.json, &mut self.lost)?;
+        self.tools.extend(tools);
+        self.json.close_array();
+        Ok(())
+    }
+
+    fn write_tools(&mut self) -> Result<(), RequestError> {
+        if !self.tools.is_empty() {
+            let Offered { namespaced, custom } = tools::write(&self.tools, &mut self.json, &mut self.lost)?;
+            (self.context.namespaced, self.context.custom) = (namespaced, custom);
+        }
+        Ok(())
+    }
+}
+
+/// The error for members that need stored data from earlier requests.
+fn stateless(name: &str) -> RequestError {
+    let way_out = match name {
+        "store" => "Send `store: false`, and the whole conversation in `input` each time",
+        "background" => "Leave it out, and read the answer as a stream if it takes long",
+        "prompt" => "Send the text of the prompt in `instructions`",
+        _ => "Send the whole conversation in `input` instead, with the items of earlier answers as they came",
+    };
+    RequestError::invalid(name, format!("`{name}` cannot be used: this gateway keeps no responses. {way_out}."))
+}
+
+/// Members of chat completions that this API calls by another name.
+const OF_CHAT: [(&str, &str); 7] = [
+    ("messages", "input"),
+    ("max_tokens", "max_output_tokens"),
+    ("max_completion_tokens", "max_output_tokens"),
+    ("response_format", "text.format"),
+    ("reasoning_effort", "reasoning.effort"),
+    ("verbosity", "text.verbosity"),
+    ("web_search_options", "a tool of type web_search"),
+];
+/// Members that an answer repeats. `tools` is not among them, because agents send a hundred kilobytes of tools.
+const REPEATED: [&str; 8] =
+    ["metadata", "parallel_tool_calls", "temperature", "tool_choice", "top_p", "max_output_tokens", "reasoning", "text"];
+/// Longest value that is repeated, in bytes.
+const LONGEST_REPEATED: usize = 2048;

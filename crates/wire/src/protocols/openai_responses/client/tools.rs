@@ -1,0 +1,276 @@
+//! Tools: functions and custom tools, which take a text, with or without a namespace, and the web search that several vendors run themselves.
+
+use std::collections::HashSet;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::{Json, JsonStr, Text, scan::Checked};
+
+use crate::model::{
+    at::At,
+    call::{Untranslatable, fold},
+    context::Namespaced,
+    custom::{self, Format},
+    error::RequestError,
+    limits::MAX_REPEATED_NAME,
+};
+
+/// Longest name of a function that all vendors accept, in characters.
+const LONGEST_NAME: usize = 64;
+/// Separates a namespace from the name of its tool.
+const SEPARATOR: &str = "__";
+
+/// The namespace of tools that are called without one.
+const IMPLICIT: &str = "functions";
+
+/// The namespace, unless it is the implicit one.
+pub(super) fn named(namespace: Option<JsonStr<'_>>) -> Option<JsonStr<'_>> {
+    namespace.filter(|namespace| namespace.inner() != IMPLICIT)
+}
+
+/// What the answer needs to know of the tools.
+pub(super) struct Offered {
+    pub(super) namespaced: Vec<Namespaced>,
+    /// The custom tools, which take a text.
+    pub(super) custom: Vec<Box<str>>,
+}
+
+/// The single name of a tool for APIs without namespaces. The same namespace and name always give the same result.
+pub(crate) fn flat_name(namespace: &str, name: &str) -> String {
+    let separator = if namespace.ends_with(SEPARATOR) { "" } else { SEPARATOR };
+    let flat = format!("{namespace}{separator}{name}");
+    if flat.chars().count() <= LONGEST_NAME {
+        return flat;
+    }
+    // The end of the name distinguishes tools of one namespace; the hash distinguishes all others.
+    let hash = format!("{:08x}_", fold(flat.as_bytes()) as u32);
+    let end: Vec<char> = flat.chars().collect();
+    let end: String = end[end.len() - (LONGEST_NAME - hash.len())..].iter().collect();
+    format!("{hash}{end}")
+}
+
+#[derive(Deserialize)]
+struct Tool<'a> {
+    #[serde(borrow, rename = "type")]
+    kind: Text<'a>,
+    #[serde(borrow, default)]
+    name: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    description: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    parameters: Option<&'a RawValue>,
+    #[serde(default)]
+    strict: Option<bool>,
+    #[serde(borrow, default)]
+    format: Option<Format<'a>>,
+    #[serde(borrow, default)]
+    tools: Option<Vec<&'a RawValue>>,
+    #[serde(borrow, default)]
+    search_context_size: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    user_location: Option<Location<'a>>,
+    /// Whether the search may read the current version of a page.
+    #[serde(default)]
+    external_web_access: Option<bool>,
+}
+
+#[derive(Deserialize)]
+struct Location<'a> {
+    #[serde(borrow, default)]
+    city: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    country: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    region: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    timezone: Option<JsonStr<'a>>,
+}
+
+/// Writes `tools` and `web_search_options` into the open chat request. If several of the `lists` define the same tool, the last one wins.
+pub(super) fn write(lists: &[(String, Checked<'_>)], json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<Offered, RequestError> {
+    let offered = Offered { namespaced: Vec::new(), custom: Vec::new() };
+    let mut writer = Writer { json, lost, offered, names: Vec::new(), defined: HashSet::new(), search: None };
+    writer.json.array_at("tools");
+    for (path, list) in lists.iter().rev() {
+        writer.defined.extend(writer.names.drain(..));
+        let path = At::Top(path);
+        let tools = list.elements().map_err(|_| path.invalid("must be an array"))?;
+        for (index, tool) in tools.enumerate() {
+            writer.tool(tool, None, &At::Element(&path, index))?;
+        }
+    }
+    writer.json.close_array();
+    if let Some(search) = writer.search {
+        write_search(&search, writer.json);
+    }
+    // Each call in the response is looked up by binary search.
+    writer.offered.custom.sort_unstable();
+    writer.offered.namespaced.sort_by(|one, other| one.flat.cmp(&other.flat));
+    Ok(writer.offered)
+}
+
+struct Writer<'w, 'b, 'a> {
+    json: &'w mut Json<'b>,
+    lost: &'w mut Untranslatable,
+    offered: Offered,
+    /// The names of the tools that were written from the current list.
+    names: Vec<Box<str>>,
+    /// The names from later lists, which take precedence.
+    defined: HashSet<Box<str>>,
+    search: Option<Tool<'a>>,
+}
+
+impl<'a> Writer<'_, '_, 'a> {
+    fn tool(&mut self, raw: Checked<'a>, namespace: Option<JsonStr<'a>>, path: &At<'_>) -> Result<(), RequestError> {
+        let tool: Tool<'a> = raw.read().map_err(|_| path.invalid("must be an object with a `type` and the members of that type"))?;
+        match &*tool.kind {
+            "function" => {
+                let Some(name) = tool.name else {
+                    // This is the form of chat completions, which SDKs of this API never send.
+                    return Err(RequestError::invalid(format!("{path}.name"), "a function has its `name` beside its `type` in this API"));
+                };
+                self.function(&tool, name, namespace);
+            }
+            "custom" => {
+                let name = tool.name.ok_or_else(|| RequestError::invalid(format!("{path}.name"), "a custom tool needs a `name`"))?;
+                self.custom(&tool, name, namespace);
+            }
+            "namespace" if namespace.is_none() => {
+                let name = tool.name.ok_or_else(|| RequestError::invalid(format!("{path}.name"), "a namespace needs a `name`"))?;
+                if name.inner().len() > MAX_REPEATED_NAME {
+                    return Err(
+                        At::Member(path, "name").invalid(format_args!("is longer than {MAX_REPEATED_NAME} bytes. Shorten the name"))
+                    );
+                }
+                self.lost.for_openai = true;
+                for (index, inner) in tool.tools.into_iter().flatten().enumerate() {
+                    self.tool(raw.part(inner), named(Some(name)), &At::Element(&At::Member(path, "tools"), index))?;
+                }
+            }
+            "web_search" | "web_search_2025_08_26" | "web_search_preview" | "web_search_preview_2025_03_11"
+                if tool.external_web_access != Some(false) =>
+            {
+                self.search = Some(tool);
+            }
+            // Tools that OpenAI runs itself, or that are called in ways other models do not know.
+            _ => self.lost.note("tools"),
+        }
+        Ok(())
+    }
+
+    /// Begins a function, and writes its single name. `None` if a later list has already defined the tool.
+    fn begin(&mut self, name: JsonStr<'_>, namespace: Option<JsonStr<'_>>) -> Option<Box<str>> {
+        let full = namespace.map(|namespace| (namespace.decode().into_owned(), name.decode().into_owned()));
+        let flat: Box<str> = full.as_ref().map_or_else(|| name.inner().into(), |(namespace, name)| flat_name(namespace, name).into());
+        if self.defined.contains(&flat) {
+            return None;
+        }
+        self.names.push(flat.clone());
+        let json = &mut *self.json;
+        json.open_object();
+        json.string_at("type", "function");
+        json.object_at("function");
+        match full {
+            None => json.literal_at("name", name),
+            Some((namespace, name)) => {
+                json.string_at("name", &flat);
+                self.offered.namespaced.push(Namespaced { flat: flat.clone().into(), namespace, name });
+            }
+        }
+        Some(flat)
+    }
+
+    fn custom(&mut self, tool: &Tool<'_>, name: JsonStr<'_>, namespace: Option<JsonStr<'_>>) {
+        let Some(name) = self.begin(name, namespace) else { return };
+        self.offered.custom.push(name);
+        self.lost.for_openai = true;
+        if custom::describe(tool.description, tool.format.as_ref(), self.json) {
+            self.lost.change("tools", custom::GRAMMAR_IN_WORDS);
+        }
+        self.json.close_object();
+        self.json.close_object();
+    }
+
+    fn function(&mut self, tool: &Tool<'_>, name: JsonStr<'_>, namespace: Option<JsonStr<'_>>) {
+        if self.begin(name, namespace).is_none() {
+            return;
+        }
+        let json = &mut *self.json;
+        if let Some(description) = tool.description {
+            json.literal_at("description", description);
+        }
+        if let Some(parameters) = tool.parameters.filter(|parameters| parameters.get() != "null") {
+            json.key("parameters");
+            json.raw(parameters.get());
+        }
+        if let Some(strict) = tool.strict {
+            json.key("strict");
+            json.boolean(strict);
+        }
+        json.close_object();
+        json.close_object();
+    }
+}
+
+/// Writes the options of the web search. In chat completions, the location is one level deeper.
+fn write_search(search: &Tool<'_>, json: &mut Json<'_>) {
+    json.object_at("web_search_options");
+    if let Some(size) = search.search_context_size {
+        json.literal_at("search_context_size", size);
+    }
+    if let Some(place) = &search.user_location {
+        json.object_at("user_location");
+        json.string_at("type", "approximate");
+        json.object_at("approximate");
+        for (name, value) in [("city", place.city), ("country", place.country), ("region", place.region), ("timezone", place.timezone)] {
+            if let Some(value) = value {
+                json.literal_at(name, value);
+            }
+        }
+        json.close_object();
+        json.close_object();
+    }
+    json.close_object();
+}
+
+/// Writes `tool_choice`.
+pub(super) fn write_choice(raw: &str, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+    #[derive(Deserialize)]
+    struct Choice<'a> {
+        #[serde(borrow, rename = "type")]
+        kind: Text<'a>,
+        #[serde(borrow, default)]
+        name: Option<JsonStr<'a>>,
+        #[serde(borrow, default)]
+        namespace: Option<JsonStr<'a>>,
+        #[serde(borrow, default)]
+        mode: Option<JsonStr<'a>>,
+    }
+
+    if raw.starts_with('"') {
+        json.key("tool_choice");
+        json.raw(raw);
+        return Ok(());
+    }
+    let invalid = |_| RequestError::invalid("tool_choice", "`tool_choice` must be auto, none, required, or an object with a `type`");
+    let choice: Choice<'_> = serde_json::from_str(raw).map_err(invalid)?;
+    match (&*choice.kind, choice.name, choice.mode) {
+        ("function" | "custom", Some(name), _) => {
+            json.object_at("tool_choice");
+            json.string_at("type", "function");
+            json.object_at("function");
+            match named(choice.namespace) {
+                Some(namespace) => json.string_at("name", &flat_name(&namespace.decode(), &name.decode())),
+                None => json.literal_at("name", name),
+            }
+            json.close_object();
+            json.close_object();
+        }
+        ("allowed_tools", _, Some(mode)) => {
+            json.literal_at("tool_choice", mode);
+            lost.note("tool_choice");
+        }
+        _ => lost.need("tool_choice", "only an endpoint of OpenAI's Responses API can be made to use a tool of this type"),
+    }
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! OpenAI's Responses API, for callers of other APIs. [`crate::protocols::openai_responses::client`] serves callers who speak this API.
+//!
+//! OpenAI's current models accept tools together with reasoning only in this API. The vendor stores nothing (`store: false`): the caller's
+//! messages are the whole conversation, and the model gets its thoughts back in sealed form, from the caller's `reasoning_details`. Only the
+//! account that made a sealed thought can use it, so the edge can ask for a request without sealed thoughts.
+//!
+//! The API lists thoughts, texts and calls in the order in which they were made, but a chat message cannot express that order. They are sent back
+//! as thoughts, text, calls, which is the order of nearly every answer.
+
+mod input;
+mod request;
+mod response;
+mod stream;
+
+pub(crate) use request::{LEAST_OUTPUT, encode, path};
+pub(crate) use response::read_completion;
+pub(crate) use stream::StreamDecoder;
+
+/// Marks the reasoning blocks of this API, so that they are never sent to another one.
+pub(crate) const REASONING_FORMAT: &str = "openai-responses-v1";

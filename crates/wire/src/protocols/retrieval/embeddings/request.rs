@@ -1,0 +1,157 @@
+//! What a caller asks for.
+
+use bytes::Bytes;
+use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
+
+use crate::model::{
+    api::Api,
+    call::{ChatCall, Member, ReadLimits, Source, Texts},
+    error::RequestError,
+};
+
+pub(super) const INPUT: &str = "input";
+pub(super) const DIMENSIONS: &str = "dimensions";
+pub(super) const ENCODING_FORMAT: &str = "encoding_format";
+pub(super) const INPUT_TYPE: &str = "input_type";
+
+/// Members that chat completions do not have.
+const OWN: [&str; 4] = [INPUT, DIMENSIONS, ENCODING_FORMAT, INPUT_TYPE];
+
+/// Reads a request body.
+pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    let source = Source::read(body, limits)?;
+    let asked = Asked::of(&source.body, &source.members)?;
+    let input = Input::read(&source.body, asked.input)?;
+    if input.count() > limits.max_messages {
+        return Err(RequestError::invalid(INPUT, format!("more than {} texts", limits.max_messages)));
+    }
+    let texts = input.texts();
+    ChatCall::of_texts(source, Api::Embeddings, &OWN, texts, limits)
+}
+
+/// The members of a request that are about vectors.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Asked<'a> {
+    pub(super) input: Span,
+    /// Numbers in each vector.
+    pub(super) dimensions: Option<u32>,
+    pub(super) format: Format,
+    /// What the texts are for, as a JSON string.
+    pub(super) input_type: Option<&'a str>,
+}
+
+/// How a caller wants its vectors written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Format {
+    /// A list of numbers.
+    #[default]
+    Numbers,
+    /// Little-endian 32-bit floats in base64.
+    Base64,
+}
+
+impl<'a> Asked<'a> {
+    pub(super) fn of(body: &'a [u8], members: &[Member]) -> Result<Self, RequestError> {
+        let (mut input, mut dimensions, mut format, mut input_type) = (None, None, Format::default(), None);
+        for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
+            let value = member.value.text(body);
+            match &*member.key.decode(body) {
+                INPUT => input = Some(member.value),
+                DIMENSIONS => {
+                    let whole = value.parse::<u32>().ok().filter(|dimensions| *dimensions > 0);
+                    dimensions =
+                        Some(whole.ok_or_else(|| RequestError::invalid(DIMENSIONS, "`dimensions` must be a whole number of at least 1"))?);
+                }
+                ENCODING_FORMAT => {
+                    format = match value {
+                        "\"float\"" => Format::Numbers,
+                        "\"base64\"" => Format::Base64,
+                        _ => return Err(RequestError::invalid(ENCODING_FORMAT, "`encoding_format` must be `float` or `base64`")),
+                    }
+                }
+                INPUT_TYPE if member.kind == Kind::String => input_type = Some(value),
+                INPUT_TYPE => return Err(RequestError::invalid(INPUT_TYPE, "`input_type` must be a string, such as `search_query`")),
+                _ => {}
+            }
+        }
+        let input = input.ok_or_else(|| RequestError::invalid(INPUT, "`input` is required: a text, a list of texts, or tokens"))?;
+        Ok(Self { input, dimensions, format, input_type })
+    }
+}
+
+/// What is to become vectors: one vector for each entry.
+#[derive(Debug)]
+pub(super) enum Input {
+    /// The texts, with their quotes.
+    Texts(Vec<Span>),
+    /// Texts that the caller has already turned into tokens of the model: the number of tokens in each.
+    Tokens(Vec<u32>),
+}
+
+impl Input {
+    /// Reads the value at `span` of a body that is known to be well-formed.
+    pub(super) fn read(body: &[u8], span: Span) -> Result<Self, RequestError> {
+        let mut cursor = Cursor::resume(body, span.start);
+        let read = match cursor.kind() {
+            Ok(Kind::String) => return Ok(Self::Texts(vec![span])),
+            Ok(Kind::Array) => Self::read_list(&mut cursor),
+            _ => Ok(None),
+        };
+        match read {
+            Ok(Some(input)) if input.count() > 0 => Ok(input),
+            Ok(Some(_)) => Err(RequestError::invalid(INPUT, "`input` must not be empty")),
+            _ => Err(RequestError::invalid(INPUT, "`input` must be a text, a list of texts, or tokens: one list of them or several")),
+        }
+    }
+
+    /// `None` if the list holds anything else.
+    fn read_list(cursor: &mut Cursor<'_>) -> Result<Option<Self>, ScanError> {
+        let (mut texts, mut lists, mut bare) = (Vec::new(), Vec::new(), 0);
+        let mut array = cursor.enter_array()?;
+        while cursor.next_element(&mut array)? {
+            match cursor.kind()? {
+                Kind::String => texts.push(cursor.string()?.outer()),
+                Kind::Number if is_token(cursor)? => bare += 1,
+                Kind::Array => {
+                    let (mut tokens, mut list) = (0, cursor.enter_array()?);
+                    while cursor.next_element(&mut list)? {
+                        if cursor.kind()? != Kind::Number || !is_token(cursor)? {
+                            return Ok(None);
+                        }
+                        tokens += 1;
+                    }
+                    lists.push(tokens);
+                }
+                _ => return Ok(None),
+            }
+        }
+        Ok(match (texts.is_empty(), lists.is_empty(), bare) {
+            (_, true, 0) => Some(Self::Texts(texts)),
+            (true, false, 0) => Some(Self::Tokens(lists)),
+            (true, true, tokens) => Some(Self::Tokens(vec![tokens])),
+            _ => None,
+        })
+    }
+
+    pub(super) fn count(&self) -> usize {
+        match self {
+            Self::Texts(texts) => texts.len(),
+            Self::Tokens(lists) => lists.len(),
+        }
+    }
+
+    fn texts(&self) -> Texts {
+        let mut all = Texts::default();
+        match self {
+            Self::Texts(texts) => texts.iter().for_each(|text| all.add(Texts::tokens_of(text.len()))),
+            Self::Tokens(lists) => lists.iter().for_each(|tokens| all.add(*tokens)),
+        }
+        all
+    }
+}
+
+/// Consumes a number. Returns whether it can be the number of a token.
+fn is_token(cursor: &mut Cursor<'_>) -> Result<bool, ScanError> {
+    let number = cursor.skip()?;
+    Ok(number.of(cursor.bytes()).iter().all(u8::is_ascii_digit))
+}

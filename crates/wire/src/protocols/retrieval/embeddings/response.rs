@@ -1,0 +1,124 @@
+//! Reads an answer of any provider, and writes it as OpenAI does.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::Json;
+
+use super::{
+    request::{Asked, Format, Input},
+    vector::Vector,
+};
+use crate::{
+    model::{
+        api::Api,
+        call::ChatCall,
+        completion::Completion,
+        facts::Stamp,
+        failure::{self, Failure, FailureKind},
+    },
+    protocols::retrieval::texts::Counted,
+};
+
+/// The members that any provider may send. Their shapes have no member in common, so the members that are present show which shape it is.
+#[derive(Deserialize)]
+struct Answer<'a> {
+    #[serde(borrow, default)]
+    id: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    error: Option<&'a RawValue>,
+    /// The vectors of OpenAI and its copies.
+    #[serde(borrow, default)]
+    data: Option<Vec<Embedding<'a>>>,
+    /// The vectors of Google (a list of objects) and of Cohere (one list for each form).
+    #[serde(borrow, default)]
+    embeddings: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    usage: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    meta: Option<&'a RawValue>,
+    #[serde(borrow, default, rename = "usageMetadata")]
+    usage_metadata: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct Embedding<'a> {
+    #[serde(default)]
+    index: Option<usize>,
+    #[serde(borrow, alias = "values")]
+    embedding: &'a RawValue,
+}
+
+#[derive(Deserialize)]
+struct ByForm<'a> {
+    #[serde(borrow, default)]
+    float: Option<Vec<&'a RawValue>>,
+    #[serde(borrow, default)]
+    base64: Option<Vec<&'a RawValue>>,
+}
+
+impl<'a> Answer<'a> {
+    /// The vectors in the order of the request.
+    fn vectors(&mut self) -> Option<Vec<Vector<'a>>> {
+        let embeddings = match (self.data.take(), self.embeddings) {
+            (Some(data), _) => data,
+            (None, Some(embeddings)) if embeddings.get().starts_with('[') => serde_json::from_str(embeddings.get()).ok()?,
+            (None, Some(embeddings)) => {
+                let forms: ByForm<'a> = serde_json::from_str(embeddings.get()).ok()?;
+                return forms.base64.or(forms.float)?.into_iter().map(Vector::of).collect();
+            }
+            (None, None) => return None,
+        };
+        let mut vectors = Vec::with_capacity(embeddings.len());
+        for (place, embedding) in embeddings.into_iter().enumerate() {
+            vectors.push((embedding.index.unwrap_or(place), Vector::of(embedding.embedding)?));
+        }
+        vectors.sort_by_key(|(index, _)| *index);
+        Some(vectors.into_iter().map(|(_, vector)| vector).collect())
+    }
+}
+
+/// Reads an answer that came with a success status.
+pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result<Completion, Failure> {
+    let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
+    let mut answer: Answer<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    if let Some(error) = answer.error {
+        return Err(failure::reported_in_body(error.get().as_bytes()));
+    }
+    let vectors = answer.vectors().ok_or_else(|| malformed("it has no vectors"))?;
+    // The request was already checked when it came, so both can be read from it again.
+    let asked = Asked::of(call.body(), call.members()).ok();
+    let wanted = asked.and_then(|asked| Input::read(call.body(), asked.input).ok()).map_or(vectors.len(), |input| input.count());
+    if vectors.len() != wanted {
+        return Err(malformed(&format!("{} vectors for {wanted} texts", vectors.len())));
+    }
+    if let Some(dimensions) = asked.and_then(|asked| asked.dimensions)
+        && let Some(other) = vectors.iter().map(|vector| vector.dimensions()).find(|length| *length != dimensions as usize)
+    {
+        // The upstream ignored `dimensions`. Other providers may know it, so the request can still go to them.
+        let message = format!("the vectors of this provider have {other} numbers whatever is asked for, not {dimensions}");
+        return Err(Failure::seen(FailureKind::InvalidRequest, message));
+    }
+    let format = asked.map_or(Format::Numbers, |asked| asked.format);
+    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata };
+    let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
+    // Leaves room for the members that are appended at the end.
+    let mut head = Vec::with_capacity(body.len() + 1024);
+    head.push(b'{');
+    let mut members = Json::new(&mut head);
+    members.string_at("id", &stamp.generation_id);
+    members.string_at("object", "list");
+    members.string_at("model", &stamp.model);
+    members.string_at("provider", &stamp.provider);
+    let data = members.key("data");
+    data.push(b'[');
+    for (index, vector) in vectors.iter().enumerate() {
+        data.extend_from_slice(if index == 0 { b"{\"object\":\"embedding\",\"index\":" } else { b",{\"object\":\"embedding\",\"index\":" });
+        Json::new(data).integer(index as u64);
+        data.extend_from_slice(b",\"embedding\":");
+        vector.write(format, data).ok_or_else(|| malformed("a vector cannot be read"))?;
+        data.push(b'}');
+    }
+    data.push(b']');
+    Ok(Completion::new(Api::Embeddings, facts, head, None))
+}

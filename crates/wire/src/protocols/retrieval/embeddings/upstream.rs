@@ -1,0 +1,183 @@
+//! Writes the request in the shape of the provider.
+
+use bytes::BytesMut;
+use smallvec::{SmallVec, smallvec};
+use tidegate_json::Json;
+
+use super::request::{Asked, DIMENSIONS, ENCODING_FORMAT, Format, INPUT, INPUT_TYPE, Input};
+use crate::{
+    model::{
+        call::ChatCall,
+        dialect::Dialect,
+        error::RequestError,
+        quirks::{DimensionsField, EmbeddingsApi},
+        target::{Target, UpstreamRequest, google_path},
+    },
+    protocols::retrieval::texts::{self, Fate, rejects},
+};
+
+/// Writes the request that `target` understands.
+pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let asked = Asked::of(call.body(), call.members())?;
+    if asked.dimensions.is_some() && rejects(target, DIMENSIONS) {
+        return Err(RequestError::invalid(DIMENSIONS, "the vectors of this model have one length: leave it out"));
+    }
+    match (target.dialect, target.quirks.embeddings_api) {
+        (Dialect::Gemini, _) => for_gemini(call, &asked, target),
+        (Dialect::AnthropicMessages, _) => Err(RequestError::invalid("model", "the API of this provider has no embeddings")),
+        (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Cohere) => for_cohere(call, &asked, target),
+        (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Openai) => for_openai(call, target),
+    }
+}
+
+fn for_openai(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embeddings".to_owned());
+    texts::rewrite(call, target, path, |name, _| {
+        Ok(match name {
+            INPUT => Fate::Keep,
+            DIMENSIONS => match target.quirks.dimensions_field {
+                DimensionsField::Dimensions => Fate::Keep,
+                DimensionsField::OutputDimension => Fate::Key("output_dimension"),
+            },
+            // The answer is converted into the caller's form.
+            ENCODING_FORMAT if rejects(target, name) => Fate::Remove,
+            INPUT_TYPE if !(target.quirks.input_type || target.quirks.aggregator) => Fate::Drop(INPUT_TYPE),
+            _ if rejects(target, name) => Fate::Remove,
+            _ => Fate::Keep,
+        })
+    })
+}
+
+/// Google's `batchEmbedContents`, for one text as well as for many.
+fn for_gemini(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let model = if target.model.contains('/') { target.model.to_owned() } else { format!("models/{}", target.model) };
+    let task = asked.input_type.and_then(|purpose| Purpose::parse(purpose.trim_matches('"'))).filter(|_| !rejects(target, INPUT_TYPE));
+    let mut body = BytesMut::with_capacity(call.body().len() + 512);
+    let mut json = Json::new(&mut body);
+    json.open_object();
+    json.array_at("requests");
+    for text in texts_of(call, asked)? {
+        json.open_object();
+        json.string_at("model", &model);
+        json.object_at("content");
+        json.array_at("parts");
+        json.open_object();
+        json.key("text");
+        json.raw(text);
+        json.close_object();
+        json.close_array();
+        json.close_object();
+        if let Some(purpose) = task {
+            json.string_at("taskType", purpose.to_google());
+        }
+        if let Some(dimensions) = asked.dimensions {
+            json.key("outputDimensionality");
+            json.integer(dimensions);
+        }
+        json.close_object();
+    }
+    json.close_array();
+    json.close_object();
+    let mut dropped = texts::meaningless(call, target);
+    if asked.input_type.is_some() && task.is_none() {
+        dropped.push(INPUT_TYPE);
+    }
+    let path = google_path(target.model, "batchEmbedContents");
+    Ok(UpstreamRequest {
+        path,
+        body: smallvec![body.freeze()],
+        headers: SmallVec::new(),
+        dropped,
+        changed: SmallVec::new(),
+        answer_fits: true,
+    })
+}
+
+/// Cohere's own `embed`, because Cohere's copy of OpenAI's API knows neither `dimensions` nor the purpose of a text.
+fn for_cohere(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    // Cohere demands a purpose. A caller who names none has only one kind of text, such as documents that are compared with each other.
+    let purpose = match asked.input_type {
+        Some(purpose) => Purpose::parse(purpose.trim_matches('"')).ok_or_else(|| {
+            RequestError::invalid(INPUT_TYPE, "this model knows `search_query`, `search_document`, `classification` and `clustering`")
+        })?,
+        None => Purpose::Document,
+    };
+    let mut body = BytesMut::with_capacity(call.body().len() + 256);
+    let mut json = Json::new(&mut body);
+    json.open_object();
+    json.string_at("model", target.model);
+    json.string_at("input_type", purpose.to_cohere());
+    json.array_at("embedding_types");
+    json.string(match asked.format {
+        Format::Numbers => "float",
+        Format::Base64 => "base64",
+    });
+    json.close_array();
+    if let Some(dimensions) = asked.dimensions {
+        json.key("output_dimension");
+        json.integer(dimensions);
+    }
+    json.array_at("texts");
+    for text in texts_of(call, asked)? {
+        json.raw(text);
+    }
+    json.close_array();
+    json.close_object();
+    let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embed".to_owned());
+    Ok(UpstreamRequest {
+        path,
+        body: smallvec![body.freeze()],
+        headers: SmallVec::new(),
+        dropped: texts::meaningless(call, target),
+        changed: SmallVec::new(),
+        answer_fits: true,
+    })
+}
+
+/// The texts with their quotes.
+fn texts_of<'a>(call: &'a ChatCall, asked: &Asked<'_>) -> Result<Vec<&'a str>, RequestError> {
+    match Input::read(call.body(), asked.input)? {
+        Input::Texts(texts) => Ok(texts.into_iter().map(|text| text.text(call.body())).collect()),
+        Input::Tokens(_) => Err(RequestError::invalid(INPUT, "this model takes texts only, no tokens")),
+    }
+}
+
+/// The purpose of a text, which some models want to know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Query,
+    Document,
+    Classification,
+    Clustering,
+}
+
+impl Purpose {
+    /// Reads the purpose, in the word of any vendor.
+    fn parse(word: &str) -> Option<Self> {
+        Some(match word.to_ascii_lowercase().as_str() {
+            "search_query" | "query" | "retrieval_query" | "retrieval.query" => Self::Query,
+            "search_document" | "document" | "passage" | "retrieval_document" | "retrieval.passage" => Self::Document,
+            "classification" => Self::Classification,
+            "clustering" | "separation" => Self::Clustering,
+            _ => return None,
+        })
+    }
+
+    fn to_google(self) -> &'static str {
+        match self {
+            Self::Query => "RETRIEVAL_QUERY",
+            Self::Document => "RETRIEVAL_DOCUMENT",
+            Self::Classification => "CLASSIFICATION",
+            Self::Clustering => "CLUSTERING",
+        }
+    }
+
+    fn to_cohere(self) -> &'static str {
+        match self {
+            Self::Query => "search_query",
+            Self::Document => "search_document",
+            Self::Classification => "classification",
+            Self::Clustering => "clustering",
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Reads an answer of any host, and writes it together with the ranked documents.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tidegate_json::Json;
+
+use super::request::Asked;
+use crate::{
+    model::{
+        api::Api,
+        call::ChatCall,
+        completion::Completion,
+        facts::Stamp,
+        failure::{self, Failure, FailureKind},
+    },
+    protocols::retrieval::texts::Counted,
+};
+
+#[derive(Deserialize)]
+struct Answer<'a> {
+    #[serde(borrow, default)]
+    id: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    error: Option<&'a RawValue>,
+    #[serde(borrow, default, alias = "data")]
+    results: Option<Vec<Ranked<'a>>>,
+    #[serde(borrow, default)]
+    usage: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    meta: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct Ranked<'a> {
+    index: usize,
+    #[serde(borrow, alias = "score")]
+    relevance_score: &'a RawValue,
+}
+
+impl Ranked<'_> {
+    fn score(&self) -> Option<f64> {
+        self.relevance_score.get().parse().ok()
+    }
+}
+
+/// Reads an answer that came with a success status.
+pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result<Completion, Failure> {
+    let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
+    let answer: Answer<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    if let Some(error) = answer.error {
+        return Err(failure::reported_in_body(error.get().as_bytes()));
+    }
+    let mut results = answer.results.ok_or_else(|| malformed("it has no results"))?;
+    // The request was already checked when it came.
+    let asked = Asked::of(call.body(), call.members()).map_err(|error| malformed(&error.message))?;
+    if results.iter().any(|ranked| ranked.index >= asked.documents.len() || ranked.score().is_none()) {
+        return Err(malformed("a result without a score, or of no document"));
+    }
+    // Each result is written with a copy of its document.
+    let mut seen = vec![false; asked.documents.len()];
+    if results.iter().any(|ranked| std::mem::replace(&mut seen[ranked.index], true)) {
+        return Err(malformed("two results for one document"));
+    }
+    results.sort_by(|one, other| other.score().unwrap_or_default().total_cmp(&one.score().unwrap_or_default()));
+    if results.len() < asked.top {
+        return Err(malformed(&format!("{} results instead of {}", results.len(), asked.top)));
+    }
+    results.truncate(asked.top);
+    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: None };
+    let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
+
+    let mut head = Vec::with_capacity(1024);
+    head.push(b'{');
+    let mut members = Json::new(&mut head);
+    members.string_at("id", &stamp.generation_id);
+    members.string_at("object", "list");
+    members.string_at("model", &stamp.model);
+    members.string_at("provider", &stamp.provider);
+    let list = members.key("results");
+    list.push(b'[');
+    for (place, ranked) in results.iter().enumerate() {
+        if place > 0 {
+            list.push(b',');
+        }
+        list.push(b'{');
+        let mut result = Json::new(list);
+        result.integer_at("index", ranked.index as u64);
+        result.member_bytes("relevance_score", ranked.relevance_score.get().as_bytes());
+        let document = asked.documents[ranked.index];
+        match document.object.filter(|_| asked.returns_documents) {
+            Some(object) => result.member_bytes("document", object.get().as_bytes()),
+            None if asked.returns_documents => {
+                let text = result.key("document");
+                text.extend_from_slice(b"{\"text\":");
+                text.extend_from_slice(document.text.literal().as_bytes());
+                text.push(b'}');
+            }
+            None => {}
+        }
+        list.push(b'}');
+    }
+    list.push(b']');
+    if let Some(searches) = facts.usage.map(|usage| usage.search_units).filter(|searches| *searches > 0) {
+        // Cohere's own clients look for the count here.
+        let mut members = Json::continuing(&mut head);
+        members.member_bytes("meta", format!("{{\"billed_units\":{{\"search_units\":{searches}}}}}").as_bytes());
+    }
+    Ok(Completion::new(Api::Rerank, facts, head, None))
+}

@@ -1,0 +1,208 @@
+//! What the APIs that are no conversation have in common: rewriting a request for an upstream whose members are nearly the same, and the usage of
+//! an answer that has no output tokens.
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use smallvec::SmallVec;
+
+use tidegate_json::{Edits, Json, quoted, scan::Kind};
+use tidegate_ledger::Usage;
+
+use crate::model::{
+    aggregator::provider_constraints,
+    call::{ChatCall, Member, remove},
+    error::RequestError,
+    facts::{Closing, Facts},
+    field::{Field, Treatment},
+    target::{Target, UpstreamRequest},
+};
+
+/// What happens to a member.
+pub(crate) enum Fate {
+    Keep,
+    /// The same value under another name.
+    Key(&'static str),
+    /// Another value under the same name.
+    Value(Vec<u8>),
+    /// The member is not sent, and the caller is told.
+    Drop(&'static str),
+    Remove,
+}
+
+/// Rewrites the caller's bytes for an upstream of nearly the same shape. `fate` gets each member that chat completions do not have, and says what
+/// happens to it.
+pub(crate) fn rewrite(
+    call: &ChatCall,
+    target: &Target<'_>,
+    path: String,
+    mut fate: impl FnMut(&str, &Member) -> Result<Fate, RequestError>,
+) -> Result<UpstreamRequest, RequestError> {
+    let (body, members) = (call.body(), call.members());
+    let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
+    let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(members.len());
+    for member in members {
+        let fate = match member.field {
+            _ if member.kind == Kind::Null => Fate::Remove,
+            Some(field) => common(field, call, target),
+            None => fate(&member.key.decode(body), member)?,
+        };
+        removed.push(matches!(fate, Fate::Remove | Fate::Drop(_)));
+        match fate {
+            Fate::Keep | Fate::Remove => {}
+            Fate::Key(name) => edits.replace(member.key.inner, name),
+            Fate::Value(value) => edits.replace(member.value, value),
+            Fate::Drop(name) => dropped.push(name),
+        }
+    }
+    remove(members, &removed, &mut edits);
+    let mut appended = Vec::new();
+    if call.model().is_none() {
+        Json::continuing(&mut appended).string_at("model", target.model);
+    }
+    if let Some(user) = target.user.filter(|_| call.user().is_none() && takes_user(target)) {
+        Json::continuing(&mut appended).string_at("user", user);
+    }
+    // The member with the texts is always kept, so the new members can follow another one.
+    if let Some(last) = members.last().filter(|_| !appended.is_empty()) {
+        edits.insert(last.value.end, appended);
+    }
+    Ok(UpstreamRequest { path, body: edits.apply(body), headers: SmallVec::new(), dropped, changed: SmallVec::new(), answer_fits: true })
+}
+
+/// What happens to a member that chat completions have too.
+fn common(field: Field, call: &ChatCall, target: &Target<'_>) -> Fate {
+    match field {
+        Field::Model => Fate::Value(quoted(target.model)),
+        Field::User => match target.user {
+            Some(user) if takes_user(target) => Fate::Value(quoted(user)),
+            _ => Fate::Remove,
+        },
+        Field::Provider if target.quirks.aggregator => {
+            provider_constraints(call.provider().unwrap_or_default()).map_or(Fate::Remove, Fate::Value)
+        }
+        Field::Stream => Fate::Remove,
+        _ if field.treatment() == Treatment::Gateway => Fate::Remove,
+        _ => Fate::Drop(field.name()),
+    }
+}
+
+/// The members that chat completions have too, and that have no meaning here.
+pub(crate) fn meaningless(call: &ChatCall, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
+    let given = call.members().iter().filter(|member| member.kind != Kind::Null).filter_map(|member| member.field);
+    let dropped = given.filter_map(|field| match common(field, call, target) {
+        Fate::Drop(name) => Some(name),
+        _ => None,
+    });
+    dropped.collect()
+}
+
+fn takes_user(target: &Target<'_>) -> bool {
+    target.quirks.user && !rejects(target, Field::User.name())
+}
+
+/// Whether the upstream answers this member with an error.
+pub(crate) fn rejects(target: &Target<'_>, name: &str) -> bool {
+    target.quirks.rejects.iter().any(|known| known == name)
+}
+
+/// The members in which providers report what they counted. An answer has one of them.
+#[derive(Debug, Default)]
+pub(crate) struct Counted<'a> {
+    /// `usage` of OpenAI, Jina and their copies.
+    pub(crate) usage: Option<&'a RawValue>,
+    /// `meta` of Cohere.
+    pub(crate) meta: Option<&'a RawValue>,
+    /// `usageMetadata` of Google.
+    pub(crate) usage_metadata: Option<&'a RawValue>,
+}
+
+impl Counted<'_> {
+    /// The facts that the answer reports about itself.
+    pub(crate) fn facts(&self, id: Option<&str>) -> Facts {
+        let usage: OpenaiUsage<'_> = read(self.usage);
+        let meta: CohereMeta = read(self.meta);
+        let google: GoogleUsage = read(self.usage_metadata);
+        let billed = meta.billed_units.unwrap_or_default();
+        let tokens = usage.prompt_tokens.or(usage.input_tokens).or(usage.total_tokens);
+        let tokens = tokens.or(billed.input_tokens).or(billed.total_tokens).or(meta.tokens.unwrap_or_default().input_tokens);
+        let tokens = tokens.or(google.prompt_token_count);
+        let searches = usage.search_units.or(billed.search_units);
+        Facts {
+            usage: (tokens.is_some() || searches.is_some()).then(|| Usage {
+                prompt_tokens: whole(tokens),
+                search_units: whole(searches),
+                ..Usage::default()
+            }),
+            upstream_cost: usage.cost.map(RawValue::get).filter(|cost| cost.starts_with(|c: char| c.is_ascii_digit())).map(str::to_owned),
+            usage_expected: true,
+            content_seen: true,
+            upstream_id: id.map(str::to_owned),
+            ..Facts::default()
+        }
+    }
+}
+
+/// Usage that cannot be read counts as empty, because the answer itself can still be used.
+fn read<'a, T: Deserialize<'a> + Default>(raw: Option<&'a RawValue>) -> T {
+    raw.and_then(|raw| serde_json::from_str(raw.get()).ok()).unwrap_or_default()
+}
+
+/// Some vendors write integers as floats, such as `12.0`.
+fn whole(count: Option<f64>) -> u64 {
+    count.filter(|count| (0.0..1e15).contains(count)).map_or(0, |count| count as u64)
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct OpenaiUsage<'a> {
+    prompt_tokens: Option<f64>,
+    input_tokens: Option<f64>,
+    total_tokens: Option<f64>,
+    search_units: Option<f64>,
+    #[serde(borrow)]
+    cost: Option<&'a RawValue>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct CohereMeta {
+    billed_units: Option<CohereUnits>,
+    tokens: Option<CohereUnits>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct CohereUnits {
+    input_tokens: Option<f64>,
+    total_tokens: Option<f64>,
+    search_units: Option<f64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct GoogleUsage {
+    prompt_token_count: Option<f64>,
+}
+
+/// Appends usage, cost and router metadata to an object that has at least one member.
+pub(crate) fn write_closing(out: &mut Vec<u8>, facts: &Facts, closing: &Closing<'_>) {
+    let mut members = Json::continuing(out);
+    if facts.usage.is_some() || closing.cost.is_some() {
+        let usage = facts.usage.unwrap_or_default();
+        let object = members.key("usage");
+        object.push(b'{');
+        let mut members = Json::new(object);
+        members.integer_at("prompt_tokens", usage.prompt_tokens);
+        members.integer_at("total_tokens", usage.total_tokens());
+        if usage.search_units > 0 {
+            members.integer_at("search_units", usage.search_units);
+        }
+        if let Some(cost) = &closing.cost {
+            cost.write(&mut members);
+        }
+        object.push(b'}');
+    }
+    if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
+        members.copy(closing.metadata_field, metadata);
+    }
+}

@@ -1,0 +1,15 @@
+//! The top layer: connects each client API and each provider dialect to its code in [`crate::protocols`].
+//!
+//! Every `match` here lists all variants, so the compiler reports each place where a new [`crate::Api`] or [`crate::Dialect`] is missing. The
+//! methods of model types that need such a match are defined here too.
+
+mod api;
+mod dialect;
+mod stream;
+mod stream_writer;
+mod tool_calls;
+
+pub use self::{
+    dialect::{encode, read_completion},
+    stream::{Progress, StreamReader},
+};

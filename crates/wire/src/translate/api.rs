@@ -1,0 +1,159 @@
+//! Selects the code of a client API: the reader of its requests, and the writers of its responses, usage and errors.
+
+use bytes::{Bytes, BytesMut};
+
+use crate::{
+    model::{
+        api::{Api, Framing, InPath},
+        call::{ChatCall, ReadLimits},
+        choice::Choice,
+        completion::Completion,
+        error::{ErrorBody, RequestError},
+        event::KEEP_ALIVE,
+        facts::{Closing, Facts, Stamp},
+        reasoning::Thoughts,
+        response_options::Wanted,
+        target::AnswerForm,
+        usage::RawUsage,
+    },
+    protocols::{
+        anthropic::client as messages,
+        gemini::client as gemini,
+        openai_chat::{client as chat, completions},
+        openai_responses::client as responses,
+        retrieval::{embeddings, rerank, texts},
+    },
+};
+
+impl Api {
+    /// The name of a member of chat completions in this API, for messages that tell a caller what became of it.
+    pub(crate) fn member(self, chat: &'static str) -> &'static str {
+        let names: &[(&str, &'static str)] = match self {
+            Self::Chat | Self::Embeddings | Self::Rerank => &[],
+            Self::Completions => &completions::MEMBERS,
+            Self::Responses => &responses::MEMBERS,
+            Self::Messages => &messages::MEMBERS,
+            Self::Gemini => &gemini::MEMBERS,
+        };
+        names.iter().find(|(name, _)| *name == chat).map_or(chat, |(_, own)| own)
+    }
+
+    /// Reads and checks a request body when the path says nothing but the API.
+    pub fn read(self, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+        self.read_at(&InPath::default(), body, limits)
+    }
+
+    /// Reads and checks a request body, and what its path says.
+    pub fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+        match self {
+            Self::Chat => ChatCall::read(body, limits),
+            Self::Responses => responses::read(body, limits),
+            Self::Messages => messages::read(body, limits),
+            Self::Completions => completions::read(body, limits),
+            Self::Embeddings => embeddings::read(body, limits),
+            Self::Rerank => rerank::read(body, limits),
+            Self::Gemini => gemini::read(body, path, limits),
+        }
+    }
+
+    /// Reads a request whose tokens are to be counted. In such a request, Google puts everything but the conversation one level deeper.
+    pub fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+        let body = if self == Self::Gemini { gemini::prompt(body, limits)? } else { body };
+        self.read(body, limits)
+    }
+
+    /// Bytes that are written while an upstream is silent. No client takes them for a part of the answer.
+    pub fn keep_alive(self) -> &'static [u8] {
+        match self {
+            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank => KEEP_ALIVE,
+            Self::Gemini => gemini::KEEP_ALIVE,
+        }
+    }
+
+    /// Writes a note about an answer whose HTTP head was already sent, but none of its content.
+    pub fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
+        match self {
+            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank => {
+                for piece in [": ", name, ": ", value, "\n\n"] {
+                    out.extend_from_slice(piece.as_bytes());
+                }
+            }
+            Self::Gemini => gemini::write_note(framing, name, value, out),
+        }
+    }
+
+    /// Writes the last events of a stream in which nothing but comments was sent. The status was already 200, so these events are all that the
+    /// caller learns.
+    pub fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
+        match self {
+            Self::Chat | Self::Embeddings | Self::Rerank => chat::write_stream_error(stamp, error, out),
+            Self::Completions => completions::write_stream_error(stamp, error, out),
+            Self::Responses => responses::StreamWriter::new(&Wanted::default()).fail(stamp, error, out),
+            Self::Messages => messages::write_stream_error(error, out),
+            Self::Gemini => gemini::write_stream_error(framing, error, out),
+        }
+    }
+
+    /// Appends usage, cost and router metadata to an object that has at least one member. `upstream` is the upstream's own usage object, if
+    /// it has the caller's shape.
+    pub(crate) fn write_closing(self, out: &mut Vec<u8>, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
+        let usage = facts.usage.as_ref();
+        match self {
+            Self::Chat | Self::Completions => chat::write_closing(out, usage, upstream, closing),
+            Self::Embeddings | Self::Rerank => texts::write_closing(out, facts, closing),
+            Self::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+            Self::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+            Self::Gemini => gemini::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
+        }
+    }
+}
+
+impl ErrorBody<'_> {
+    /// The body of an error response in this API.
+    pub fn to_json(&self, api: Api) -> Vec<u8> {
+        match api {
+            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank => chat::error(self),
+            Api::Responses => responses::error(self),
+            Api::Messages => messages::error(self),
+            Api::Gemini => gemini::error(self),
+        }
+    }
+}
+
+impl Completion {
+    /// The answer with usage, cost and router metadata; and the facts that it gave us.
+    pub fn write(self, closing: &Closing<'_>) -> (Bytes, Facts) {
+        let Self { api, facts, head: mut out, usage } = self;
+        api.write_closing(&mut out, &facts, usage.as_ref(), closing);
+        out.push(b'}');
+        (out.into(), facts)
+    }
+}
+
+impl Wanted {
+    pub(crate) fn by(call: &ChatCall, form: AnswerForm) -> Self {
+        let forwards = form.fits && call.api().dialect() == Some(form.dialect) && call.is_as_sent();
+        let thoughts = if call.hides_reasoning() { Thoughts::Hidden } else { Thoughts::Shown };
+        Self {
+            api: call.api(),
+            thoughts,
+            usage_apart: call.wants_usage_apart(),
+            context: call.context(),
+            framing: call.framing(),
+            forwards,
+            custom: if forwards { Vec::new() } else { call.custom_tools().to_vec() },
+            echo: completions::echo(call),
+        }
+    }
+
+    /// An answer up to its usage, without its closing brace.
+    pub(crate) fn answer(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
+        match self.api {
+            Api::Chat | Api::Embeddings | Api::Rerank => chat::answer(stamp, facts, self, choices),
+            Api::Completions => completions::answer(stamp, self, choices),
+            Api::Responses => responses::answer(stamp, facts, self, choices),
+            Api::Messages => messages::answer(stamp, facts, self.thoughts, choices),
+            Api::Gemini => gemini::answer(stamp, facts, self.thoughts, choices),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Selects the code of a provider dialect: the encoder of requests and the reader of non-streamed responses.
+
+use bytes::Bytes;
+
+use crate::{
+    model::{
+        api::Api,
+        call::ChatCall,
+        change::Change,
+        completion::Completion,
+        custom::GRAMMAR_IN_WORDS,
+        dialect::Dialect,
+        error::RequestError,
+        facts::Stamp,
+        failure::Failure,
+        field::Field,
+        response_options::Wanted,
+        target::{AnswerForm, Target, UpstreamRequest},
+    },
+    protocols::{
+        anthropic, gemini, openai_chat, openai_responses,
+        retrieval::{embeddings, rerank},
+    },
+};
+
+/// Writes the request that `target` understands.
+pub fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    match (call.api(), target.dialect, call.source()) {
+        (Api::Responses, Dialect::OpenaiResponses, Some(source)) if openai_responses::client::is_taken(call, target) => {
+            return openai_responses::client::encode(call, source, target);
+        }
+        (Api::Messages, Dialect::AnthropicMessages, Some(source)) if anthropic::client::is_taken(source, target) => {
+            return anthropic::client::encode(call, source, target);
+        }
+        (Api::Gemini, Dialect::Gemini, Some(source)) => return gemini::client::encode(call, source, target),
+        (Api::Embeddings, ..) => return embeddings::encode(call, target),
+        (Api::Rerank, ..) => return rerank::encode(call, target),
+        (Api::Responses | Api::Messages | Api::Gemini | Api::Chat | Api::Completions, ..) => {}
+    }
+    let lost = call.lost();
+    if let Some(needed) = lost.and_then(|lost| lost.needed.as_deref()) {
+        return Err(needed.clone());
+    }
+    let takes_custom = target.quirks.custom_tools && call.api() == Api::Chat;
+    let with_functions = if takes_custom { None } else { call.with_functions()? };
+    let mut request = match &with_functions {
+        None => translate(call, target),
+        Some((call, _)) => translate(call, target).map(|request| UpstreamRequest { answer_fits: false, ..request }),
+    }
+    .map_err(|error| in_words_of(call.api(), error))?;
+    if let Some((_, true)) = with_functions {
+        request.changed.push(Change { field: Field::Tools.name(), instead: GRAMMAR_IN_WORDS });
+    }
+    request.dropped.iter_mut().for_each(|field| *field = call.api().member(field));
+    request.changed.iter_mut().for_each(|change| change.field = call.api().member(change.field));
+    request.dropped.extend(lost.into_iter().flat_map(|lost| lost.members.iter().copied()));
+    request.changed.extend(lost.into_iter().flat_map(|lost| lost.changed.iter().copied()));
+    Ok(request)
+}
+
+/// Names the field in an error as the caller knows it. Messages have other indices in the caller's API, so only their list is named.
+fn in_words_of(api: Api, mut error: RequestError) -> RequestError {
+    if api != Api::Chat
+        && let Some(param) = &mut error.param
+    {
+        let top = Field::names().find(|name| param.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '['])));
+        if let Some(top) = top {
+            *param = api.member(top).to_owned();
+        }
+    }
+    error
+}
+
+fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    match target.dialect {
+        Dialect::OpenaiChat => openai_chat::provider::encode(call, target),
+        Dialect::OpenaiResponses => openai_responses::provider::encode(call, target),
+        Dialect::AnthropicMessages => anthropic::provider::encode(call, target),
+        Dialect::Gemini => gemini::provider::encode(call, target),
+    }
+}
+
+/// Reads a whole answer. `call` is the request that it answers, if it is still available.
+pub fn read_completion(form: impl Into<AnswerForm>, body: Bytes, call: Option<&ChatCall>, stamp: &Stamp) -> Result<Completion, Failure> {
+    match call.map(|call| (call.api(), call)) {
+        Some((Api::Embeddings, call)) => return embeddings::read_answer(body, call, stamp),
+        Some((Api::Rerank, call)) => return rerank::read_answer(body, call, stamp),
+        _ => {}
+    }
+    let form = form.into();
+    let wanted = call.map(|call| Wanted::by(call, form)).unwrap_or_default();
+    match form.dialect {
+        Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, Wanted::answer),
+        Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, Wanted::answer),
+        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, Wanted::answer),
+        Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, Wanted::answer),
+    }
+}

@@ -1,0 +1,217 @@
+//! Translates a streamed response: chunks of the provider's body in, complete events for the client out.
+
+use bytes::{Bytes, BytesMut};
+use tidegate_ledger::Usage;
+
+use super::stream_writer::StreamWriter;
+use crate::{
+    model::{
+        call::ChatCall,
+        delta::{DeltaWriter, End, Position},
+        dialect::Dialect,
+        error::ErrorBody,
+        facts::{Closing, Facts, FinishReason, Stamp},
+        failure::{Failure, FailureKind},
+        limits::MAX_BUFFERED_OUTPUT,
+        response_options::Wanted,
+        target::AnswerForm,
+        tools::ToolCalls,
+        usage::RawUsage,
+    },
+    prefetch::prefetch,
+    protocols::{anthropic, gemini, openai_chat, openai_responses},
+};
+
+/// Reads the stream of an upstream with any dialect, and rewrites it as the caller's.
+#[derive(Debug)]
+pub struct StreamReader {
+    decoder: Decoder,
+    stamp: Stamp,
+    facts: Facts,
+    writer: DeltaWriter<StreamWriter>,
+    /// Whether more than one choice was asked for. They end one after the other.
+    several_choices: bool,
+}
+
+/// How far a stream has been read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Progress {
+    /// Whether the first token (text, reasoning, tool call) has been written to `out`, now or before.
+    pub content: bool,
+    /// Whether the end of the dialect's stream was seen; nothing more will come.
+    pub finished: bool,
+}
+
+/// One decoder per dialect, which includes its framing. They are boxed, because every open stream has a reader, and their sizes differ.
+#[derive(Debug)]
+enum Decoder {
+    OpenaiChat(Box<openai_chat::provider::StreamDecoder>),
+    OpenaiResponses(Box<openai_responses::provider::StreamDecoder>),
+    AnthropicMessages(Box<anthropic::provider::StreamDecoder>),
+    Gemini(Box<gemini::provider::StreamDecoder>),
+}
+
+impl StreamReader {
+    /// For a caller of chat completions who asked for nothing special. `expect_usage` says whether the upstream was asked to report usage.
+    pub fn new(dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
+        Self::wanted(&Wanted::default(), dialect, stamp, expect_usage)
+    }
+
+    /// For the answer to `call`, by an upstream that was asked to report usage.
+    pub fn answering(call: &ChatCall, form: impl Into<AnswerForm>, stamp: Stamp) -> Self {
+        let form = form.into();
+        let several_choices = call.field("n").is_some_and(|number| number != "1");
+        Self { several_choices, ..Self::wanted(&Wanted::by(call, form), form.dialect, stamp, true) }
+    }
+
+    fn wanted(wanted: &Wanted, dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
+        let decoder = match dialect {
+            Dialect::OpenaiChat => Decoder::OpenaiChat(Box::default()),
+            Dialect::OpenaiResponses => Decoder::OpenaiResponses(Box::default()),
+            Dialect::AnthropicMessages => Decoder::AnthropicMessages(Box::default()),
+            Dialect::Gemini => Decoder::Gemini(Box::default()),
+        };
+        let facts = Facts { usage_expected: expect_usage, ..Facts::default() };
+        Self { decoder, stamp, facts, writer: DeltaWriter::new(wanted, dialect), several_choices: false }
+    }
+
+    /// Also collects the tool calls, for [`StreamReader::take_calls`]. Call it before the first chunk.
+    pub fn gather_calls(&mut self) {
+        self.writer.calls = Some(Box::default());
+    }
+
+    /// The calls so far, if they are collected.
+    pub fn take_calls(&mut self) -> Option<Box<ToolCalls>> {
+        self.writer.calls.take()
+    }
+
+    /// A chunk is about to come: see [`prefetch`].
+    pub fn prefetch(&self) {
+        match &self.decoder {
+            Decoder::OpenaiChat(decoder) => decoder.prefetch(),
+            Decoder::OpenaiResponses(decoder) => prefetch(&**decoder),
+            Decoder::AnthropicMessages(decoder) => prefetch(&**decoder),
+            Decoder::Gemini(decoder) => prefetch(&**decoder),
+        }
+    }
+
+    /// Reads a chunk and appends to `out` the events for the caller that it completes. A part of an event is kept for the next chunk, up to 1 MiB.
+    ///
+    /// After an error the stream is over: `out` has everything before the error, and no more chunks may be pushed.
+    pub fn push(&mut self, chunk: Bytes, out: &mut BytesMut) -> Result<Progress, Failure> {
+        let Self { decoder, stamp, facts, writer, .. } = self;
+        // The answer is about as long as the chunk; one reservation instead of one per event.
+        out.reserve(chunk.len() + 128);
+        decoder.push(&chunk, &mut Position { choice: 0, stamp, facts, writer, out })?;
+        if writer.stream.buffered(facts) > MAX_BUFFERED_OUTPUT {
+            let message = format!("the upstream's stream has more than {MAX_BUFFERED_OUTPUT} bytes of output to buffer");
+            return Err(Failure::seen(FailureKind::Malformed, message));
+        }
+        Ok(self.progress())
+    }
+
+    /// The upstream's body has ended. A finish reason counts as the end even without the dialect's end marker; without both, the answer was cut
+    /// off.
+    pub fn end(&mut self) -> Result<(), Failure> {
+        if self.decoder.finished() || self.facts.finish_reason.is_some() {
+            if self.facts.content_seen || self.facts.finish_reason.is_some() {
+                return Ok(());
+            }
+            return Err(Failure::seen(FailureKind::Empty, "the upstream's stream had nothing in it"));
+        }
+        Err(Failure::seen(FailureKind::Cut, "the upstream's stream ended before the answer did"))
+    }
+
+    /// Whether the answer is complete, so that nothing is lost if the connection breaks now.
+    pub fn is_whole(&self) -> bool {
+        let ended = self.facts.finish_reason.is_some_and(|reason| reason != FinishReason::Error);
+        self.decoder.finished() || (ended && !self.several_choices)
+    }
+
+    /// Like [`StreamReader::end`], but first reads a last event that has no blank line after it.
+    pub fn end_into(&mut self, out: &mut BytesMut) -> Result<(), Failure> {
+        let Self { decoder, stamp, facts, writer, .. } = self;
+        let last = decoder.finish(&mut Position { choice: 0, stamp, facts, writer, out });
+        match last {
+            // The chunk is malformed only because the rest of it is missing.
+            Err(Failure { kind: FailureKind::Malformed, .. }) | Ok(()) => self.end(),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// The facts from the stream so far.
+    pub fn facts(&self) -> &Facts {
+        &self.facts
+    }
+
+    /// Uses an estimate if the upstream reported no usage, so that the last chunk can still have usage.
+    pub fn assume_usage(&mut self, usage: Usage) {
+        self.facts.usage.get_or_insert(usage);
+    }
+
+    /// Ends the caller's stream, with usage, cost and router metadata.
+    pub fn close(&mut self, closing: &Closing<'_>, out: &mut BytesMut) {
+        let end = End {
+            stamp: &self.stamp,
+            created: self.decoder.created().unwrap_or(self.stamp.created),
+            facts: &self.facts,
+            upstream_usage: self.decoder.raw_usage(),
+            closing,
+        };
+        self.writer.stream.close(&end, out);
+    }
+
+    /// Ends the caller's stream with an error. The status stays 200, so this is all the caller learns.
+    pub fn fail(&mut self, error: &ErrorBody<'_>, out: &mut BytesMut) {
+        self.writer.stream.fail(&self.stamp, error, out);
+    }
+
+    fn progress(&self) -> Progress {
+        Progress { content: self.facts.content_seen, finished: self.decoder.finished() }
+    }
+}
+
+impl Decoder {
+    fn push(&mut self, chunk: &[u8], at: &mut Position<'_>) -> Result<(), Failure> {
+        match self {
+            Self::OpenaiChat(decoder) => decoder.push(chunk, at),
+            Self::OpenaiResponses(decoder) => decoder.push(chunk, at),
+            Self::AnthropicMessages(decoder) => decoder.push(chunk, at),
+            Self::Gemini(decoder) => decoder.push(chunk, at),
+        }
+    }
+
+    fn finish(&mut self, at: &mut Position<'_>) -> Result<(), Failure> {
+        match self {
+            Self::OpenaiChat(decoder) => decoder.finish(at),
+            Self::OpenaiResponses(decoder) => decoder.finish(at),
+            Self::AnthropicMessages(decoder) => decoder.finish(at),
+            Self::Gemini(decoder) => decoder.finish(at),
+        }
+    }
+
+    fn finished(&self) -> bool {
+        match self {
+            Self::OpenaiChat(decoder) => decoder.finished(),
+            Self::OpenaiResponses(decoder) => decoder.finished(),
+            Self::AnthropicMessages(decoder) => decoder.finished(),
+            Self::Gemini(decoder) => decoder.finished(),
+        }
+    }
+
+    /// The upstream's own usage object, if it has the caller's shape.
+    fn raw_usage(&self) -> Option<&RawUsage> {
+        match self {
+            Self::OpenaiChat(decoder) => decoder.raw_usage(),
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) => None,
+        }
+    }
+
+    /// The creation time in the upstream's chunks so far.
+    fn created(&self) -> Option<u64> {
+        match self {
+            Self::OpenaiChat(decoder) => decoder.created(),
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) => None,
+        }
+    }
+}
