@@ -7,7 +7,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::ask::Tool;
+use crate::request::Tool;
 
 /// What one turn answers.
 #[derive(Debug, Clone, PartialEq, Deserialize)]

@@ -9,20 +9,20 @@ use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use serde_json::Value;
 
-use crate::answer::Answer;
-use crate::ask::Ask;
 use crate::body::{Due, End, Events, SimBody};
-use crate::dialect::{Dialect, Event, Reply, Trouble};
+use crate::dialect::{ApiError, Dialect, Event, Reply};
 use crate::exchange::Exchange;
 use crate::fault::Fault;
-use crate::rate_limit::Standing;
+use crate::output::ModelOutput;
+use crate::rate_limit::RateLimitStatus;
+use crate::request::ChatRequest;
+use crate::retrieval::Service;
 use crate::server::respond;
 use crate::spec::FixedAnswer;
-use crate::texts::Service;
 use crate::vendor::DeadAccount;
 
 impl Exchange {
-    fn reply<'r>(&self, ask: &'r Ask, answer: &'r Answer) -> Reply<'r> {
+    fn reply<'r>(&self, ask: &'r ChatRequest, answer: &'r ModelOutput) -> Reply<'r> {
         Reply {
             ask,
             answer,
@@ -33,7 +33,13 @@ impl Exchange {
     }
 
     /// Sends the head at once and then each event when the tokens before it would have been made.
-    pub(crate) fn stream(mut self, ask: &Ask, answer: &Answer, fault: Option<&Fault>, standing: Option<&Standing>) -> Response<SimBody> {
+    pub(crate) fn stream(
+        mut self,
+        ask: &ChatRequest,
+        answer: &ModelOutput,
+        fault: Option<&Fault>,
+        standing: Option<&RateLimitStatus>,
+    ) -> Response<SimBody> {
         let mut events = self.dialect.events(&self.reply(ask, answer));
         let end = misfortune_of_stream(self.dialect, fault, &mut events);
         let first_token = self.timing.draw_first_token(&mut self.random);
@@ -54,15 +60,15 @@ impl Exchange {
     /// Waits for the whole answer to be made, and sends it.
     pub(crate) async fn whole(
         mut self,
-        ask: &Ask,
-        answer: &Answer,
+        ask: &ChatRequest,
+        answer: &ModelOutput,
         fault: Option<&Fault>,
-        standing: Option<&Standing>,
+        standing: Option<&RateLimitStatus>,
     ) -> io::Result<Response<SimBody>> {
         let time = self.timing.draw_first_token(&mut self.random) + self.timing.span(answer.usage.completion);
         pause(time).await;
         if let Some(Fault::ErrorEvent { .. }) = fault {
-            return Ok(self.refuse(&Trouble::of_status(500), None, standing));
+            return Ok(self.refuse(&ApiError::of_status(500), None, standing));
         }
         let text = Bytes::from(self.dialect.whole(&self.reply(ask, answer)).to_string());
         let headers = self.head(200, "application/json", standing);
@@ -77,24 +83,24 @@ impl Exchange {
         path_model: Option<String>,
         fault: Option<&Fault>,
     ) -> io::Result<Response<SimBody>> {
-        let wish = self.authorized_body(body).and_then(|body| service.read(body, path_model)).and_then(|wish| {
-            self.check_model(&wish.model)?;
-            self.check_texts(service, &wish.model, body)?;
-            Ok(wish)
+        let request = self.authorized_body(body).and_then(|body| service.read(body, path_model)).and_then(|request| {
+            self.check_model(&request.model)?;
+            self.check_texts(service, &request.model, body)?;
+            Ok(request)
         });
-        let wish = match wish {
-            Ok(wish) => wish,
-            Err(trouble) => return Ok(self.refuse(&trouble, None, None)),
+        let request = match request {
+            Ok(request) => request,
+            Err(error) => return Ok(self.refuse(&error, None, None)),
         };
-        let standing = self.state.take_rate(wish.tokens);
+        let standing = self.state.take_rate(request.tokens);
         if let Some(exceeded) = standing.filter(|standing| standing.exceeded) {
-            return Ok(self.refuse(&Trouble::of_status(429), Some(exceeded.reset), Some(&exceeded)));
+            return Ok(self.refuse(&ApiError::of_status(429), Some(exceeded.reset), Some(&exceeded)));
         }
         pause(self.timing.draw_first_token(&mut self.random)).await;
         if matches!(fault, Some(Fault::ErrorEvent { .. })) {
-            return Ok(self.refuse(&Trouble::of_status(500), None, standing.as_ref()));
+            return Ok(self.refuse(&ApiError::of_status(500), None, standing.as_ref()));
         }
-        let answer = if matches!(fault, Some(Fault::Empty)) { Value::Object(serde_json::Map::new()) } else { service.answer(&wish) };
+        let answer = if matches!(fault, Some(Fault::Empty)) { Value::Object(serde_json::Map::new()) } else { service.answer(&request) };
         let headers = self.head(200, "application/json", standing.as_ref());
         Ok(self.send_whole(Bytes::from(answer.to_string()), 0, headers, fault))
     }
@@ -150,18 +156,23 @@ impl Exchange {
     }
 
     /// Answers with an error of the dialect.
-    pub(crate) fn refuse(mut self, trouble: &Trouble, retry_after: Option<Duration>, standing: Option<&Standing>) -> Response<SimBody> {
-        let shaped = self.state.vendor.and_then(|vendor| vendor.error(trouble));
-        let (text, content_type) = match shaped.unwrap_or_else(|| self.dialect.error(trouble)) {
+    pub(crate) fn refuse(
+        mut self,
+        error: &ApiError,
+        retry_after: Option<Duration>,
+        standing: Option<&RateLimitStatus>,
+    ) -> Response<SimBody> {
+        let shaped = self.state.vendor.and_then(|vendor| vendor.error(error));
+        let (text, content_type) = match shaped.unwrap_or_else(|| self.dialect.error(error)) {
             Value::String(text) => (text, "text/plain; charset=utf-8"),
             body => (body.to_string(), "application/json"),
         };
-        let mut headers = self.head(trouble.status, content_type, standing);
+        let mut headers = self.head(error.status, content_type, standing);
         if let Some(after) = retry_after {
             // Whole seconds, rounded up: rounded down, the header would let callers come back too early.
             headers.insert(RETRY_AFTER, HeaderValue::from(after.as_millis().div_ceil(1_000) as u64));
         }
-        respond(trouble.status, headers, SimBody::whole(Bytes::from(text), self.serving))
+        respond(error.status, headers, SimBody::whole(Bytes::from(text), self.serving))
     }
 
     /// Answers an account that is no longer served.
@@ -171,7 +182,7 @@ impl Exchange {
     }
 
     /// Counts the answer and makes its headers.
-    fn head(&mut self, status: u16, content_type: &'static str, standing: Option<&Standing>) -> HeaderMap {
+    fn head(&mut self, status: u16, content_type: &'static str, standing: Option<&RateLimitStatus>) -> HeaderMap {
         self.serving.answered(status);
         let mut headers = HeaderMap::with_capacity(12);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -199,7 +210,7 @@ fn misfortune_of_stream(dialect: Dialect, fault: Option<&Fault>, events: &mut Ve
         Some(Fault::ErrorEvent { after }) => {
             events.truncate(*after);
             let status = if dialect == Dialect::AnthropicMessages { 529 } else { 500 };
-            events.push(dialect.error_event(&Trouble::of_status(status), events.len()));
+            events.push(dialect.error_event(&ApiError::of_status(status), events.len()));
             End::Regular
         }
         Some(Fault::Malformed) => {

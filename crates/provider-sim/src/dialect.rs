@@ -11,10 +11,10 @@ use bytes::Bytes;
 use http::HeaderMap;
 use serde_json::Value;
 
-use crate::answer::Answer;
-use crate::ask::Ask;
-use crate::rate_limit::Standing;
-use crate::texts::Service;
+use crate::output::ModelOutput;
+use crate::rate_limit::RateLimitStatus;
+use crate::request::ChatRequest;
+use crate::retrieval::Service;
 
 /// The shape of an API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Dialect {
 
 /// A request that is not served.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct ApiError {
     pub(crate) status: u16,
     pub(crate) message: String,
     /// The field that is wrong.
@@ -42,7 +42,7 @@ pub(crate) struct Trouble {
     pub(crate) kind: Option<Cow<'static, str>>,
 }
 
-impl Trouble {
+impl ApiError {
     pub(crate) fn new(status: u16, message: impl Into<String>) -> Self {
         Self { status, message: message.into(), param: None, code: None, kind: None }
     }
@@ -72,8 +72,8 @@ impl Trouble {
     }
 
     pub(crate) fn unknown_model(model: &str) -> Self {
-        let trouble = Self::invalid(format!("The model `{model}` does not exist."), Some("model"));
-        Self { status: 404, ..trouble }.with_code("model_not_found")
+        let error = Self::invalid(format!("The model `{model}` does not exist."), Some("model"));
+        Self { status: 404, ..error }.with_code("model_not_found")
     }
 
     pub(crate) fn context_length(limit: u32, asked: u32) -> Self {
@@ -87,8 +87,8 @@ pub(crate) use anthropic::signed_prefix;
 
 /// All that an answer is written from.
 pub(crate) struct Reply<'a> {
-    pub(crate) ask: &'a Ask,
-    pub(crate) answer: &'a Answer,
+    pub(crate) ask: &'a ChatRequest,
+    pub(crate) answer: &'a ModelOutput,
     /// The answer's id is made from this number.
     pub(crate) number: u64,
     /// Seconds since the Unix epoch.
@@ -161,7 +161,7 @@ impl Route {
 
 impl Dialect {
     /// Reads a request and refuses what every provider refuses.
-    pub(crate) fn read(self, body: &Value, headers: &HeaderMap) -> Result<Ask, Trouble> {
+    pub(crate) fn read(self, body: &Value, headers: &HeaderMap) -> Result<ChatRequest, ApiError> {
         match self {
             Self::OpenaiChat => openai::read(body),
             Self::OpenaiResponses => responses::read(body),
@@ -191,21 +191,21 @@ impl Dialect {
     }
 
     /// The body of an error.
-    pub(crate) fn error(self, trouble: &Trouble) -> Value {
+    pub(crate) fn error(self, error: &ApiError) -> Value {
         match self {
-            Self::OpenaiChat | Self::OpenaiResponses => openai::error(trouble),
-            Self::AnthropicMessages => anthropic::error(trouble),
-            Self::Gemini => gemini::error(trouble),
+            Self::OpenaiChat | Self::OpenaiResponses => openai::error(error),
+            Self::AnthropicMessages => anthropic::error(error),
+            Self::Gemini => gemini::error(error),
         }
     }
 
     /// An error in the middle of a stream, after so many events.
-    pub(crate) fn error_event(self, trouble: &Trouble, after: usize) -> Event {
-        let error = self.error(trouble);
+    pub(crate) fn error_event(self, error: &ApiError, after: usize) -> Event {
+        let body = self.error(error);
         match self {
-            Self::OpenaiChat | Self::Gemini => data(&error, 0),
-            Self::OpenaiResponses => responses::error_events(trouble, &error, after),
-            Self::AnthropicMessages => named(&error, 0),
+            Self::OpenaiChat | Self::Gemini => data(&body, 0),
+            Self::OpenaiResponses => responses::error_events(error, &body, after),
+            Self::AnthropicMessages => named(&body, 0),
         }
     }
 
@@ -221,7 +221,7 @@ impl Dialect {
     }
 
     /// The headers that tell a caller what is left of its rate limits.
-    pub(crate) fn rate_headers(self, standing: &Standing, unix_now: u64, headers: &mut HeaderMap) {
+    pub(crate) fn rate_headers(self, standing: &RateLimitStatus, unix_now: u64, headers: &mut HeaderMap) {
         match self {
             Self::OpenaiChat | Self::OpenaiResponses => openai::rate_headers(standing, headers),
             Self::AnthropicMessages => anthropic::rate_headers(standing, unix_now, headers),

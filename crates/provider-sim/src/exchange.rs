@@ -6,19 +6,19 @@ use std::sync::Arc;
 use http::Response;
 use serde_json::Value;
 
-use crate::answer::{Answer, Words};
-use crate::ask::Ask;
 use crate::body::SimBody;
 use crate::conversation::{self, Turn};
-use crate::dialect::{Dialect, Trouble, signed_prefix};
-use crate::fault::{Asked, DrawnFaults, Fault};
+use crate::dialect::{ApiError, Dialect, signed_prefix};
+use crate::fault::{DrawnFaults, Fault, RequestFacts};
+use crate::output::{ModelOutput, Words};
 use crate::prompt_cache::Cached;
 use crate::recorded::RecordedRequest;
+use crate::request::ChatRequest;
+use crate::retrieval::{self, Service};
 use crate::script::{Script, ScriptError};
 use crate::socket::ResetSwitch;
 use crate::spec::{Answering, Timing};
 use crate::state::{Serving, Settings, State};
-use crate::texts::{self, Service};
 
 /// One request on its way to an answer.
 pub(crate) struct Exchange {
@@ -44,7 +44,7 @@ impl Exchange {
     ) -> io::Result<Response<SimBody>> {
         let script = match self.script() {
             Ok(script) => script,
-            Err(trouble) => return Ok(self.refuse(&trouble, None, None)),
+            Err(error) => return Ok(self.refuse(&error, None, None)),
         };
         let body = self.parse();
         let named = path_model.clone();
@@ -59,8 +59,8 @@ impl Exchange {
             // Ends when the caller leaves, and then counts as a disconnect.
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::Status { status, retry_after }) => {
-                let trouble = Trouble::of_status(*status);
-                return Ok(self.refuse(&trouble, *retry_after, None));
+                let error = ApiError::of_status(*status);
+                return Ok(self.refuse(&error, *retry_after, None));
             }
             Some(Fault::DeadAccount(account)) => return Ok(self.turn_away(account)),
             _ => {}
@@ -74,23 +74,23 @@ impl Exchange {
         }
         let mut ask = match self.admit(body.as_ref()) {
             Ok(ask) => ask,
-            Err(trouble) => return Ok(self.refuse(&trouble, None, None)),
+            Err(error) => return Ok(self.refuse(&error, None, None)),
         };
         if self.dialect == Dialect::Gemini {
             ask.model = model.unwrap_or_default();
             ask.stream = path_stream;
         }
-        if let Err(trouble) = self.check_vendor(&mut ask, body.as_ref()).and_then(|()| self.check_limits(&ask)) {
-            return Ok(self.refuse(&trouble, None, None));
+        if let Err(error) = self.check_vendor(&mut ask, body.as_ref()).and_then(|()| self.check_limits(&ask)) {
+            return Ok(self.refuse(&error, None, None));
         }
         let standing = self.state.take_rate(ask.prompt_tokens());
         if let Some(exceeded) = standing.filter(|standing| standing.exceeded) {
-            let trouble = Trouble::of_status(429);
-            return Ok(self.refuse(&trouble, Some(exceeded.reset), Some(&exceeded)));
+            let error = ApiError::of_status(429);
+            return Ok(self.refuse(&error, Some(exceeded.reset), Some(&exceeded)));
         }
         let turn = match body.as_ref().map_or(Ok(None), |body| conversation::due(body, &ask.tools)) {
             Ok(turn) => turn,
-            Err(error) => return Ok(self.refuse(&Trouble::invalid(format!("<sim-answers>: {error}"), None), None, None)),
+            Err(error) => return Ok(self.refuse(&ApiError::invalid(format!("<sim-answers>: {error}"), None), None, None)),
         };
         let answer = self.compose(&ask, script, turn, fate.fault.as_ref());
         if ask.stream {
@@ -101,12 +101,12 @@ impl Exchange {
     }
 
     /// A script in the request's header wins over the queue, and then no script of the queue is used up.
-    fn script(&self) -> Result<Option<Script>, Trouble> {
+    fn script(&self) -> Result<Option<Script>, ApiError> {
         let Some(header) = self.arrived.headers.get(SCRIPT_HEADER) else {
             return Ok(self.state.next_script());
         };
         let text = String::from_utf8_lossy(header.as_bytes());
-        text.parse().map(Some).map_err(|error: ScriptError| Trouble::invalid(error.to_string(), None))
+        text.parse().map(Some).map_err(|error: ScriptError| ApiError::invalid(error.to_string(), None))
     }
 
     /// The body as JSON. It is not parsed for a fixed answer, which does not need it.
@@ -121,7 +121,7 @@ impl Exchange {
         let fate = match script {
             None => {
                 let key = self.arrived.presented_key();
-                let asked = Asked { model, key: key.as_deref() };
+                let asked = RequestFacts { model, key: key.as_deref() };
                 DrawnFaults::draw(&self.settings.faults, self.state.since_start(), asked, &mut self.random)
             }
             Some(script) => {
@@ -137,27 +137,27 @@ impl Exchange {
         fate
     }
 
-    fn admit(&self, body: Option<&Value>) -> Result<Ask, Trouble> {
+    fn admit(&self, body: Option<&Value>) -> Result<ChatRequest, ApiError> {
         self.dialect.read(self.authorized_body(body)?, &self.arrived.headers)
     }
 
     /// The body, if the caller's key is known; otherwise an error.
-    pub(crate) fn authorized_body<'b>(&self, body: Option<&'b Value>) -> Result<&'b Value, Trouble> {
+    pub(crate) fn authorized_body<'b>(&self, body: Option<&'b Value>) -> Result<&'b Value, ApiError> {
         let keys = &self.settings.keys;
         if !keys.is_empty() && !self.arrived.presented_key().is_some_and(|key| keys.contains(&key)) {
-            return Err(Trouble::of_status(401));
+            return Err(ApiError::of_status(401));
         }
-        body.ok_or_else(|| Trouble::invalid("We could not parse the JSON body of your request.", None))
+        body.ok_or_else(|| ApiError::invalid("We could not parse the JSON body of your request.", None))
     }
 
     /// What the vendor that is played refuses, and what it adds to an answer.
-    fn check_vendor(&self, ask: &mut Ask, body: Option<&Value>) -> Result<(), Trouble> {
+    fn check_vendor(&self, ask: &mut ChatRequest, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else {
             return Ok(());
         };
         vendor.admit(self.dialect, &ask.model, body).map_err(|refused| {
             self.state.refused(self.serving.number, &refused);
-            refused.trouble
+            refused.error
         })?;
         vendor.think(ask, body);
         ask.signature = Some(signed_prefix(body, usize::MAX));
@@ -165,32 +165,32 @@ impl Exchange {
     }
 
     /// What the vendor that is played refuses of a request for vectors or a ranking.
-    pub(crate) fn check_texts(&self, service: Service, model: &str, body: Option<&Value>) -> Result<(), Trouble> {
+    pub(crate) fn check_texts(&self, service: Service, model: &str, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else { return Ok(()) };
         vendor.admit_texts(service, model, body).map_err(|refused| {
             self.state.refused(self.serving.number, &refused);
-            refused.trouble
+            refused.error
         })
     }
 
-    pub(crate) fn check_model(&self, model: &str) -> Result<(), Trouble> {
+    pub(crate) fn check_model(&self, model: &str) -> Result<(), ApiError> {
         let models = &self.settings.models;
-        if models.is_empty() || models.iter().any(|known| known == model) { Ok(()) } else { Err(Trouble::unknown_model(model)) }
+        if models.is_empty() || models.iter().any(|known| known == model) { Ok(()) } else { Err(ApiError::unknown_model(model)) }
     }
 
-    fn check_limits(&self, ask: &Ask) -> Result<(), Trouble> {
+    fn check_limits(&self, ask: &ChatRequest) -> Result<(), ApiError> {
         self.check_model(&ask.model)?;
-        if texts::is_no_chat_model(&ask.model) {
+        if retrieval::is_no_chat_model(&ask.model) {
             let message = "This is not a chat model and thus not supported in the v1/chat/completions endpoint.";
-            return Err(Trouble { status: 404, ..Trouble::invalid(message, Some("model")) });
+            return Err(ApiError { status: 404, ..ApiError::invalid(message, Some("model")) });
         }
         match self.state.context_length {
-            Some(limit) if ask.prompt_tokens() > limit => Err(Trouble::context_length(limit, ask.prompt_tokens())),
+            Some(limit) if ask.prompt_tokens() > limit => Err(ApiError::context_length(limit, ask.prompt_tokens())),
             _ => Ok(()),
         }
     }
 
-    fn compose(&self, ask: &Ask, script: Option<Script>, turn: Option<(usize, Turn)>, fault: Option<&Fault>) -> Answer {
+    fn compose(&self, ask: &ChatRequest, script: Option<Script>, turn: Option<(usize, Turn)>, fault: Option<&Fault>) -> ModelOutput {
         let script = script.unwrap_or_default();
         let echo = script.echo || matches!(self.settings.answering, Answering::Echo);
         let words = match (fault, script.text) {
@@ -202,7 +202,7 @@ impl Exchange {
         // Anthropic caches only what the caller has marked; the others decide by themselves.
         let caches = self.dialect != Dialect::AnthropicMessages || ask.cache_marked;
         let cached = if caches { self.state.read_cache(&ask.prompt) } else { Cached::default() };
-        let answer = Answer::compose(ask, words, cached, self.state.seed);
+        let answer = ModelOutput::compose(ask, words, cached, self.state.seed);
         match fault {
             Some(Fault::BadCalls(how)) => answer.with_bad_calls(*how),
             _ => answer,

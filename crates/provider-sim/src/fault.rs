@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::output::BadCall;
 use crate::vendor::DeadAccount;
 
 /// One way to fail.
@@ -48,17 +49,6 @@ pub enum Fault {
         /// At least 1.
         factor: f64,
     },
-}
-
-/// What is wrong with a tool call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BadCall {
-    /// The arguments break off. Whole answers of Anthropic and all of Gemini hold them as an object: there it is missing.
-    InvalidJson,
-    /// A name that is not among the tools.
-    UnknownName,
-    /// An empty list instead of an object.
-    SchemaMismatch,
 }
 
 /// A fault that is in force for some requests.
@@ -110,7 +100,7 @@ impl FaultRule {
         self
     }
 
-    fn applies(&self, since_start: Duration, asked: Asked<'_>) -> bool {
+    fn applies(&self, since_start: Duration, asked: RequestFacts<'_>) -> bool {
         self.schedule.is_down(since_start)
             && self.model.as_deref().is_none_or(|only| only == asked.model)
             && self.key.as_deref().is_none_or(|only| Some(only) == asked.key)
@@ -170,7 +160,7 @@ fn within(elapsed: Duration, period: Duration) -> Duration {
 
 /// The facts of a request that rules depend on.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asked<'r> {
+pub(crate) struct RequestFacts<'r> {
     pub(crate) model: &'r str,
     pub(crate) key: Option<&'r str>,
 }
@@ -185,7 +175,7 @@ pub(crate) struct DrawnFaults {
 }
 
 impl DrawnFaults {
-    pub(crate) fn draw(rules: &[FaultRule], since_start: Duration, asked: Asked<'_>, random: &mut fastrand::Rng) -> Self {
+    pub(crate) fn draw(rules: &[FaultRule], since_start: Duration, asked: RequestFacts<'_>, random: &mut fastrand::Rng) -> Self {
         let mut drawn = Self { fault: None, slowness: 1.0 };
         for rule in rules.iter().filter(|rule| rule.applies(since_start, asked)) {
             if random.f64() >= rule.ratio {
@@ -228,8 +218,8 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    fn asked<'r>(model: &'r str, key: Option<&'r str>) -> Asked<'r> {
-        Asked { model, key }
+    fn asked<'r>(model: &'r str, key: Option<&'r str>) -> RequestFacts<'r> {
+        RequestFacts { model, key }
     }
 
     const TIDE: Schedule = Schedule::Every { period: seconds(25), down: seconds(8), phase: seconds(10) };

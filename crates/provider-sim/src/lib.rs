@@ -10,17 +10,18 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod answer;
-mod ask;
 mod body;
 mod conversation;
 mod deliver;
 mod dialect;
 mod exchange;
 mod fault;
+mod output;
 mod prompt_cache;
 mod rate_limit;
 mod recorded;
+mod request;
+mod retrieval;
 mod schema;
 mod script;
 mod server;
@@ -29,15 +30,17 @@ mod socket;
 mod spec;
 mod state;
 mod text;
-mod texts;
 mod vendor;
 
 pub use dialect::Dialect;
-pub use fault::{BadCall, Fault, FaultRule, Schedule};
+pub use fault::{Fault, FaultRule, Schedule};
+pub use output::BadCall;
+pub use prompt_cache::PromptCacheSpec;
+pub use rate_limit::RateLimitSpec;
 pub use recorded::RecordedRequest;
 pub use script::{Script, ScriptError};
 pub use sim::{Sim, SimHandle};
-pub use spec::{Answering, FixedAnswer, PromptCacheSpec, RateLimitSpec, SimSpec, Timing};
+pub use spec::{Answering, FixedAnswer, SimSpec, Timing};
 pub use state::{Disconnect, Stats};
 pub use vendor::{DeadAccount, Refusal, Vendor};
 

@@ -1,10 +1,28 @@
 //! Which beginnings of prompts were seen before, and how long ago.
 
 use std::collections::HashMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::ask::Prefix;
-use crate::spec::PromptCacheSpec;
+use crate::request::Prefix;
+
+/// A prompt cache: what was asked before need not be read again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PromptCacheSpec {
+    /// How long a prefix stays cached after its last use.
+    pub lifetime: Duration,
+    /// Shorter prefixes are not cached, tokens.
+    pub minimum: u32,
+}
+
+impl Default for PromptCacheSpec {
+    fn default() -> Self {
+        Self {
+            lifetime: Duration::from_secs(5 * 60),
+            // Real providers begin at about a thousand; tests should not have to write that much.
+            minimum: 32,
+        }
+    }
+}
 
 /// Tokens that a request found in the cache, and that it left there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,7 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use crate::spec::RateLimitSpec;
+/// Limits per minute, over all keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RateLimitSpec {
+    /// Requests per minute.
+    pub requests: u32,
+    /// Prompt and completion tokens per minute.
+    pub tokens: u32,
+}
 
 /// Counts of the current minute.
 #[derive(Debug, Default)]
@@ -14,7 +21,7 @@ pub(crate) struct RateLimit {
 
 /// What is left of the limits after a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct RateLimitStatus {
     pub(crate) spec: RateLimitSpec,
     pub(crate) requests_left: u32,
     pub(crate) tokens_left: u32,
@@ -26,7 +33,7 @@ pub(crate) struct Standing {
 
 impl RateLimit {
     /// Counts a request, unless it is one too many.
-    pub(crate) fn take(&mut self, spec: RateLimitSpec, tokens: u32, now: Instant) -> Standing {
+    pub(crate) fn take(&mut self, spec: RateLimitSpec, tokens: u32, now: Instant) -> RateLimitStatus {
         let began = match self.began {
             Some(began) if now.saturating_duration_since(began) < MINUTE => began,
             _ => {
@@ -39,7 +46,7 @@ impl RateLimit {
             self.requests += 1;
             self.tokens += tokens;
         }
-        Standing {
+        RateLimitStatus {
             spec,
             requests_left: spec.requests - self.requests,
             tokens_left: spec.tokens.saturating_sub(self.tokens),

@@ -5,7 +5,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::fault::{BadCall, Fault};
+use crate::fault::Fault;
+use crate::output::BadCall;
 use crate::vendor::Vendor;
 
 /// What happens to one request. A script replaces the rules; what it does not set is as usual.

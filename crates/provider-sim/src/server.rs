@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 
 use crate::body::SimBody;
-use crate::dialect::{Dialect, Route, Trouble};
+use crate::dialect::{ApiError, Dialect, Route};
 use crate::exchange::Exchange;
 use crate::recorded::RecordedRequest;
 use crate::socket::ResetSwitch;
@@ -72,7 +72,7 @@ fn models(state: &State, settings: &Settings, dialect: Dialect, mut serving: Ser
 
 fn nowhere(mut serving: Serving) -> Response<SimBody> {
     serving.answered(404);
-    let text = Dialect::OpenaiChat.error(&Trouble::of_status(404)).to_string();
+    let text = Dialect::OpenaiChat.error(&ApiError::of_status(404)).to_string();
     respond(404, json_headers(), SimBody::whole(Bytes::from(text), serving))
 }
 

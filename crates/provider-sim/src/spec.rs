@@ -7,6 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::fault::FaultRule;
+use crate::prompt_cache::PromptCacheSpec;
+use crate::rate_limit::RateLimitSpec;
 use crate::vendor::Vendor;
 
 /// A simulated provider. The default answers any model for anyone, at once, without a fault.
@@ -132,34 +134,6 @@ impl Timing {
         let factor = if factor.is_finite() { factor.max(1.0) } else { 1.0 };
         Self { first_token: self.first_token.mul_f64(factor), tokens_per_second: self.tokens_per_second / factor, ..self }
     }
-}
-
-/// A prompt cache: what was asked before need not be read again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PromptCacheSpec {
-    /// How long a prefix stays cached after its last use.
-    pub lifetime: Duration,
-    /// Shorter prefixes are not cached, tokens.
-    pub minimum: u32,
-}
-
-impl Default for PromptCacheSpec {
-    fn default() -> Self {
-        Self {
-            lifetime: Duration::from_secs(5 * 60),
-            // Real providers begin at about a thousand; tests should not have to write that much.
-            minimum: 32,
-        }
-    }
-}
-
-/// Limits per minute, over all keys.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RateLimitSpec {
-    /// Requests per minute.
-    pub requests: u32,
-    /// Prompt and completion tokens per minute.
-    pub tokens: u32,
 }
 
 /// Keeps the tail of the log-normal distribution from becoming a hang.

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use tidegate_runtime::Clock;
 use tokio::sync::Notify;
 
-use crate::ask::Prefix;
 use crate::fault::{self, FaultRule};
-use crate::prompt_cache::{Cached, PromptCache};
-use crate::rate_limit::{RateLimit, Standing};
+use crate::prompt_cache::{Cached, PromptCache, PromptCacheSpec};
+use crate::rate_limit::{RateLimit, RateLimitSpec, RateLimitStatus};
 use crate::recorded::RecordedRequest;
+use crate::request::Prefix;
 use crate::script::Script;
-use crate::spec::{Answering, PromptCacheSpec, RateLimitSpec, SimSpec, Timing};
+use crate::spec::{Answering, SimSpec, Timing};
 use crate::vendor::{Refusal, Refused, Vendor};
 
 /// Figures of a simulation, all since its start.
@@ -183,7 +183,7 @@ impl State {
         }
     }
 
-    pub(crate) fn take_rate(&self, tokens: u32) -> Option<Standing> {
+    pub(crate) fn take_rate(&self, tokens: u32) -> Option<RateLimitStatus> {
         let spec = self.rate_limit_spec?;
         Some(self.rate_limit.lock().take(spec, tokens, Instant::now()))
     }
@@ -204,9 +204,9 @@ impl State {
 
     /// A strict vendor has refused a request.
     pub(crate) fn refused(&self, request: u64, refused: &Refused) {
-        let Refused { trouble, source, date } = refused;
+        let Refused { error, source, date } = refused;
         let refusal =
-            Refusal { request, status: trouble.status, message: trouble.message.clone(), source: format!("{source}, read on {date}") };
+            Refusal { request, status: error.status, message: error.message.clone(), source: format!("{source}, read on {date}") };
         let mut refusals = self.refusals.lock();
         if refusals.len() >= MOST_REFUSALS {
             refusals.pop_front();

@@ -14,9 +14,9 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::ask::Ask;
-use crate::dialect::{Dialect, Trouble};
-use crate::texts::Service;
+use crate::dialect::{ApiError, Dialect};
+use crate::request::ChatRequest;
+use crate::retrieval::Service;
 use rule::Rule;
 
 /// A vendor whose API is played strictly.
@@ -61,7 +61,7 @@ pub struct DeadAccount {
 /// A request that a rule refuses.
 #[derive(Debug)]
 pub(crate) struct Refused {
-    pub(crate) trouble: Trouble,
+    pub(crate) error: ApiError,
     /// Where the rule can be read; `date` says when it was read.
     pub(crate) source: String,
     pub(crate) date: String,
@@ -109,8 +109,8 @@ impl Vendor {
     /// Refuses what the vendor refuses for this model.
     pub(crate) fn admit(&self, dialect: Dialect, model: &str, body: &Value) -> Result<(), Box<Refused>> {
         let refused = |rule: &Rule| {
-            let trouble = rule.refuses(dialect, model, body)?;
-            Some(Box::new(Refused { trouble, source: rule.source.clone(), date: rule.date.clone() }))
+            let error = rule.refuses(dialect, model, body)?;
+            Some(Box::new(Refused { error, source: rule.source.clone(), date: rule.date.clone() }))
         };
         match self.rules.iter().find_map(refused) {
             Some(refused) => Err(refused),
@@ -121,14 +121,14 @@ impl Vendor {
     /// The same of a request for vectors or a ranking.
     pub(crate) fn admit_texts(&self, service: Service, model: &str, body: &Value) -> Result<(), Box<Refused>> {
         let refused = |rule: &Rule| {
-            let trouble = rule.refuses_texts(service, model, body)?;
-            Some(Box::new(Refused { trouble, source: rule.source.clone(), date: rule.date.clone() }))
+            let error = rule.refuses_texts(service, model, body)?;
+            Some(Box::new(Refused { error, source: rule.source.clone(), date: rule.date.clone() }))
         };
         self.rules.iter().find_map(refused).map_or(Ok(()), Err)
     }
 
     /// How this model thinks when it gets this request.
-    pub(crate) fn think(&self, ask: &mut Ask, body: &Value) {
+    pub(crate) fn think(&self, ask: &mut ChatRequest, body: &Value) {
         let concerns = |patterns: &[String]| patterns.iter().any(|pattern| rule::matches(pattern, &ask.model));
         let off = matches!(body.pointer("/thinking/type").and_then(Value::as_str), Some("disabled" | "between_tools"));
         let shown = body.pointer("/thinking/display").is_some_and(|display| display == "summarized");
@@ -142,14 +142,14 @@ impl Vendor {
     }
 
     /// The body of an error, where the vendor has a shape of its own.
-    pub(crate) fn error(&self, trouble: &Trouble) -> Option<Value> {
+    pub(crate) fn error(&self, error: &ApiError) -> Option<Value> {
         let fill = |name: &str| match name {
-            "$message" => trouble.message.clone().into(),
-            "$param" => trouble.param.as_deref().into(),
-            "$code" => trouble.code.as_deref().into(),
-            "$type" => trouble.kind.as_deref().unwrap_or("invalid_request_error").into(),
-            "$status" => trouble.status.into(),
-            "$status-text" => trouble.status.to_string().into(),
+            "$message" => error.message.clone().into(),
+            "$param" => error.param.as_deref().into(),
+            "$code" => error.code.as_deref().into(),
+            "$type" => error.kind.as_deref().unwrap_or("invalid_request_error").into(),
+            "$status" => error.status.into(),
+            "$status-text" => error.status.to_string().into(),
             other => other.into(),
         };
         Some(filled(self.error.as_ref()?, &fill))

@@ -3,34 +3,34 @@
 use http::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};
 
-use super::{Event, Reply, Trouble, grouped, named};
-use crate::answer::{Answer, Call, Finish, Usage};
-use crate::ask::{Ask, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
-use crate::rate_limit::Standing;
+use super::{ApiError, Event, Reply, grouped, named};
+use crate::output::{Call, Finish, ModelOutput, Usage};
+use crate::rate_limit::RateLimitStatus;
+use crate::request::{ChatRequest, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
 use crate::text;
 
-pub(super) fn read(body: &Value, headers: &HeaderMap) -> Result<Ask, Trouble> {
+pub(super) fn read(body: &Value, headers: &HeaderMap) -> Result<ChatRequest, ApiError> {
     if !headers.contains_key("anthropic-version") {
-        return Err(Trouble::invalid("anthropic-version: header is required", None));
+        return Err(ApiError::invalid("anthropic-version: header is required", None));
     }
-    let model = body.get("model").and_then(Value::as_str).ok_or_else(|| Trouble::invalid("model: Field required", Some("model")))?;
+    let model = body.get("model").and_then(Value::as_str).ok_or_else(|| ApiError::invalid("model: Field required", Some("model")))?;
     let max_tokens =
-        token_count(body.get("max_tokens")).ok_or_else(|| Trouble::invalid("max_tokens: Field required", Some("max_tokens")))?;
+        token_count(body.get("max_tokens")).ok_or_else(|| ApiError::invalid("max_tokens: Field required", Some("max_tokens")))?;
     let messages =
-        body.get("messages").and_then(Value::as_array).ok_or_else(|| Trouble::invalid("messages: Field required", Some("messages")))?;
+        body.get("messages").and_then(Value::as_array).ok_or_else(|| ApiError::invalid("messages: Field required", Some("messages")))?;
     if messages.is_empty() {
-        return Err(Trouble::invalid("messages: at least one message is required", Some("messages")));
+        return Err(ApiError::invalid("messages: at least one message is required", Some("messages")));
     }
     let role = |message: &Value| message.get("role").and_then(Value::as_str).map(str::to_owned);
     if let Some(wrong) = messages.iter().position(|message| !matches!(role(message).as_deref(), Some("user" | "assistant" | "system"))) {
         let text = format!("messages.{wrong}.role: Input should be 'user' or 'assistant'");
-        return Err(Trouble::invalid(text, Some("messages")));
+        return Err(ApiError::invalid(text, Some("messages")));
     }
     let users = messages.iter().rev().filter(|message| role(message).as_deref() == Some("user"));
     let question = users.filter_map(|message| message.get("content")).map(text_of).find(|text| !text.is_empty());
     let tools = body.get("tools").and_then(Value::as_array);
     let parts = [body.get("tools"), body.get("system")].into_iter().flatten().chain(messages);
-    Ok(Ask {
+    Ok(ChatRequest {
         model: model.to_owned(),
         stream: body.get("stream").and_then(Value::as_bool).unwrap_or(false),
         stream_usage: true,
@@ -139,7 +139,7 @@ enum Block<'a> {
 }
 
 fn blocks<'r>(reply: &Reply<'r>) -> Vec<Block<'r>> {
-    let answer: &Answer = reply.answer;
+    let answer: &ModelOutput = reply.answer;
     let mut blocks = Vec::new();
     if !answer.reasoning.is_empty() {
         let shown: &[String] = if reply.ask.reasoning_shown { &answer.reasoning } else { &[] };
@@ -237,8 +237,8 @@ fn usage_object(usage: &Usage, output: u32) -> Value {
     })
 }
 
-pub(super) fn error(trouble: &Trouble) -> Value {
-    let kind = match trouble.status {
+pub(super) fn error(error: &ApiError) -> Value {
+    let kind = match error.status {
         401 => "authentication_error",
         402 => "billing_error",
         403 => "permission_error",
@@ -250,10 +250,10 @@ pub(super) fn error(trouble: &Trouble) -> Value {
         400..500 => "invalid_request_error",
         _ => "api_error",
     };
-    json!({"type": "error", "error": {"type": kind, "message": trouble.message}, "request_id": null})
+    json!({"type": "error", "error": {"type": kind, "message": error.message}, "request_id": null})
 }
 
-pub(super) fn rate_headers(standing: &Standing, unix_now: u64, headers: &mut HeaderMap) {
+pub(super) fn rate_headers(standing: &RateLimitStatus, unix_now: u64, headers: &mut HeaderMap) {
     let reset = rfc3339(unix_now + standing.reset.as_secs());
     let fields = [
         ("anthropic-ratelimit-requests-limit", standing.spec.requests.to_string()),

@@ -2,23 +2,23 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Event, Reply, Trouble, data, grouped};
-use crate::answer::{Call, Finish, Usage};
-use crate::ask::{Ask, Format, Tool, ToolChoice, prefixes, text_of, token_count};
+use super::{ApiError, Event, Reply, data, grouped};
+use crate::output::{Call, Finish, Usage};
+use crate::request::{ChatRequest, Format, Tool, ToolChoice, prefixes, text_of, token_count};
 
-pub(super) fn read(body: &Value) -> Result<Ask, Trouble> {
+pub(super) fn read(body: &Value) -> Result<ChatRequest, ApiError> {
     let contents = body
         .get("contents")
         .and_then(Value::as_array)
         .filter(|contents| !contents.is_empty())
-        .ok_or_else(|| Trouble::invalid("* GenerateContentRequest.contents: contents is not specified", Some("contents")))?;
+        .ok_or_else(|| ApiError::invalid("* GenerateContentRequest.contents: contents is not specified", Some("contents")))?;
     let is_user = |content: &&Value| content.get("role").and_then(Value::as_str).is_none_or(|role| role == "user");
     let questions = contents.iter().rev().filter(is_user).filter_map(|content| content.get("parts")).map(text_of);
     let settings = body.get("generationConfig");
     let setting = |name: &str| settings.and_then(|settings| settings.get(name));
     let thinking = setting("thinkingConfig").and_then(|config| config.get("includeThoughts")?.as_bool());
     let parts = [body.get("tools"), body.get("systemInstruction")].into_iter().flatten().chain(contents);
-    Ok(Ask {
+    Ok(ChatRequest {
         model: String::new(),
         stream: false,
         stream_usage: true,
@@ -97,12 +97,12 @@ pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
     let answer = reply.answer;
     let per = reply.tokens_per_chunk;
     let thoughts =
-        grouped(&answer.reasoning, per).map(|(piece, tokens)| Piece::of(json!({"text": piece, "thought": true}), tokens, tokens));
-    let words = grouped(&answer.text, per).map(|(piece, tokens)| Piece::of(json!({"text": piece}), tokens, 0));
-    let calls = answer.calls.iter().zip(calls(reply)).map(|(made, part)| Piece::of(part, made.tokens(), 0));
-    let mut pieces: Vec<Piece> = thoughts.chain(words).chain(calls).collect();
+        grouped(&answer.reasoning, per).map(|(piece, tokens)| Chunk::of(json!({"text": piece, "thought": true}), tokens, tokens));
+    let words = grouped(&answer.text, per).map(|(piece, tokens)| Chunk::of(json!({"text": piece}), tokens, 0));
+    let calls = answer.calls.iter().zip(calls(reply)).map(|(made, part)| Chunk::of(part, made.tokens(), 0));
+    let mut pieces: Vec<Chunk> = thoughts.chain(words).chain(calls).collect();
     if pieces.is_empty() {
-        pieces.push(Piece { parts: Vec::new(), tokens: 0, thoughts: 0 });
+        pieces.push(Chunk { parts: Vec::new(), tokens: 0, thoughts: 0 });
     }
     // Usage grows from event to event, and the last one says why it ended.
     let mut usage = Usage { completion: 0, reasoning: 0, ..answer.usage };
@@ -119,13 +119,13 @@ pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
         .collect()
 }
 
-struct Piece {
+struct Chunk {
     parts: Vec<Value>,
     tokens: u32,
     thoughts: u32,
 }
 
-impl Piece {
+impl Chunk {
     fn of(part: Value, tokens: u32, thoughts: u32) -> Self {
         Self { parts: vec![part], tokens, thoughts }
     }
@@ -188,8 +188,8 @@ fn usage_object(usage: &Usage) -> Value {
     object
 }
 
-pub(super) fn error(trouble: &Trouble) -> Value {
-    let status = match trouble.status {
+pub(super) fn error(error: &ApiError) -> Value {
+    let status = match error.status {
         401 => "UNAUTHENTICATED",
         403 => "PERMISSION_DENIED",
         404 => "NOT_FOUND",
@@ -199,7 +199,7 @@ pub(super) fn error(trouble: &Trouble) -> Value {
         504 => "DEADLINE_EXCEEDED",
         _ => "INTERNAL",
     };
-    json!({"error": {"code": trouble.status, "message": trouble.message, "status": status}})
+    json!({"error": {"code": error.status, "message": error.message, "status": status}})
 }
 
 pub(super) fn models(models: &[String]) -> Value {

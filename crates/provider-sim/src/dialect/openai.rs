@@ -6,29 +6,29 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};
 
-use super::{Event, Reply, Trouble, data, grouped};
-use crate::answer::{Answer, Call, Finish, Usage};
-use crate::ask::{Ask, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
-use crate::rate_limit::Standing;
+use super::{ApiError, Event, Reply, data, grouped};
+use crate::output::{Call, Finish, ModelOutput, Usage};
+use crate::rate_limit::RateLimitStatus;
+use crate::request::{ChatRequest, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
 use crate::text;
 
-pub(super) fn read(body: &Value) -> Result<Ask, Trouble> {
+pub(super) fn read(body: &Value) -> Result<ChatRequest, ApiError> {
     let model =
-        body.get("model").and_then(Value::as_str).ok_or_else(|| Trouble::invalid("you must provide a model parameter", Some("model")))?;
+        body.get("model").and_then(Value::as_str).ok_or_else(|| ApiError::invalid("you must provide a model parameter", Some("model")))?;
     let messages = body
         .get("messages")
         .and_then(Value::as_array)
-        .ok_or_else(|| Trouble::invalid("Missing required parameter: 'messages'.", Some("messages")))?;
+        .ok_or_else(|| ApiError::invalid("Missing required parameter: 'messages'.", Some("messages")))?;
     if messages.is_empty() {
-        return Err(Trouble::invalid("[] is too short - 'messages'", Some("messages")));
+        return Err(ApiError::invalid("[] is too short - 'messages'", Some("messages")));
     }
     if let Some(nameless) = messages.iter().position(|message| message.get("role").and_then(Value::as_str).is_none()) {
-        return Err(Trouble::invalid(format!("Missing required parameter: 'messages[{nameless}].role'."), Some("messages")));
+        return Err(ApiError::invalid(format!("Missing required parameter: 'messages[{nameless}].role'."), Some("messages")));
     }
     let role = |message: &Value, role: &str| message.get("role").and_then(Value::as_str) == Some(role);
     let question = messages.iter().rev().find(|message| role(message, "user")).and_then(|message| message.get("content"));
     let tools = body.get("tools").and_then(Value::as_array);
-    Ok(Ask {
+    Ok(ChatRequest {
         model: model.to_owned(),
         stream: body.get("stream").and_then(Value::as_bool).unwrap_or(false),
         stream_usage: body.pointer("/stream_options/include_usage").and_then(Value::as_bool).unwrap_or(false),
@@ -91,7 +91,7 @@ fn reasons(body: &Value) -> bool {
 }
 
 pub(super) fn whole(reply: &Reply<'_>) -> Value {
-    let Answer { reasoning, text, calls, finish, usage } = reply.answer;
+    let ModelOutput { reasoning, text, calls, finish, usage } = reply.answer;
     let content = if calls.is_empty() { Value::String(text.concat()) } else { Value::Null };
     let mut message = json!({"role": "assistant", "content": content, "refusal": null});
     if !reasoning.is_empty() {
@@ -201,19 +201,19 @@ fn usage_object(usage: &Usage) -> Value {
     })
 }
 
-pub(super) fn error(trouble: &Trouble) -> Value {
-    let (kind, code) = match trouble.status {
+pub(super) fn error(error: &ApiError) -> Value {
+    let (kind, code) = match error.status {
         401 => ("invalid_request_error", Some("invalid_api_key")),
         402 => ("insufficient_quota", Some("insufficient_quota")),
         429 => ("requests", Some("rate_limit_exceeded")),
         400..500 => ("invalid_request_error", None),
         _ => ("server_error", None),
     };
-    let kind = trouble.kind.as_deref().unwrap_or(kind);
-    json!({"error": {"message": trouble.message, "type": kind, "param": trouble.param, "code": trouble.code.as_deref().or(code)}})
+    let kind = error.kind.as_deref().unwrap_or(kind);
+    json!({"error": {"message": error.message, "type": kind, "param": error.param, "code": error.code.as_deref().or(code)}})
 }
 
-pub(super) fn rate_headers(standing: &Standing, headers: &mut HeaderMap) {
+pub(super) fn rate_headers(standing: &RateLimitStatus, headers: &mut HeaderMap) {
     let reset = go_duration(standing.reset);
     let fields = [
         ("x-ratelimit-limit-requests", standing.spec.requests.to_string()),

@@ -5,14 +5,14 @@ mod stream;
 
 use serde_json::{Value, json};
 
-use super::{Reply, Trouble};
-use crate::answer::{Finish, Usage};
-use crate::ask::{Ask, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
+use super::{ApiError, Reply};
+use crate::output::{Finish, Usage};
+use crate::request::{ChatRequest, Format, Tool, ToolChoice, holds_field, prefixes, text_of, token_count};
 
 pub(super) use stream::{error_events, events};
 
-pub(super) fn read(body: &Value) -> Result<Ask, Trouble> {
-    let missing = |name: &'static str| Trouble::invalid(format!("Missing required parameter: '{name}'."), Some(name)).with_code(MISSING);
+pub(super) fn read(body: &Value) -> Result<ChatRequest, ApiError> {
+    let missing = |name: &'static str| ApiError::invalid(format!("Missing required parameter: '{name}'."), Some(name)).with_code(MISSING);
     let model = body.get("model").and_then(Value::as_str).ok_or_else(|| missing("model"))?;
     let input = body.get("input").filter(|input| !input.is_null()).ok_or_else(|| missing("input"))?;
     let items = input.as_array().map(Vec::as_slice).unwrap_or_default();
@@ -24,7 +24,7 @@ pub(super) fn read(body: &Value) -> Result<Ask, Trouble> {
     let parts = [body.get("tools"), body.get("instructions")].into_iter().flatten();
     // A text is the same prompt as the list of its one message would be, near enough for a cache.
     let prompt = if items.is_empty() { std::slice::from_ref(input) } else { items };
-    Ok(Ask {
+    Ok(ChatRequest {
         model: model.to_owned(),
         stream: body.get("stream").and_then(Value::as_bool).unwrap_or(false),
         stream_usage: true,

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 use crate::{Sim, SimHandle, SimSpec};
 
-pub(super) struct Answered {
+pub(super) struct TestResponse {
     pub(super) status: u16,
     pub(super) headers: HeaderMap,
     pub(super) text: String,
@@ -19,7 +19,7 @@ pub(super) struct Answered {
     pub(super) complete: bool,
 }
 
-impl Answered {
+impl TestResponse {
     pub(super) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap()
     }
@@ -66,7 +66,7 @@ pub(super) async fn send(sim: &SimHandle, request: Request<Full<Bytes>>) -> hype
     Ok((sender.send_request(request).await?, tasks))
 }
 
-pub(super) async fn finish(response: Response<Incoming>) -> Answered {
+pub(super) async fn finish(response: Response<Incoming>) -> TestResponse {
     let (head, mut body) = response.into_parts();
     let mut text = Vec::new();
     let mut complete = true;
@@ -79,22 +79,22 @@ pub(super) async fn finish(response: Response<Incoming>) -> Answered {
             }
         }
     }
-    Answered { status: head.status.as_u16(), headers: head.headers, text: String::from_utf8(text).unwrap(), complete }
+    TestResponse { status: head.status.as_u16(), headers: head.headers, text: String::from_utf8(text).unwrap(), complete }
 }
 
-pub(super) async fn post_with(sim: &SimHandle, path: &str, headers: &[(&str, &str)], body: &Value) -> Answered {
+pub(super) async fn post_with(sim: &SimHandle, path: &str, headers: &[(&str, &str)], body: &Value) -> TestResponse {
     let (response, _tasks) = send(sim, request(path, headers, body)).await.unwrap();
     finish(response).await
 }
 
-pub(super) async fn chat(sim: &SimHandle, body: &Value) -> Answered {
+pub(super) async fn chat(sim: &SimHandle, body: &Value) -> TestResponse {
     post_with(sim, "/v1/chat/completions", &[], body).await
 }
 
-pub(super) async fn messages(sim: &SimHandle, body: &Value) -> Answered {
+pub(super) async fn messages(sim: &SimHandle, body: &Value) -> TestResponse {
     post_with(sim, "/v1/messages", &[("anthropic-version", "2023-06-01")], body).await
 }
 
-pub(super) async fn gemini(sim: &SimHandle, action: &str, body: &Value) -> Answered {
+pub(super) async fn gemini(sim: &SimHandle, action: &str, body: &Value) -> TestResponse {
     post_with(sim, &format!("/v1beta/models/gem-1:{action}"), &[], body).await
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Reply;
-use crate::answer::{Call, Finish};
+use crate::output::{Call, Finish};
 use crate::text;
 
 /// One item of the output.

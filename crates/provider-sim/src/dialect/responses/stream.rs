@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::items::{self, Item, Kind};
 use super::{Reply, finished, response, status};
-use crate::dialect::{Event, Trouble, grouped, named};
+use crate::dialect::{ApiError, Event, grouped, named};
 
 pub(crate) fn events(reply: &Reply<'_>) -> Vec<Event> {
     let mut stream = Stream { events: Vec::new(), per: reply.tokens_per_chunk };
@@ -24,11 +24,11 @@ pub(crate) fn events(reply: &Reply<'_>) -> Vec<Event> {
 }
 
 /// The end of a stream that fails after so many events: the error, and the response that failed.
-pub(crate) fn error_events(trouble: &Trouble, error: &Value, after: usize) -> Event {
-    let code = trouble.code.as_deref().unwrap_or("server_error");
-    let failed = json!({"object": "response", "status": "failed", "error": {"code": code, "message": trouble.message}, "output": []});
+pub(crate) fn error_events(error: &ApiError, body: &Value, after: usize) -> Event {
+    let code = error.code.as_deref().unwrap_or("server_error");
+    let failed = json!({"object": "response", "status": "failed", "error": {"code": code, "message": error.message}, "output": []});
     let events = [
-        named(&json!({"type": "error", "sequence_number": after, "error": error["error"]}), 0),
+        named(&json!({"type": "error", "sequence_number": after, "error": body["error"]}), 0),
         named(&json!({"type": "response.failed", "sequence_number": after + 1, "response": failed}), 0),
     ];
     Event { bytes: events.iter().flat_map(|event| event.bytes.clone()).collect(), tokens: 0 }

@@ -1,16 +1,26 @@
-//! What is answered, whichever dialect it is written in.
+//! What the simulated model generates, independent of the dialect.
 
 use serde_json::{Value, json};
 
-use crate::ask::{Ask, Format, Tool, ToolChoice};
 use crate::conversation::Turn;
-use crate::fault::BadCall;
 use crate::prompt_cache::Cached;
+use crate::request::{ChatRequest, Format, Tool, ToolChoice};
 use crate::{schema, text};
+
+/// What is wrong with a tool call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BadCall {
+    /// The arguments are truncated. Where they are an object (Gemini, non-streamed Anthropic responses), the object is missing.
+    InvalidJson,
+    /// A name that is not among the tools.
+    UnknownName,
+    /// An empty list instead of an object.
+    SchemaMismatch,
+}
 
 /// A finished answer, in tokens.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct ModelOutput {
     pub(crate) reasoning: Vec<String>,
     pub(crate) text: Vec<String>,
     pub(crate) calls: Vec<Call>,
@@ -62,8 +72,8 @@ pub(crate) enum Words {
     None,
 }
 
-impl Answer {
-    pub(crate) fn compose(ask: &Ask, words: Words, cached: Cached, seed: u64) -> Self {
+impl ModelOutput {
+    pub(crate) fn compose(ask: &ChatRequest, words: Words, cached: Cached, seed: u64) -> Self {
         let mut random = text::generator(seed, &ask.question);
         let mut answer = Self {
             reasoning: Vec::new(),
@@ -156,7 +166,7 @@ impl Call {
     }
 }
 
-fn written(ask: &Ask, seed: u64, random: &mut fastrand::Rng) -> Vec<String> {
+fn written(ask: &ChatRequest, seed: u64, random: &mut fastrand::Rng) -> Vec<String> {
     match &ask.format {
         Format::Text => text::answer(seed, &ask.question),
         Format::Json => text::pieces(&json!({"answer": text::answer(seed, &ask.question).concat()}).to_string()),
@@ -164,7 +174,7 @@ fn written(ask: &Ask, seed: u64, random: &mut fastrand::Rng) -> Vec<String> {
     }
 }
 
-fn calls(ask: &Ask, random: &mut fastrand::Rng) -> Vec<Call> {
+fn calls(ask: &ChatRequest, random: &mut fastrand::Rng) -> Vec<Call> {
     let question = ask.question.to_lowercase();
     let mut chosen: Vec<&Tool> = match &ask.tool_choice {
         ToolChoice::Never => Vec::new(),
@@ -193,12 +203,12 @@ fn calls(ask: &Ask, random: &mut fastrand::Rng) -> Vec<Call> {
 }
 
 /// The tools that the question names, or else the first one.
-fn named_or_first<'a>(ask: &'a Ask, question: &str) -> Vec<&'a Tool> {
+fn named_or_first<'a>(ask: &'a ChatRequest, question: &str) -> Vec<&'a Tool> {
     let named: Vec<&Tool> = ask.tools.iter().filter(|tool| names(question, tool)).collect();
     if named.is_empty() { ask.tools.iter().take(1).collect() } else { named }
 }
 
-fn wants_tool(ask: &Ask, question: &str) -> bool {
+fn wants_tool(ask: &ChatRequest, question: &str) -> bool {
     TOOL_WORDS.iter().any(|word| question.contains(word)) || ask.tools.iter().any(|tool| names(question, tool))
 }
 

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::client::{Answered, chat, gemini, messages, post_with, regular, start};
+use super::client::{TestResponse, chat, gemini, messages, post_with, regular, start};
 use crate::{RateLimitSpec, SimSpec};
 
 fn ask(text: &str) -> Value {
@@ -114,7 +114,7 @@ async fn openai_calls_tools_when_asked_or_forced() {
     assert_fits(&weather_tool(), &serde_json::from_str(&arguments).unwrap());
     assert_eq!(joined(&streamed, "/choices/0/finish_reason"), "tool_calls");
 
-    let finish = |answered: Answered| answered.json()["choices"][0]["finish_reason"].clone();
+    let finish = |answered: TestResponse| answered.json()["choices"][0]["finish_reason"].clone();
     let unstreamed = |more: Value| with(with(ask("hello"), tools.clone()), with(more, json!({"stream": false})));
     assert_eq!(finish(chat(&sim, &unstreamed(json!({}))).await), "stop");
     assert_eq!(finish(chat(&sim, &unstreamed(json!({"tool_choice": "required"}))).await), "tool_calls");
@@ -127,7 +127,7 @@ async fn openai_calls_tools_when_asked_or_forced() {
     assert_eq!(finish(chat(&sim, &answered_tool).await), "stop");
 
     let both = with(with(ask("weather in both cities"), tools), json!({"stream": false}));
-    let calls = |answered: Answered| answered.json()["choices"][0]["message"]["tool_calls"].as_array().unwrap().len();
+    let calls = |answered: TestResponse| answered.json()["choices"][0]["message"]["tool_calls"].as_array().unwrap().len();
     assert_eq!(calls(chat(&sim, &both).await), 2);
     assert_eq!(calls(chat(&sim, &with(both, json!({"parallel_tool_calls": false}))).await), 1);
 }
@@ -182,7 +182,7 @@ async fn reasoning_comes_first_and_is_counted() {
 async fn a_repeated_prompt_is_cached() {
     let sim = regular();
     let body = ask(&"a long question ".repeat(50));
-    let cached = |answered: Answered| answered.json()["usage"]["prompt_tokens_details"]["cached_tokens"].as_u64().unwrap();
+    let cached = |answered: TestResponse| answered.json()["usage"]["prompt_tokens_details"]["cached_tokens"].as_u64().unwrap();
     assert_eq!(cached(chat(&sim, &body).await), 0);
     let again = chat(&sim, &body).await;
     let prompt = again.json()["usage"]["prompt_tokens"].as_u64().unwrap();

@@ -1,4 +1,4 @@
-//! What providers do besides writing: vectors of texts, and texts ranked by a question.
+//! Embeddings and reranking.
 //!
 //! Texts that share words have vectors that point the same way, so that a search over them finds what it should. A model's name says what it does, as
 //! with real vendors: `embed` for vectors, `rerank` for ranking.
@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use crate::dialect::{Dialect, Trouble};
+use crate::dialect::{ApiError, Dialect};
 
 /// One of these services, in the shape of the vendor that offers it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(crate) enum Service {
 
 /// What is asked for.
 #[derive(Debug)]
-pub(crate) struct Wish {
+pub(crate) struct RetrievalRequest {
     pub(crate) model: String,
     texts: Vec<String>,
     /// Tokens of all texts.
@@ -63,54 +63,54 @@ impl Service {
     }
 
     /// Reads a request and refuses what the vendor refuses.
-    pub(crate) fn read(self, body: &Value, path_model: Option<String>) -> Result<Wish, Trouble> {
+    pub(crate) fn read(self, body: &Value, path_model: Option<String>) -> Result<RetrievalRequest, ApiError> {
         let model = path_model.or_else(|| Some(body.get("model")?.as_str()?.to_owned()));
-        let model = model.ok_or_else(|| Trouble::invalid("you must provide a model parameter", Some("model")))?;
-        let wish = match self {
+        let model = model.ok_or_else(|| ApiError::invalid("you must provide a model parameter", Some("model")))?;
+        let request = match self {
             Self::Embeddings => embeddings(body, model)?,
             Self::Embed => embed(body, model)?,
             Self::BatchEmbed => batch_embed(body, model)?,
             Self::Rerank => rerank(body, model)?,
         };
-        if !names(&wish.model, if self == Self::Rerank { "rerank" } else { "embed" }) {
+        if !names(&request.model, if self == Self::Rerank { "rerank" } else { "embed" }) {
             let message = "You are not allowed to generate embeddings from this model";
-            return Err(Trouble::invalid(message, Some("model")));
+            return Err(ApiError::invalid(message, Some("model")));
         }
-        Ok(wish)
+        Ok(request)
     }
 
     /// The answer.
-    pub(crate) fn answer(self, wish: &Wish) -> Value {
-        let vectors = || wish.texts.iter().map(|text| vector(text, wish.dimensions));
+    pub(crate) fn answer(self, request: &RetrievalRequest) -> Value {
+        let vectors = || request.texts.iter().map(|text| vector(text, request.dimensions));
         match self {
             Self::Embeddings => {
-                let embedding = |vector: Vec<f32>| if wish.base64 { json!(in_base64(&vector)) } else { json!(vector) };
+                let embedding = |vector: Vec<f32>| if request.base64 { json!(in_base64(&vector)) } else { json!(vector) };
                 let data = vectors().enumerate();
                 let data: Vec<Value> =
                     data.map(|(index, one)| json!({"object": "embedding", "index": index, "embedding": embedding(one)})).collect();
-                let usage = json!({"prompt_tokens": wish.tokens, "total_tokens": wish.tokens});
-                json!({"object": "list", "data": data, "model": wish.model, "usage": usage})
+                let usage = json!({"prompt_tokens": request.tokens, "total_tokens": request.tokens});
+                json!({"object": "list", "data": data, "model": request.model, "usage": usage})
             }
             Self::Embed => {
-                let embeddings = if wish.base64 {
+                let embeddings = if request.base64 {
                     json!({"base64": vectors().map(|one| in_base64(&one)).collect::<Vec<_>>()})
                 } else {
                     json!({"float": vectors().collect::<Vec<_>>()})
                 };
-                let meta = json!({"api_version": {"version": "2"}, "billed_units": {"input_tokens": wish.tokens}});
-                json!({"id": "simulated", "embeddings": embeddings, "texts": wish.texts, "response_type": "embeddings_by_type", "meta": meta})
+                let meta = json!({"api_version": {"version": "2"}, "billed_units": {"input_tokens": request.tokens}});
+                json!({"id": "simulated", "embeddings": embeddings, "texts": request.texts, "response_type": "embeddings_by_type", "meta": meta})
             }
             Self::BatchEmbed => {
                 let embeddings: Vec<Value> = vectors().map(|one| json!({"values": one})).collect();
-                json!({"embeddings": embeddings, "usageMetadata": {"promptTokenCount": wish.tokens}})
+                json!({"embeddings": embeddings, "usageMetadata": {"promptTokenCount": request.tokens}})
             }
             Self::Rerank => {
-                let query = vector(&wish.query, DIMENSIONS);
+                let query = vector(&request.query, DIMENSIONS);
                 let mut results: Vec<(usize, f32)> = vectors().map(|one| likeness(&query, &one)).enumerate().collect();
                 results.sort_by(|one, other| other.1.total_cmp(&one.1));
                 let results: Vec<Value> =
-                    results.iter().take(wish.top).map(|(index, score)| json!({"index": index, "relevance_score": score})).collect();
-                let searches = wish.texts.len().div_ceil(DOCUMENTS_PER_SEARCH);
+                    results.iter().take(request.top).map(|(index, score)| json!({"index": index, "relevance_score": score})).collect();
+                let searches = request.texts.len().div_ceil(DOCUMENTS_PER_SEARCH);
                 let meta = json!({"api_version": {"version": "2"}, "billed_units": {"search_units": searches}});
                 json!({"id": "simulated", "results": results, "meta": meta})
             }
@@ -128,13 +128,13 @@ fn names(model: &str, does: &str) -> bool {
     model.to_ascii_lowercase().contains(does)
 }
 
-fn embeddings(body: &Value, model: String) -> Result<Wish, Trouble> {
+fn embeddings(body: &Value, model: String) -> Result<RetrievalRequest, ApiError> {
     let known = ["model", "input", "dimensions", "output_dimension", "encoding_format", "user"];
     if let Some(name) = body.as_object().and_then(|body| body.keys().find(|name| !known.contains(&name.as_str()))) {
-        return Err(Trouble::invalid(format!("Unrecognized request argument supplied: {name}"), None));
+        return Err(ApiError::invalid(format!("Unrecognized request argument supplied: {name}"), None));
     }
     let wrong =
-        || Trouble::invalid("'$.input' is invalid. Please check the API reference: https://platform.openai.com/docs/api-reference.", None);
+        || ApiError::invalid("'$.input' is invalid. Please check the API reference: https://platform.openai.com/docs/api-reference.", None);
     let input = body.get("input").ok_or_else(wrong)?;
     let texts: Vec<String> = match input {
         Value::String(text) if !text.is_empty() => vec![text.clone()],
@@ -143,15 +143,15 @@ fn embeddings(body: &Value, model: String) -> Result<Wish, Trouble> {
         _ => return Err(wrong()),
     };
     if texts.len() > 2_048 {
-        return Err(Trouble::invalid("'$.input' is too long: at most 2048 items.", Some("input")));
+        return Err(ApiError::invalid("'$.input' is too long: at most 2048 items.", Some("input")));
     }
     let base64 = match body.get("encoding_format").map(Value::as_str) {
         None | Some(Some("float")) => false,
         Some(Some("base64")) => true,
-        Some(_) => return Err(Trouble::invalid("Invalid value for 'encoding_format'.", Some("encoding_format"))),
+        Some(_) => return Err(ApiError::invalid("Invalid value for 'encoding_format'.", Some("encoding_format"))),
     };
     let dimensions = body.get("dimensions").or_else(|| body.get("output_dimension"));
-    Ok(Wish { base64, ..Wish::vectors(model, texts, dimensions)? })
+    Ok(RetrievalRequest { base64, ..RetrievalRequest::vectors(model, texts, dimensions)? })
 }
 
 /// A text, or the tokens of one.
@@ -168,58 +168,58 @@ fn spelled(tokens: &[Value]) -> String {
     tokens.iter().map(Value::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn embed(body: &Value, model: String) -> Result<Wish, Trouble> {
-    let texts = strings(body.get("texts")).ok_or_else(|| Trouble::invalid("invalid request: valid input must be provided", None))?;
+fn embed(body: &Value, model: String) -> Result<RetrievalRequest, ApiError> {
+    let texts = strings(body.get("texts")).ok_or_else(|| ApiError::invalid("invalid request: valid input must be provided", None))?;
     if texts.len() > 96 {
-        return Err(Trouble::invalid("invalid request: total number of texts must be at most 96", None));
+        return Err(ApiError::invalid("invalid request: total number of texts must be at most 96", None));
     }
     let purpose = body.get("input_type").and_then(Value::as_str);
     if !purpose.is_some_and(|purpose| ["search_query", "search_document", "classification", "clustering"].contains(&purpose)) {
-        return Err(Trouble::invalid("invalid request: valid input_type must be provided with the provided model", None));
+        return Err(ApiError::invalid("invalid request: valid input_type must be provided with the provided model", None));
     }
     let forms = strings(body.get("embedding_types")).unwrap_or_default();
     let base64 = forms.iter().any(|form| form == "base64");
-    Ok(Wish { base64, ..Wish::vectors(model, texts, body.get("output_dimension"))? })
+    Ok(RetrievalRequest { base64, ..RetrievalRequest::vectors(model, texts, body.get("output_dimension"))? })
 }
 
-fn batch_embed(body: &Value, model: String) -> Result<Wish, Trouble> {
+fn batch_embed(body: &Value, model: String) -> Result<RetrievalRequest, ApiError> {
     let requests = body.get("requests").and_then(Value::as_array).filter(|requests| !requests.is_empty());
     let requests =
-        requests.ok_or_else(|| Trouble::invalid("* BatchEmbedContentsRequest.requests: at least one request is required", None))?;
+        requests.ok_or_else(|| ApiError::invalid("* BatchEmbedContentsRequest.requests: at least one request is required", None))?;
     if requests.len() > 100 {
-        return Err(Trouble::invalid("* BatchEmbedContentsRequest.requests: at most 100 requests can be in one batch", None));
+        return Err(ApiError::invalid("* BatchEmbedContentsRequest.requests: at most 100 requests can be in one batch", None));
     }
     let named = format!("models/{model}");
     if requests.iter().any(|request| request.get("model").and_then(Value::as_str) != Some(&named)) {
-        return Err(Trouble::invalid("* BatchEmbedContentsRequest.requests: each model must match the model of the batch", None));
+        return Err(ApiError::invalid("* BatchEmbedContentsRequest.requests: each model must match the model of the batch", None));
     }
     let text = |request: &Value| Some(request.pointer("/content/parts/0/text")?.as_str()?.to_owned());
     let texts = requests.iter().map(text).collect::<Option<Vec<_>>>();
-    let texts = texts.ok_or_else(|| Trouble::invalid("* EmbedContentRequest.content: contents is not specified", None))?;
-    Wish::vectors(model, texts, requests.first().and_then(|request| request.get("outputDimensionality")))
+    let texts = texts.ok_or_else(|| ApiError::invalid("* EmbedContentRequest.content: contents is not specified", None))?;
+    RetrievalRequest::vectors(model, texts, requests.first().and_then(|request| request.get("outputDimensionality")))
 }
 
-fn rerank(body: &Value, model: String) -> Result<Wish, Trouble> {
-    let query = body.get("query").and_then(Value::as_str).ok_or_else(|| Trouble::invalid("invalid request: query is required", None))?;
+fn rerank(body: &Value, model: String) -> Result<RetrievalRequest, ApiError> {
+    let query = body.get("query").and_then(Value::as_str).ok_or_else(|| ApiError::invalid("invalid request: query is required", None))?;
     let texts = strings(body.get("documents")).filter(|texts| !texts.is_empty());
-    let texts = texts.ok_or_else(|| Trouble::invalid("invalid request: documents must be a list of strings", None))?;
+    let texts = texts.ok_or_else(|| ApiError::invalid("invalid request: documents must be a list of strings", None))?;
     let top = body.get("top_n").and_then(Value::as_u64).map_or(texts.len(), |top| usize::try_from(top).unwrap_or(usize::MAX));
-    Ok(Wish { query: query.to_owned(), top, ..Wish::vectors(model, texts, None)? })
+    Ok(RetrievalRequest { query: query.to_owned(), top, ..RetrievalRequest::vectors(model, texts, None)? })
 }
 
 fn strings(list: Option<&Value>) -> Option<Vec<String>> {
     list?.as_array()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
 }
 
-impl Wish {
-    fn vectors(model: String, texts: Vec<String>, dimensions: Option<&Value>) -> Result<Self, Trouble> {
+impl RetrievalRequest {
+    fn vectors(model: String, texts: Vec<String>, dimensions: Option<&Value>) -> Result<Self, ApiError> {
         let dimensions = match dimensions {
             None | Some(Value::Null) => DIMENSIONS,
             Some(wanted) => {
                 let wanted =
                     wanted.as_u64().and_then(|wanted| usize::try_from(wanted).ok()).filter(|wanted| (1..=DIMENSIONS).contains(wanted));
                 wanted.ok_or_else(|| {
-                    Trouble::invalid(format!("This model has vectors of 1 to {DIMENSIONS} dimensions."), Some("dimensions"))
+                    ApiError::invalid(format!("This model has vectors of 1 to {DIMENSIONS} dimensions."), Some("dimensions"))
                 })?
             }
         };

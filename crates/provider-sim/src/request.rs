@@ -1,4 +1,4 @@
-//! What a request asks for, whichever dialect it was asked in.
+//! A chat request, independent of its dialect.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// The facts of a request that an answer depends on.
 #[derive(Debug, Clone)]
-pub(crate) struct Ask {
+pub(crate) struct ChatRequest {
     pub(crate) model: String,
     pub(crate) stream: bool,
     /// Usage wanted at the end of a stream, where the dialect leaves the choice.
@@ -33,7 +33,7 @@ pub(crate) struct Ask {
     pub(crate) cache_marked: bool,
 }
 
-impl Ask {
+impl ChatRequest {
     /// Tokens of the whole prompt.
     pub(crate) fn prompt_tokens(&self) -> u32 {
         self.prompt.last().map_or(0, |prefix| prefix.tokens)
