@@ -1,5 +1,7 @@
 //! HTTP/1.1 with a caller, in the one task of its connection.
 //!
+//! It replaces hyper's server because a relay on tokio and `httparse` alone takes 0.54 of the CPU of a hyper relay (`docs/performance.md`).
+//!
 //! The counterpart of [`crate::net::upstream`]: no task and no channel lies between a socket and the request that is served on it, and a
 //! connection that waits holds next to nothing. A head is parsed in the buffer into which the thread reads all of its sockets, and a small body
 //! with it. An answer is one write; so is every piece of a stream, the head with the first piece when that is there. While a request is served

@@ -1,5 +1,7 @@
 //! A connection over TLS, with a caller or with a provider.
 //!
+//! It replaces `tokio-rustls` to save two TCP segments, one system call and a 4 KB buffer per connection.
+//!
 //! rustls speaks the protocol; this module decides when bytes are sent. They are sent when somebody waits for them. Nobody waits for the last
 //! message of a TLS 1.3 handshake: the server's is a ticket, which goes out with the first bytes of an answer, or with the end; the client's goes
 //! out with the first request. In the same way, the end of a session goes out with the end of the connection. That is two segments fewer per

@@ -1,5 +1,7 @@
 //! HTTP/1.1 to a provider, driven by the request that uses the connection.
 //!
+//! It replaces hyper's client, which costs one more wake-up per chunk and two buffers of at least 8 KiB per connection.
+//!
 //! There is no task, no channel and no buffer behind a connection: the request that waits for the answer polls the socket itself. Bytes are read
 //! into one buffer of the thread and leave it as exactly the pieces that are kept, so that a thousand open streams hold next to nothing, a piece
 //! costs one wake-up, and a caller who does not read holds the provider back. All chunks of one read become one piece.
