@@ -349,6 +349,12 @@ impl Edge {
         })
     }
 
+    /// A worker, for tests that run phases of the pipeline without a connection.
+    #[cfg(test)]
+    pub(crate) fn worker(&self) -> Option<&Arc<crate::worker::Worker>> {
+        self.workers.any().map(|(worker, _)| worker)
+    }
+
     /// Addresses that were taken.
     #[must_use]
     pub fn bound(&self) -> &Bound {

@@ -5,7 +5,7 @@
 //! (`wire` does). `pipeline.rs` is the place to start reading.
 //!
 //! ```text
-//! listener > worker > net::connection > api::handler > pipeline > pipeline::attempt > pipeline::relay
+//! listener > worker > net::connection > api::handler > pipeline::phase > pipeline::attempt > pipeline::relay
 //! ```
 //!
 //! Its rooms, each of which knows only those that stand below it (a test holds that):

@@ -45,7 +45,7 @@ use crate::net::request::Request;
 use crate::net::service::Service;
 use crate::net::unreadable::Unreadable;
 use crate::pipeline::authentication::authenticate;
-use crate::pipeline::intent::ModelName;
+use crate::pipeline::model_name::ModelName;
 use crate::pipeline::{self, access_line};
 use crate::shared::Shared;
 use crate::worker::Worker;

@@ -49,11 +49,7 @@ impl Reply {
 
     /// A stream.
     pub(crate) fn stream(chunks: impl ChunkStream + 'static, framing: Framing) -> Self {
-        let content = match framing {
-            Framing::Events => Content::Events,
-            Framing::Array => Content::Elements,
-        };
-        Self { body: EdgeBody::stream(chunks), ..Self::whole(StatusCode::OK, content, Bytes::new()) }
+        Self { body: EdgeBody::stream(chunks), ..Self::whole(StatusCode::OK, Content::of_stream(framing), Bytes::new()) }
     }
 
     /// May be read by any web page, and kept for a while.
@@ -82,6 +78,14 @@ impl Reply {
 }
 
 impl Content {
+    /// The content of a stream with this framing.
+    pub(crate) fn of_stream(framing: Framing) -> Self {
+        match framing {
+            Framing::Events => Self::Events,
+            Framing::Array => Self::Elements,
+        }
+    }
+
     /// The headers for this content, as HTTP/1.1 writes them.
     pub(crate) fn lines(self) -> &'static str {
         match self {

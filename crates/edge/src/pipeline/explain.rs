@@ -123,11 +123,13 @@ pub(crate) fn finished(found: &Packed) -> Value {
     let (snapshot, decision) = (&found.state().snapshot, found.decision());
     json!({
         "generation": found.record(),
-        "text": decision.render(snapshot),
-        "decision": decision.named(snapshot),
+        "text": decision.map_or_else(|| NOT_ROUTED.to_owned(), |decision| decision.render(snapshot)),
+        "decision": decision.map(|decision| decision.named(snapshot)),
         "record": decision,
         "settings": snapshot.settings(),
-        "reproducible": decision.is_reproducible(snapshot),
+        "reproducible": decision.map(|decision| decision.is_reproducible(snapshot)),
         "snapshot_revision": snapshot.revision(),
     })
 }
+
+const NOT_ROUTED: &str = "not routed: the gateway responded without calling a provider\n";

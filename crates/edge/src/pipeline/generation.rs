@@ -35,7 +35,7 @@ pub(crate) struct Generation {
     admission: Admission,
     /// Finds the beginning of this request in the ledger.
     ticket: Ticket,
-    /// Taken when the generation is settled: its record is what remains. Boxed: it is large, and is handed on twice.
+    /// `None` if no provider is called, and after the generation is settled. Boxed: it is large, and is moved twice.
     plan: Option<Box<Plan>>,
     current: Option<Current>,
     /// While the request is hedged: of its two attempts, the one that is not `current`.
@@ -71,7 +71,13 @@ pub(crate) struct Admission {
 }
 
 impl Generation {
-    pub(crate) fn begin(worker: Arc<Worker>, context: RequestContext, plan: Box<Plan>, times: Times, admission: Admission) -> Box<Self> {
+    pub(crate) fn begin(
+        worker: Arc<Worker>,
+        context: RequestContext,
+        plan: Option<Box<Plan>>,
+        times: Times,
+        admission: Admission,
+    ) -> Box<Self> {
         let context = Arc::new(context);
         let reservation = admission.held.to_remember().map(Box::new);
         let opening = Opening { context: Arc::clone(&context), prompt_tokens: admission.prompt_tokens, reservation };
@@ -81,7 +87,7 @@ impl Generation {
             context,
             admission,
             ticket,
-            plan: Some(plan),
+            plan,
             current: None,
             other_attempt: None,
             attempts: SmallVec::new(),
@@ -125,7 +131,7 @@ impl Generation {
         &self.attempts
     }
 
-    /// The record of the decisions so far; `None` once it has been handed over.
+    /// The routing decisions so far; `None` when there is no plan.
     pub(crate) fn decision(&self) -> Option<&Decision> {
         self.plan.as_ref().map(|plan| plan.decision())
     }

@@ -50,7 +50,8 @@ pub(crate) struct Finished<'a> {
     pub(crate) end: End,
     pub(crate) facts: &'a Facts,
     pub(crate) bill: &'a Bill,
-    pub(crate) decision: &'a Decision,
+    /// `None` if the request was not routed, because the gateway responded by itself.
+    pub(crate) decision: Option<&'a Decision>,
 }
 
 impl<'a> Finished<'a> {

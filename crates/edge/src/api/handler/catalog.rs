@@ -11,7 +11,7 @@ use crate::api::handler::endpoints;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::intent::{may_use, similar};
+use crate::pipeline::model_name::{may_use, similar};
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {

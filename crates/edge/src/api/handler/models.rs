@@ -9,7 +9,7 @@ use super::{Reading, catalog, value_answer};
 use crate::active_config::state::ModelFacts;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
-use crate::pipeline::intent::similar;
+use crate::pipeline::model_name::similar;
 
 /// A model that is to be shown.
 type Shown<'m> = (ModelIndex, &'m ModelFacts);

@@ -16,7 +16,7 @@ use super::Compile;
 use crate::active_config::state::RoutingState;
 use crate::config::MeshConfig;
 use crate::metrics::Metrics;
-use crate::pipeline::intent::ModelName;
+use crate::pipeline::model_name::ModelName;
 
 /// Why a set is not used.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,11 +22,11 @@ use crate::config::QuotaConfig;
 use crate::context::{Live, RequestContext};
 use crate::error::EdgeError;
 use crate::hints::Hints;
+use crate::pipeline;
 use crate::pipeline::admission::Admitted;
 use crate::pipeline::attempt::{AttemptInput, UpstreamResponse};
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::trace::RequestTrace;
-use crate::pipeline::{self, intent};
 use crate::records::finished::End;
 use crate::records::times::Times;
 use crate::shared::Shared;
@@ -153,7 +153,7 @@ async fn request(
     let body = bytes::Bytes::from(body.to_string());
     let bytes = body.len();
     let call = api.read(body, &ReadLimits::default())?;
-    let (needs, deadline) = (intent::needs_of(&call), received + LONGEST);
+    let (needs, deadline) = (pipeline::needs_of(&call), received + LONGEST);
     let account = payer.charged(&state.owners).map_err(EdgeError::Auth)?;
     let demand = Demand {
         state: &state,
@@ -197,7 +197,7 @@ async fn request(
         held,
         captured: None,
     };
-    let generation = Generation::begin(Arc::clone(worker), context, plan, Times::of(received, received), admission);
+    let generation = Generation::begin(Arc::clone(worker), context, Some(plan), Times::of(received, received), admission);
     let ask = Box::new(AttemptInput { call, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
     let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
         Ok(committed) => {

@@ -44,7 +44,7 @@ impl Generation {
             self.worker.shared.access_log.line(|line| access_line::generation(line, self, end, facts, bill, elapsed));
         }
         trace::export(self, end, facts, bill, elapsed);
-        let Some(plan) = self.plan.take() else { return };
+        let plan = self.plan.take();
         if bill.usage.completion_tokens > 0 {
             self.worker.shared.quotas.answered(self.context.caller.salt, self.context.model, bill.usage.completion_tokens);
         }
@@ -60,7 +60,7 @@ impl Generation {
             end,
             facts,
             bill,
-            decision: plan.decision(),
+            decision: plan.as_ref().map(|plan| plan.decision()),
         };
         if let Some(captured) = captured {
             self.worker.shared.content.store(*captured, &finished);

@@ -18,14 +18,14 @@ pub(crate) struct Packed {
     pub(super) ended: Timestamp,
     id: [u8; ID_LENGTH],
     entry: Vec<u8>,
-    decision: Decision,
+    decision: Option<Decision>,
     state: Arc<RoutingState>,
 }
 
 impl Packed {
     /// Packs a generation into new memory. `entry` is its `JournalEntry`.
     pub(super) fn new(finished: &Finished<'_>, entry: &[u8]) -> Self {
-        let (decision, state) = (finished.decision.clone(), Arc::clone(&finished.context.state));
+        let (decision, state) = (finished.decision.cloned(), Arc::clone(&finished.context.state));
         Self { ended: finished.ended(), id: id_of(finished), entry: entry.to_vec(), decision, state }
     }
 
@@ -35,7 +35,10 @@ impl Packed {
         self.id = id_of(finished);
         self.entry.clear();
         self.entry.extend_from_slice(entry);
-        self.decision.clone_from(finished.decision);
+        match (&mut self.decision, finished.decision) {
+            (Some(kept), Some(decision)) => kept.clone_from(decision),
+            (kept, decision) => *kept = decision.cloned(),
+        }
         if !Arc::ptr_eq(&self.state, &finished.context.state) {
             self.state = Arc::clone(&finished.context.state);
         }
@@ -54,9 +57,9 @@ impl Packed {
         }
     }
 
-    /// Why it went where it went.
-    pub(crate) fn decision(&self) -> &Decision {
-        &self.decision
+    /// Its routing decision; `None` if it was not routed.
+    pub(crate) fn decision(&self) -> Option<&Decision> {
+        self.decision.as_ref()
     }
 
     /// The state that the indices of its decision refer to.

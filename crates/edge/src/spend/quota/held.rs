@@ -16,8 +16,8 @@ pub(crate) struct ReservationGuard {
 }
 
 impl ReservationGuard {
-    /// For a caller without limits.
-    pub(super) fn nothing(quotas: &Arc<Quotas>) -> Self {
+    /// For a request that reserves nothing.
+    pub(crate) fn nothing(quotas: &Arc<Quotas>) -> Self {
         Self { quotas: Arc::clone(quotas), reservation: None, by_attempt: None }
     }
 

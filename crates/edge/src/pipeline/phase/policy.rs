@@ -1,0 +1,135 @@
+//! Phase `policy`: applies the configuration and the key's rules to a call, and decides which models and providers may serve it.
+//!
+//! Pure: a function of the call, the caller and the configuration.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use http::HeaderValue;
+use smallvec::SmallVec;
+use tidegate_routing::{ModelIndex, Preferences, SortBy};
+use tidegate_wire::{ChatCall, RequestError, Task};
+
+use super::ModelRequest;
+use crate::active_config::auth::Caller;
+use crate::active_config::state::RoutingState;
+use crate::error::EdgeError;
+use crate::pipeline::model_name::{ModelName, may_use, similar};
+
+/// Rejects a request that names an unknown or forbidden model, has invalid preferences, or has unknown fields where those are refused.
+pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+    let ModelRequest { call, caller, state, .. } = request;
+    request.unknown = unknown(call, state)?;
+    (request.models, request.variant_sort) = models_of(call, caller, state)?;
+    request.preferences = call.provider().map(|raw| merged_preferences(raw, caller)).transpose()?;
+    if let Some(wanted) = call.for_routers() {
+        let preferences = request.preferences.get_or_insert_with(|| caller.preferences());
+        Arc::make_mut(preferences).only.push(routers(state, &request.models, wanted)?);
+    }
+    Ok(())
+}
+
+/// The call's unknown fields as a header value, or an error if the configuration refuses them.
+fn unknown(call: &ChatCall, state: &RoutingState) -> Result<Option<HeaderValue>, EdgeError> {
+    let Some(first) = call.unknown().first() else { return Ok(None) };
+    if state.config.defaults.refuse_unknown {
+        let message = format!("`{first}` is not known here, and this gateway refuses what it does not know");
+        return Err(RequestError::invalid(first, message).into());
+    }
+    let mut names = String::new();
+    for name in call.unknown() {
+        if names.len() + name.len() > LONGEST_LIST {
+            names.push_str(", ...");
+            break;
+        }
+        let separator = if names.is_empty() { "" } else { ", " };
+        names.push_str(separator);
+        names.extend(name.chars().map(|c| if c.is_ascii_graphic() && c != ',' { c } else { '?' }));
+    }
+    Ok(HeaderValue::try_from(names).ok())
+}
+
+/// Looks up the models that the call names, and the sort order of the first name that has a routing variant.
+fn models_of(call: &ChatCall, caller: &Caller, state: &RoutingState) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
+    // A name may be nothing but a preset.
+    let asked = call.model().filter(|model| !ModelName::parse(model).slug.is_empty());
+    let main = match (asked, call.models().first()) {
+        (Some(model), _) => Some(Cow::Borrowed(model)),
+        (None, Some(_)) => None,
+        (None, None) => match &state.config.defaults.model {
+            Some(model) => Some(Cow::Owned(model.clone())),
+            None => return Err(EdgeError::NoModel),
+        },
+    };
+    let task = call.api().task();
+    let mut sort = None;
+    let mut found = SmallVec::new();
+    for name in main.iter().map(AsRef::as_ref).chain(call.models().iter().map(AsRef::as_ref)) {
+        let name = ModelName::parse(name);
+        let Some(index) = state.named(name.slug) else {
+            let model = name.slug.to_owned();
+            return Err(match name.slug.strip_suffix(":free").filter(|paid| state.snapshot.model(paid).is_some()) {
+                Some(paid) => EdgeError::FreeVariantEnded { paid: paid.to_owned(), model },
+                None => EdgeError::UnknownModel { similar: similar(state, name.slug), model },
+            });
+        };
+        let model = state.model(index);
+        if !may_use(caller, state, index) {
+            return Err(EdgeError::ModelNotAllowed { model: model.slug.to_string() });
+        }
+        if model.is_retired
+            && let Some(successor) = &model.config.successor
+        {
+            return Err(EdgeError::ModelDeprecated { model: model.slug.to_string(), successor: successor.clone() });
+        }
+        if model.task != task {
+            return Err(EdgeError::OtherTask { model: model.slug.to_string(), task: model.task });
+        }
+        sort = sort.or(name.sort);
+        if !found.contains(&index) {
+            found.push(index);
+        }
+    }
+    if found.len() > 1 && task != Task::Converse {
+        let reason = match task {
+            Task::Rerank => "scores of different models do not compare: name one",
+            Task::Embed | Task::Converse => "vectors of different models do not fit together: name one",
+        };
+        return Err(RequestError::invalid("models", reason).into());
+    }
+    Ok((found, sort))
+}
+
+/// Merges the request's `provider` object into the preferences of the key.
+fn merged_preferences(raw: &str, caller: &Caller) -> Result<Arc<Preferences>, EdgeError> {
+    let requested: Preferences =
+        serde_json::from_str(raw).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
+    Ok(Arc::new(Preferences::merge(&caller.preferences(), requested)))
+}
+
+/// The providers of these models that are aggregators, for a feature that only an aggregator runs.
+fn routers(state: &RoutingState, models: &[ModelIndex], (field, name): (&str, &str)) -> Result<Vec<String>, EdgeError> {
+    let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model));
+    let found: Vec<String> = endpoints
+        .map(|endpoint| state.target(*endpoint))
+        .filter(|target| target.quirks.aggregator)
+        .map(|target| target.provider.info.slug.to_string())
+        .collect();
+    if found.is_empty() {
+        let message = format!("`{field}`: this gateway has no `{name}`, and no provider of the model runs it. Leave it out");
+        return Err(RequestError::invalid(field, message).into());
+    }
+    Ok(found)
+}
+
+/// serde counts lines within the `provider` object alone, which would only mislead.
+fn without_position(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    match text.rfind(" at line ") {
+        Some(at) => text[..at].to_owned(),
+        None => text,
+    }
+}
+
+/// Most bytes of unknown field names in the response header.
+const LONGEST_LIST: usize = 200;

@@ -1,0 +1,88 @@
+//! Phase `read`: admits the request, reads, decompresses and parses its body, and merges in the preset that it names.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+use tidegate_routing::Timestamp;
+use tidegate_wire::ChatCall;
+
+use super::ModelRequest;
+use super::authenticate::Authenticated;
+use crate::active_config::state::RoutingState;
+use crate::context::Arrived;
+use crate::error::EdgeError;
+use crate::hints::Hints;
+use crate::net::request::{Request, RequestBody};
+use crate::pipeline::admission::{Admitted, read_body};
+use crate::pipeline::model_name::ModelName;
+use crate::worker::Worker;
+
+/// Rejects a request when the edge is overloaded, or when its body is too large, too slow or invalid.
+pub(crate) async fn run(
+    worker: &Arc<Worker>,
+    Authenticated { caller, received }: Authenticated,
+    arrived: Arrived,
+    Request { head, body }: Request,
+) -> Result<ModelRequest<'_>, EdgeError> {
+    let shared = &worker.shared;
+    let limits = &shared.config.limits;
+    let state = shared.state.load_full();
+    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory)?;
+    let came_whole = matches!(body, RequestBody::Whole(_));
+    let bytes = read_body(body, limits, &worker.spares).await?;
+    let complete = if came_whole { received } else { Timestamp(shared.clock.micros()) };
+
+    let request_bytes = bytes.len();
+    let hints = Hints::read(&head.fields);
+    let bytes = match hints.coding {
+        Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await?,
+        None => bytes,
+    };
+    let call = arrived.api.read_at(&arrived.path, bytes, &limits.read_limits())?;
+    let requested = hints.metadata_field.and_then(|_| requested(&call));
+    let (call, preset) = with_preset(call, &state)?;
+    Ok(ModelRequest {
+        timeout: hints.timeout(state.config.defaults.deadline),
+        worker,
+        state,
+        caller,
+        arrived,
+        head,
+        hints,
+        call,
+        requested,
+        preset,
+        request_bytes,
+        received,
+        complete,
+        place,
+        models: SmallVec::new(),
+        variant_sort: None,
+        preferences: None,
+        unknown: None,
+        held: None,
+        limit_headers: None,
+        conversation: None,
+        session_named: false,
+    })
+}
+
+/// The model as the caller names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.
+fn requested(call: &ChatCall) -> Option<Box<str>> {
+    let named = call.model().or_else(|| call.models().first().map(String::as_str));
+    let preset = || call.preset().map(|preset| format!("@preset/{}", preset.trim_start_matches("@preset/")).into());
+    named.map(Into::into).or_else(preset)
+}
+
+/// The call with its preset merged in, if it names one in any of the three ways.
+fn with_preset(call: ChatCall, state: &RoutingState) -> Result<(ChatCall, Option<Arc<str>>), EdgeError> {
+    let named = match call.preset() {
+        Some(preset) => Some(preset.to_owned()),
+        None => call.model().and_then(|model| ModelName::parse(model).preset).map(str::to_owned),
+    };
+    let Some(slug) = named else { return Ok((call, None)) };
+    let slug = slug.strip_prefix("@preset/").unwrap_or(&slug);
+    let Some(preset) = state.preset(slug) else { return Err(EdgeError::UnknownPreset { preset: slug.to_owned() }) };
+    let id: Arc<str> = slug.into();
+    Ok((call.with_preset(&preset.fields)?, Some(id)))
+}

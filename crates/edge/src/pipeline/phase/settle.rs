@@ -1,0 +1,103 @@
+//! Phase `settle`: turns the outcome of a request into the response, and ends its generation, which prices and records it.
+//!
+//! A stream is handed to the [`Relay`], which settles the generation after the last chunk.
+
+use bytes::Bytes;
+use tidegate_ledger::Ending;
+use tidegate_routing::AttemptEnd;
+use tidegate_wire::{Api, Closing, Completion, Facts, Framing};
+use tokio::time::Instant;
+
+use super::{Begun, ModelRequest};
+use crate::error::{EdgeError, FailedAttempts};
+use crate::health::failure::AttemptDetails;
+use crate::health::tool_calls::ResponseToolCalls;
+use crate::net::deadline::before;
+use crate::net::reply::{Content, Reply};
+use crate::pipeline::attempt::{Committed, UpstreamResponse};
+use crate::pipeline::explain;
+use crate::pipeline::generation::Generation;
+use crate::pipeline::relay::{Attempts, Relay};
+use crate::records::finished::End;
+use crate::spend::bill::Bill;
+use crate::spend::money::CostText;
+use crate::worker::Worker;
+
+/// Responds with a stream. The head is sent with the first token, or with the first keep-alive comment if the token takes long.
+pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, framing: Framing) -> Reply {
+    let keep_alive = worker.shared.config.limits.keep_alive_comment;
+    let relay = match before(Instant::now() + keep_alive, attempts.as_mut()).await {
+        None => Relay::waiting(attempts, keep_alive, api),
+        Some(Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) })) => {
+            let changed = generation.changed();
+            return Reply::stream(Relay::of(generation, *stream, keep_alive), framing).with_changes(changed);
+        }
+        Some(other) => return whole(other),
+    };
+    Reply::stream(relay, framing)
+}
+
+/// Responds with a provider's complete response, or with an error if nothing has been sent yet.
+pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Reply {
+    match outcome {
+        Ok(Committed { mut generation, answer: UpstreamResponse::Complete(complete) }) => {
+            let (completion, details) = *complete;
+            let changed = generation.changed();
+            Reply::json(finish(&mut generation, completion, details)).with_changes(changed)
+        }
+        Ok(Committed { mut generation, answer: UpstreamResponse::Stream(_) }) => {
+            // The caller asked for a complete response; the provider's stream is dropped unused.
+            generation.end_attempt(AttemptEnd::Malformed, AttemptDetails::default());
+            refuse(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
+        }
+        Err((mut generation, error)) => refuse(&mut generation, &error),
+    }
+}
+
+/// Responds without a provider, for a phase that has the response itself. Call it only after `policy`, which checks that the key may use the model.
+///
+/// `body` is the complete response in the caller's API: all of its events, if the caller asked for a stream. The request is logged, counted and
+/// recorded like any other, with the usage in `facts`, no provider and no cost. If `reserve` has run, that usage counts against the limits.
+#[cfg_attr(not(test), expect(dead_code, reason = "none of the seven phases responds by itself"))]
+pub(crate) fn locally(request: ModelRequest<'_>, body: Bytes, facts: &Facts) -> Begun {
+    let content = if request.call.stream() { Content::of_stream(request.arrived.path.framing) } else { Content::Json };
+    let (mut generation, _, headers) = request.open(None);
+    let bill = generation.bill(Ending::Completed, facts);
+    complete(&mut generation, &body, facts, &bill);
+    Begun::Responded(Box::new(headers.add_to(Reply::whole(http::StatusCode::OK, content, body))))
+}
+
+/// Ends the generation with this error, which becomes the response.
+pub(crate) fn refuse(generation: &mut Generation, error: &EdgeError) -> Reply {
+    let fault = explain::fault(error, generation);
+    let facts = Facts::default();
+    let bill = generation.bill(Ending::Failed, &facts);
+    generation.settle(End { ending: Ending::Failed, status: fault.status, error_type: fault.label() }, &facts, &bill);
+    fault.into_reply(generation.context.arrived.api)
+}
+
+/// Prices a provider's complete response, writes it in the caller's API and settles it.
+fn finish(generation: &mut Generation, mut completion: Completion, details: AttemptDetails) -> Bytes {
+    let answered = generation.times().answered.unwrap_or_else(|| generation.now());
+    generation.end_attempt_at(AttemptEnd::Success, details, answered);
+    let bill = generation.bill(Ending::Completed, completion.facts());
+    if bill.estimated {
+        completion.assume_usage(bill.usage);
+    }
+    let cost = CostText::of(&bill);
+    let field = generation.context.hints.metadata_field;
+    let metadata = field.map(|_| explain::metadata(generation, None));
+    let closing = Closing { cost: Some(cost.as_cost()), metadata: metadata.as_deref(), metadata_field: field.unwrap_or_default() };
+    let (bytes, facts) = completion.write(&closing);
+    generation.judge(&facts, || Some(ResponseToolCalls::Within(bytes.clone())));
+    complete(generation, &bytes, &facts, &bill);
+    bytes
+}
+
+/// Settles a generation whose whole response is about to be sent.
+fn complete(generation: &mut Generation, body: &[u8], facts: &Facts, bill: &Bill) {
+    generation.delivered(facts, body);
+    let committed = generation.committed();
+    generation.worker.shared.metrics.response_bytes.inc_by(body.len() as u64);
+    generation.settle_at(End { ending: Ending::Completed, status: 200, error_type: "" }, facts, bill, committed);
+}
