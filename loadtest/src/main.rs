@@ -56,11 +56,11 @@ enum Command {
     Raw(raw::Arguments),
     /// Load one running target and print what was measured.
     Run(Box<run::Arguments>),
-    /// Measure Tidegate, the floors and other proxies, interleaved, and judge the targets.
+    /// Measure Tidegate, the floors and other proxies, interleaved, and report them beside the targets.
     Compare(Box<compare::Arguments>),
     /// Build Tidegate as it is shipped: optimised for the way that requests take through it.
     Build(compare::shipped::Arguments),
-    /// Count Tidegate's instructions per request under valgrind: what a change costs, whatever else the machine does.
+    /// Count instructions and system calls per request; with --against, judge a change against an earlier binary.
     Instructions(compare::instructions::Arguments),
 }
 

@@ -7,13 +7,14 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 
 use super::fleet::{Contender, Kind};
-use super::measure::{AGENT, AGENT_BODY, AGENT_TURNS};
+use super::measure::{AGENT, AGENT_BODY, AGENT_TURNS, ONE_CHUNK};
 use super::tidegate::{ANTHROPIC, GEMINI, HTTP2, RESPONSES, SAME_DIALECT, TLS};
 use crate::dialect::Dialect;
 use crate::load::{self, Plan, RequestStyle};
 use crate::scenario::Scenario;
 
 /// One kind of request.
+#[derive(Clone, Copy)]
 pub(super) struct Case {
     pub(super) name: &'static str,
     author: &'static str,
@@ -34,10 +35,19 @@ const fn agent(name: &'static str, api: Dialect, author: &'static str) -> Case {
     Case { agent: Some(api), ..case(name, author, STREAM, AGENT_BODY, 40) }
 }
 
+/// An agent's body with a response of one chunk, so that the count is that of the request.
+const fn body(name: &'static str, api: Dialect, author: &'static str) -> Case {
+    Case { scenario: ONE_CHUNK, ..agent(name, api, author) }
+}
+
+/// The cases of target G19: an agent's body as a chat completion, and in each other API to a provider of that API.
+pub(super) const CHAT_BODY: &str = "body-chat";
+pub(super) const NATIVE_BODIES: [&str; 3] = ["body-messages", "body-responses", "body-gemini"];
+
 const STREAM: Scenario = Scenario::sse(100, 0);
 
 /// What the upstream answers in these cases.
-pub(super) const SCENARIOS: &[Scenario] = &[Scenario::Json, STREAM, AGENT];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario::Json, STREAM, ONE_CHUNK, AGENT];
 
 /// All kinds of requests.
 pub(super) const CASES: &[Case] = &[
@@ -58,6 +68,10 @@ pub(super) const CASES: &[Case] = &[
     agent("agent-gemini", Dialect::Gemini, GEMINI),
     agent("agent-chat-to-messages", Dialect::Openai, ANTHROPIC),
     agent("agent-messages-to-chat", Dialect::Anthropic, SAME_DIALECT),
+    body(CHAT_BODY, Dialect::Openai, SAME_DIALECT),
+    body(NATIVE_BODIES[0], Dialect::Anthropic, ANTHROPIC),
+    body(NATIVE_BODIES[1], Dialect::Responses, RESPONSES),
+    body(NATIVE_BODIES[2], Dialect::Gemini, GEMINI),
 ];
 
 /// Longest time for one case.
@@ -70,6 +84,11 @@ const VARIANTS: usize = 8;
 const AGENTS: usize = 32;
 
 impl Case {
+    /// The same case with another number of requests, if one is given.
+    pub(super) fn with_requests(self, requests: Option<u64>) -> Self {
+        Self { requests: requests.unwrap_or(self.requests), ..self }
+    }
+
     /// The load of this case for a contender; `None` where the contender cannot serve it.
     pub(super) fn plan(&self, one: &Contender, tls: &Arc<rustls::ClientConfig>) -> Option<Plan> {
         let author = if one.kind == Kind::Floor { SAME_DIALECT } else { self.author };

@@ -1,11 +1,12 @@
-//! The `instructions` command: what one request costs Tidegate and the floor F, counted instead of timed.
+//! The `instructions` command: what one request costs, counted instead of timed.
 //!
-//! Three counts, each beside that of F: instructions of the program itself, by callgrind; system calls, by strace; switches of threads
-//! and CPU time of program and kernel, by the kernel's own accounting. Instructions do not depend on what else the machine does, so they
-//! show what a change costs where every clock is too coarse; the calls and switches are what the kernel is asked to do, which is most
-//! of the price. Time-dependent behaviour is not in the instructions: everything is some fifty times slower under valgrind. Nothing is
-//! judged here; the numbers are for whoever changes the hot path.
+//! It counts instructions with callgrind and system calls with strace, and reads context switches and CPU time from the kernel's accounting.
+//! Instructions do not depend on the load of the machine, so they show changes that are too small for any clock. They do not show behavior that
+//! depends on time: everything is about 50 times slower under valgrind.
+//!
+//! By default Tidegate is counted beside the floor F, and nothing is judged. With `--against` it is counted beside another build and judged.
 
+mod against;
 mod calls;
 mod profile;
 
@@ -16,7 +17,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 
-use super::cases::{CASES, Case, SCENARIOS, plan_of, send};
+use super::cases::{CASES, CHAT_BODY, Case, NATIVE_BODIES, SCENARIOS, plan_of, send};
 use super::certificate::Certificate;
 use super::fleet::{self, Contender, Kind, LaunchContext, PROFILE, Size, Valgrind};
 use super::launch::find_program;
@@ -31,6 +32,7 @@ use profile::Counts;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     tidegate-loadtest instructions                                            every case, Tidegate beside F\n  \
+    tidegate-loadtest instructions --tidegate <new> --against <old>           fail if a case costs over 3 % more than before\n  \
     tidegate-loadtest instructions --only json,json-1m --tidegate <file>      two cases of a binary that exists\n  \
     tidegate-loadtest instructions --only json --without-floor --count calls  system calls of Tidegate alone\n  \
     tidegate-loadtest instructions --only json --without limits,journal       what is left of it without quotas and journal\n  \
@@ -41,6 +43,15 @@ pub(crate) struct Arguments {
     /// `CARGO_PROFILE_DIST_DEBUG=line-tables-only RUSTFLAGS=-Cstrip=none`.
     #[arg(long)]
     tidegate: Option<PathBuf>,
+    /// An earlier binary, built by the same compiler in the same way. Both are counted, and the command fails if a case exceeds --limit.
+    #[arg(long, value_name = "BINARY", conflicts_with_all = ["without_floor", "cache"])]
+    against: Option<PathBuf>,
+    /// With --against: by how many percent a count may grow. Use 1 for a change that adds a feature which is off.
+    #[arg(long, value_name = "PERCENT", default_value_t = 3.0, value_parser = against::percent, requires = "against")]
+    limit: f64,
+    /// Requests per case under callgrind, instead of each case's own number (12 to 1,500). Fewer are quicker and less exact.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    requests: Option<u64>,
     /// Cases to count, separated by commas; all when not given.
     #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(CASES.iter().map(|case| case.name)))]
     only: Vec<String>,
@@ -81,6 +92,8 @@ enum What {
 const REQUEST_FACTOR: u64 = 12;
 /// Connections without valgrind, as in the figures.
 const MANY_CONNECTIONS: usize = 64;
+/// The aim of G19. It is reported, and never fails a run.
+const NATIVE_AIM: f64 = 1.25;
 /// Different conversations of the scale count, spread over keys and models.
 const SCALE_VARIANTS: usize = 256;
 const SCALE_REQUESTS: u64 = 2_000;
@@ -89,6 +102,11 @@ const SCALE_SIZES: [(usize, usize); 2] = [(10, 3), (100_000, 4_000)];
 
 /// Counts and prints.
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    if arguments.against.is_some() && arguments.count.contains(&What::Scale) {
+        bail!("--against compares the counts `user` and `calls`; count `scale` without it");
+    }
+    let baseline = arguments.against.as_deref().map(|file| file.canonicalize().with_context(|| format!("find {}", file.display())));
+    let baseline = baseline.transpose()?;
     let valgrind = find_program("valgrind").context("valgrind is not installed (Debian and Ubuntu: apt-get install valgrind)")?;
     let control = find_program("callgrind_control").context("callgrind_control, a part of valgrind, is missing")?;
     let binary = super::tidegate_binary(arguments.tidegate.as_deref(), super::shipped::plain)?;
@@ -112,8 +130,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let counter = Counter { tls: load::tls_client(&certificate.cert)?, control };
     let tidegate = if arguments.runtime == "shared" { Kind::TidegateShared } else { Kind::Tidegate };
     let kinds = if arguments.without_floor { vec![tidegate] } else { vec![tidegate, Kind::Floor] };
-    let cases: Vec<_> =
-        CASES.iter().filter(|case| arguments.only.is_empty() || arguments.only.iter().any(|name| name == case.name)).collect();
+    let chosen = CASES.iter().filter(|case| arguments.only.is_empty() || arguments.only.iter().any(|name| name == case.name));
+    let cases: Vec<_> = chosen.map(|case| case.with_requests(arguments.requests)).collect();
+    console::progress(format!("profiles and logs: {}", out.display()));
+    if let Some(baseline) = &baseline {
+        let comparison = against::Comparison { counter: &counter, kind: tidegate, baseline, cases: &cases, limit: arguments.limit };
+        return comparison.run(&arguments.count, ground, counted);
+    }
     for what in &arguments.count {
         match what {
             What::User => {
@@ -123,7 +146,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             What::Scale => counter.scale(&LaunchContext { valgrind: Some(counted), started: ground.started.clone(), ..ground })?,
         }
     }
-    console::progress(format!("profiles and logs: {}", out.display()));
     Ok(())
 }
 
@@ -135,12 +157,12 @@ struct Counter {
 
 impl Counter {
     /// Counts instructions of the program itself.
-    fn user(&self, ground: &LaunchContext<'_>, kinds: &[Kind], cases: &[&Case]) -> Result<()> {
+    fn user(&self, ground: &LaunchContext<'_>, kinds: &[Kind], cases: &[Case]) -> Result<()> {
         console::progress("starting under valgrind");
         let contenders = kinds.iter().map(|kind| ground.start(*kind)).collect::<Result<Vec<_>>>()?;
         console::result("thousand instructions of the program per request");
-        console::result(format!("{:<20}{:>12}{:>12}{:>8}", "case", "tidegate", "F", "ratio"));
-        let mut misses = Vec::new();
+        console::result(format!("{:<24}{:>12}{:>12}{:>8}", "case", "tidegate", "F", "ratio"));
+        let (mut misses, mut ours) = (Vec::new(), Vec::new());
         for case in cases {
             let mut figures = Vec::new();
             for one in &contenders {
@@ -148,20 +170,22 @@ impl Counter {
                 let profile = one.folder.join(format!("{}.callgrind", case.name));
                 let counts = self.instructions(one, &plan, case.requests, &profile)?;
                 figures.push(counts.instructions / 1e3);
-                misses.extend(counts.misses.map(|misses| format!("{:<20}{:<12}{misses}", case.name, one.name)));
+                misses.extend(counts.misses.map(|misses| format!("{:<24}{:<12}{misses}", case.name, one.name)));
             }
-            console::result(format!("{:<20}{}", case.name, beside(&figures)));
+            console::result(format!("{:<24}{}", case.name, beside(&figures)));
+            ours.extend(figures.first().map(|figure| (case.name, *figure)));
         }
+        native_ratios(Kind::Tidegate.name(), &ours).into_iter().for_each(console::result);
         misses.into_iter().for_each(console::result);
         Ok(())
     }
 
     /// Counts what the kernel is asked to do, by contenders that run without valgrind.
-    fn calls(&self, ground: &LaunchContext<'_>, kinds: &[Kind], cases: &[&Case]) -> Result<()> {
+    fn calls(&self, ground: &LaunchContext<'_>, kinds: &[Kind], cases: &[Case]) -> Result<()> {
         let contenders = kinds.iter().map(|kind| ground.start(*kind)).collect::<Result<Vec<_>>>()?;
         console::result("per request, tidegate | F");
         console::result(format!(
-            "{:<20}{:>20}{:>20}{:>26}  most frequent calls",
+            "{:<24}{:>20}{:>20}{:>26}  most frequent calls",
             "case", "system calls", "switches", "CPU µs program + kernel"
         ));
         for case in cases {
@@ -176,7 +200,7 @@ impl Counter {
             }
             let column = |show: &dyn Fn(&Calls) -> String| counted.iter().map(show).collect::<Vec<_>>().join(" | ");
             console::result(format!(
-                "{:<20}{:>20}{:>20}{:>26}  {}",
+                "{:<24}{:>20}{:>20}{:>26}  {}",
                 case.name,
                 column(&|calls| calls.total.map_or_else(|| "-".to_owned(), |total| format!("{total:.2}"))),
                 column(&|calls| format!("{:.2}", calls.switches)),
@@ -242,6 +266,16 @@ impl Counter {
     }
 }
 
+/// Target G19: the instructions of an agent's body in each native API over those of the same body as chat, for the cases that were counted.
+fn native_ratios(binary: &str, counts: &[(&str, f64)]) -> Option<String> {
+    let count = |name: &str| counts.iter().find(|(case, _)| *case == name).map(|(_, count)| *count);
+    let chat = count(CHAT_BODY)?;
+    let ratios: Vec<_> = NATIVE_BODIES.iter().filter_map(|name| Some((name, count(name)? / chat))).collect();
+    let reached = if ratios.iter().all(|(_, ratio)| *ratio <= NATIVE_AIM) { "reached" } else { "not reached" };
+    let shown: Vec<_> = ratios.iter().map(|(name, ratio)| format!("{name} {ratio:.2}")).collect();
+    (!shown.is_empty()).then(|| format!("G19, {binary}, ratio to {CHAT_BODY}: {} (aim of {NATIVE_AIM} {reached})", shown.join(", ")))
+}
+
 /// Tidegate's figure, F's, and their ratio, as far as they were measured.
 fn beside(figures: &[f64]) -> String {
     match figures {
@@ -275,6 +309,15 @@ mod tests {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
         assert_eq!(newest(folder.path()).unwrap().file_name().unwrap(), "callgrind.out.2");
+    }
+
+    #[test]
+    fn native_bodies_are_compared_with_chat() {
+        let counts = [("json", 70.0), ("body-chat", 200.0), ("body-messages", 220.0), ("body-gemini", 300.0)];
+        let line = native_ratios("new", &counts).unwrap();
+        assert_eq!(line, "G19, new, ratio to body-chat: body-messages 1.10, body-gemini 1.50 (aim of 1.25 not reached)");
+        assert!(native_ratios("new", &counts[..3]).unwrap().ends_with("(aim of 1.25 reached)"));
+        assert_eq!((native_ratios("new", &counts[..2]), native_ratios("new", &counts[2..])), (None, None));
     }
 
     #[test]

@@ -114,7 +114,7 @@ fn exercise(binary: &Path, out: &Path) -> Result<()> {
 fn cargo(flags: &OsString, folder: &str, variables: &[(&str, String)]) -> Result<PathBuf> {
     let target = super::target_folder().join(folder);
     let mut command = Command::new("cargo");
-    command.args(["build", "--profile", "dist", "--package", "tidegate", "--target-dir"]).arg(&target);
+    command.args(["build", "--locked", "--profile", "dist", "--package", "tidegate", "--target-dir"]).arg(&target);
     command.envs(variables.iter().map(|(name, value)| (name, value))).stdin(Stdio::null()).stdout(Stdio::inherit());
     command.env(SEEDS_OF_THE_SYSTEM, "1");
     let mut binary = target;

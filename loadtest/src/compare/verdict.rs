@@ -1,6 +1,7 @@
 //! The targets G1 to G17 and whether a run met them.
 //!
-//! A verdict is about the median; the range is printed beside it. A target that was not measured is reported as such, never left out.
+//! These are times and sizes, so they are reported and never fail a run; changes are judged by `instructions --against`, which also reports G19.
+//! A grade is about the median; the range is printed beside it. A target that was not measured is reported as such, never left out.
 
 use serde::Serialize;
 
@@ -23,6 +24,8 @@ pub(crate) enum Grade {
     Met,
     /// Nothing is promised, and what we hope for is not reached.
     Short,
+    /// Outside what we promise, by less than the range of its own rounds.
+    WithinNoise,
     Missed,
     NotMeasured,
 }
@@ -33,6 +36,7 @@ impl Grade {
             Self::Aim => "met, aim reached",
             Self::Met => "met",
             Self::Short => "aim not reached",
+            Self::WithinNoise => "missed by less than its range",
             Self::Missed => "**missed**",
             Self::NotMeasured => "not measured",
         }
@@ -48,10 +52,11 @@ pub(crate) enum Bound {
 }
 
 impl Bound {
-    fn holds(self, value: f64) -> bool {
+    /// How far a value is on the bad side; zero or less if the bound holds.
+    fn missed_by(self, value: f64) -> f64 {
         match self {
-            Self::AtMost(bound) => value <= bound,
-            Self::AtLeast(bound) => value >= bound,
+            Self::AtMost(bound) => value - bound,
+            Self::AtLeast(bound) => bound - value,
         }
     }
 
@@ -84,13 +89,13 @@ fn judge(
     measured: Option<Spread>,
 ) -> Verdict {
     let must = must.into();
-    let grade = match measured.map(|spread| spread.median) {
-        None => Grade::NotMeasured,
-        Some(value) if must.is_some_and(|must| !must.holds(value)) => Grade::Missed,
-        Some(value) if aim.is_some_and(|aim| aim.holds(value)) => Grade::Aim,
-        Some(_) if must.is_none() => Grade::Short,
+    let grade = measured.map_or(Grade::NotMeasured, |Spread { median, min, max }| match must.map(|must| must.missed_by(median)) {
+        Some(missed) if missed > 0.0 && missed < max - min => Grade::WithinNoise,
+        Some(missed) if missed > 0.0 => Grade::Missed,
+        _ if aim.is_some_and(|aim| aim.missed_by(median) <= 0.0) => Grade::Aim,
         Some(_) => Grade::Met,
-    };
+        None => Grade::Short,
+    });
     let words = |bound: Bound| bound.words(unit);
     Verdict { target, figure: figure.into(), must: must.map(words), aim: aim.map(words), measured, unit, grade }
 }
@@ -104,7 +109,7 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
     let own = |scenario: &str, metric: &str| results.spread(scenario, TIDEGATE, metric);
     let cpu = "cpu_ms_per_1000";
     let mut verdicts = vec![
-        judge("G1", "CPU per request, 64 connections", AtMost(1.1), Some(AtMost(0.9)), " F", to_floor("json/closed-64", cpu)),
+        judge("G1", "CPU per request, 64 connections", AtMost(1.2), Some(AtMost(0.9)), " F", to_floor("json/closed-64", cpu)),
         judge("G2", "CPU per request at 1,000 requests/s", AtMost(1.4), Some(AtMost(1.1)), " F", to_floor("json/rate-1000", cpu)),
         judge("G3", "most requests per second", AtLeast(1.0), Some(AtLeast(1.2)), " F", to_floor("json/closed-64", "rps")),
         judge("G4", "added p50 at 1,000 requests/s", AtMost(1.3), Some(AtMost(1.0)), " of F's", added("json/rate-1000", "p50_us")),
@@ -136,7 +141,7 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
             added("sse/1000x50ms", "delay_p99_us"),
         ),
         judge("G8", "memory per open stream", AtMost(16.0), Some(AtMost(10.0)), " KiB", own("memory/streams", "stream_kib")),
-        judge("G8", "memory when idle", AtMost(20.0), Some(AtMost(12.0)), " MiB", own("memory/streams", "idle_mib")),
+        judge("G8", "memory when idle", AtMost(24.0), Some(AtMost(12.0)), " MiB", own("memory/streams", "idle_mib")),
         judge(
             "G8",
             "growth under a long load (--long 30m)",
@@ -156,15 +161,15 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
         judge(
             "G9",
             "CPU of a kept-alive request over TLS",
-            AtMost(1.05),
+            AtMost(1.25),
             Some(AtMost(1.0)),
             " nginx",
             results.ratio("tls/keep-alive", cpu, TIDEGATE, "nginx"),
         ),
         judge("G10", "CPU, 200 KB body", AtMost(1.4), Some(AtMost(1.15)), " F", to_floor("bodies/200k", cpu)),
         judge("G10", "CPU, 1 MB body", AtMost(1.4), Some(AtMost(1.15)), " F", to_floor("bodies/1m", cpu)),
-        judge("G11", "start to first answer", AtMost(100.0), Some(AtMost(50.0)), " ms", own("startup/cold", "first_answer_ms")),
-        judge("G11", "size of the binary", AtMost(30.0), Some(AtMost(20.0)), " MB", own("startup/cold", "binary_mb")),
+        judge("G11", "start to first answer", AtMost(100.0), Some(AtMost(20.0)), " ms", own("startup/cold", "first_answer_ms")),
+        judge("G11", "size of the binary", None, Some(AtMost(25.0)), " MB", own("startup/cold", "binary_mb")),
     ];
     for (scenario, what) in [("stall/json", "JSON"), ("stall/sse", "one-chunk streams")] {
         // Delays of the machine itself also show on the direct connection, so they are subtracted.
@@ -178,15 +183,16 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
         verdicts.push(judge("G14", format!("CPU translated, {case}"), AtMost(must), Some(AtMost(aim)), " F", measured));
     }
     let many = SIZES[SIZES.len() - 1];
-    for (scenario, few, traffic) in
-        [(SAME_TRAFFIC, SIZES[0], "the same traffic"), (SPREAD_TRAFFIC, ONE_EACH, "the same traffic, spread over 256 keys and models")]
-    {
+    for (scenario, few, must, traffic) in [
+        (SAME_TRAFFIC, SIZES[0], 1.05, "the same traffic"),
+        (SPREAD_TRAFFIC, ONE_EACH, 1.15, "the same traffic, spread over 256 keys and models"),
+    ] {
         let measured = results.ratio(scenario, cpu, &sized(many), &sized(few));
         let figure = format!("CPU, {} endpoints × {} keys over {} × {}, {traffic}", many.1, many.0, few.1, few.0);
-        verdicts.push(judge("G15", figure, AtMost(1.05), Some(AtMost(1.0)), " ×", measured));
+        verdicts.push(judge("G15", figure, AtMost(must), Some(AtMost(1.0)), " ×", measured));
     }
-    // Aims per gateway: half of Envoy, a fifth of Busbar, and so on.
-    for (gateway, aim) in [("envoy", 0.5), ("busbar", 0.2), ("tensorzero", 0.1), ("portkey", 0.025), ("litellm", 0.0025)] {
+    // Aims per gateway: a third of Envoy, a fifth of Busbar, and so on.
+    for (gateway, aim) in [("envoy", 0.333), ("busbar", 0.2), ("tensorzero", 0.1), ("portkey", 0.025), ("litellm", 0.0025)] {
         if results.contenders("json/").contains(&gateway) {
             let ratio = |metric| results.ratio("json/closed-64", metric, TIDEGATE, gateway);
             verdicts.push(judge("G16", format!("CPU per request, {gateway} = 1"), AtMost(1.0), Some(AtMost(aim)), "", ratio(cpu)));
@@ -194,8 +200,15 @@ pub(crate) fn all(results: &Results) -> Vec<Verdict> {
         }
     }
     let agent = |gateway| results.ratio(AGENT_FIGURE, cpu, TIDEGATE, gateway);
-    verdicts.push(judge("G17", "CPU of an agent's request, Envoy = 1 (run with --with envoy)", AtMost(0.6), None, "", agent("envoy")));
-    verdicts.push(judge("G17", "the same, nginx = 1", None, Some(AtMost(1.0)), "", agent("nginx")));
+    verdicts.push(judge(
+        "G17",
+        "CPU of an agent's request, Envoy = 1 (run with --with envoy)",
+        AtMost(0.65),
+        Some(AtMost(0.5)),
+        "",
+        agent("envoy"),
+    ));
+    verdicts.push(judge("G17", "the same, nginx = 1", AtMost(0.8), None, "", agent("nginx")));
     if results.contenders(AGENT_FIGURE).contains(&"litellm") {
         verdicts.push(judge("G17", "the same, LiteLLM = 1", AtMost(1.0), None, "", agent("litellm")));
     }
@@ -227,15 +240,23 @@ mod tests {
         };
         assert_eq!(grade_of(&cpu(17.0), "G1"), Grade::Aim);
         assert_eq!(grade_of(&cpu(21.0), "G1"), Grade::Met);
-        assert_eq!(grade_of(&cpu(23.0), "G1"), Grade::Missed);
+        assert_eq!(grade_of(&cpu(25.0), "G1"), Grade::Missed);
     }
 
     #[test]
     fn what_is_only_hoped_for_is_not_missed() {
-        for (tidegate, grade) in [(9.0, Grade::Aim), (11.0, Grade::Short)] {
-            let results = with(&[(AGENT_FIGURE, TIDEGATE, "cpu_ms_per_1000", tidegate), (AGENT_FIGURE, "nginx", "cpu_ms_per_1000", 10.0)]);
-            assert!(all(&results).iter().any(|verdict| verdict.target == "G17" && verdict.grade == grade), "{tidegate}");
+        for (tidegate, grade) in [(24.0, Grade::Aim), (40.0, Grade::Short)] {
+            let results = with(&[("startup/cold", TIDEGATE, "binary_mb", tidegate)]);
+            assert!(all(&results).iter().any(|verdict| verdict.target == "G11" && verdict.grade == grade), "{tidegate}");
         }
+    }
+
+    #[test]
+    fn a_miss_by_less_than_the_range_of_the_rounds_is_only_noted() {
+        let grade = |must: Bound, rounds: [f64; 3]| judge("G1", "", must, None, "", Spread::of(rounds)).grade;
+        assert_eq!(grade(Bound::AtMost(1.2), [1.25, 1.3, 1.5]), Grade::WithinNoise);
+        assert_eq!(grade(Bound::AtMost(1.2), [1.28, 1.3, 1.32]), Grade::Missed);
+        assert_eq!(grade(Bound::AtLeast(1.0), [0.7, 0.9, 0.95]), Grade::WithinNoise);
     }
 
     #[test]

@@ -65,6 +65,21 @@ impl Calls {
     }
 }
 
+/// System calls per request that do work, which is all but those in [`WAITS`]. Fails if strace cannot count.
+pub(super) fn working(pid: u32, trace: &Path, requests: u64, send: impl FnOnce(u64) -> Result<()>) -> Result<f64> {
+    let strace = Strace::attach(pid, trace)?;
+    send(requests)?;
+    Ok(without_waits(&strace.detach()?) as f64 / requests as f64)
+}
+
+fn without_waits(calls: &BTreeMap<String, u64>) -> u64 {
+    calls.iter().filter(|(name, _)| !WAITS.contains(&name.as_str())).map(|(_, count)| count).sum()
+}
+
+/// Calls by which a thread waits or wakes another. How many there are depends on the scheduler more than on the program.
+const WAITS: [&str; 8] =
+    ["epoll_wait", "epoll_pwait", "epoll_pwait2", "futex", "sched_yield", "nanosleep", "clock_nanosleep", "restart_syscall"];
+
 /// Times that threads of the process left their core, voluntarily or not.
 fn switches(pid: u32) -> u64 {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
@@ -159,6 +174,12 @@ mod tests {
                     ------ ----------- ----------- --------- --------- ----------------\n\
                     100.00    0.006000           1      6000      1000 total\n";
         assert_eq!(parse_summary(text), BTreeMap::from([("writev".to_owned(), 4000), ("recvfrom".to_owned(), 2000)]));
+    }
+
+    #[test]
+    fn waiting_is_not_counted_as_work() {
+        let calls = [("writev", 20), ("epoll_wait", 7), ("futex", 3), ("getrandom", 1)].map(|(name, count)| (name.to_owned(), count));
+        assert_eq!(without_waits(&calls.into()), 21);
     }
 
     #[test]
