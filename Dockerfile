@@ -3,13 +3,19 @@
 #   docker build --build-arg COMMIT="$(git describe --always --dirty --abbrev=12)" --tag tidegate .
 #   docker run --rm --publish 8080:8080 tidegate dev --http 0.0.0.0:8080
 #
+# The binary is profile-guided (PGO): it is the one that docs/performance.md measures. `--build-arg PROFILE=dist` builds it without PGO, in
+# about half the time; that binary needs more CPU per request.
+#
 # `bash .ci/image` makes the last stage from a binary that exists, and proves that it runs.
 
 FROM docker.io/library/rust:1.95-bookworm AS build
+ARG PROFILE=pgo
+# llvm-profdata, which merges the profile, must match the compiler.
+RUN if [ "$PROFILE" = pgo ]; then rustup component add llvm-tools; fi
 ARG COMMIT
 WORKDIR /tidegate
 COPY . .
-RUN TIDEGATE_COMMIT=$COMMIT bash .ci/image build dist && bash .ci/image context target/dist/tidegate /image
+RUN TIDEGATE_COMMIT=$COMMIT bash .ci/image build "$PROFILE" && bash .ci/image context "target/$PROFILE/tidegate" /image
 
 FROM scratch
 COPY --from=build /image/root /

@@ -25,9 +25,8 @@ jobs:
           rustup default "$version"
       - name: The binary that docs/performance.md measures, with the C library in it
         run: |
-          cargo build --release --locked -p tidegate-loadtest
-          binary=$(RUSTC_WRAPPER=$PWD/.ci/static-rustc target/release/tidegate-loadtest build)
-          install -D "$binary" "release/tidegate-${{ matrix.architecture }}"
+          bash .ci/image build pgo
+          install -D target/pgo/tidegate "release/tidegate-${{ matrix.architecture }}"
       - name: It runs as the image does
         run: bash .ci/image check "release/tidegate-${{ matrix.architecture }}"
       - uses: actions/upload-artifact@v4
