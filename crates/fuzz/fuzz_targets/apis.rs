@@ -7,7 +7,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use tidegate_wire::{Api, ChatCall, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
+use tidegate_wire::{Api, Call, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, encode};
 
 /// A provider of each dialect, with a model that takes nearly all, and one that takes little.
 const UPSTREAMS: [(Dialect, &str, &str); 7] = [
@@ -37,7 +37,7 @@ fuzz_target!(|body: &[u8]| {
     }
 });
 
-fn ask(call: &ChatCall, body: &[u8], dialect: Dialect, provider: &str, model: &str) {
+fn ask(call: &Call, body: &[u8], dialect: Dialect, provider: &str, model: &str) {
     let provider = ProviderCatalog::shipped().get(provider).expect("a shipped provider");
     let target = Target {
         dialect,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use tidegate_wire::{ChatCall, Dialect, ReadLimits, Target, encode, providers};
+use tidegate_wire::{Call, ChatCall, Dialect, ReadLimits, Target, encode, providers};
 
 fuzz_target!(|body: &[u8]| {
     let Ok(call) = ChatCall::read(Bytes::copy_from_slice(body), &ReadLimits::default()) else {
@@ -15,6 +15,7 @@ fuzz_target!(|body: &[u8]| {
     };
     serde_json::from_slice::<IgnoredAny>(body).expect("a body that is accepted is JSON for everybody");
     read_everything(&call);
+    let call = Call::Chat(call);
     for dialect in Dialect::ALL {
         for provider in providers().iter().filter(|provider| provider.dialect == dialect) {
             for supported in [true, false] {

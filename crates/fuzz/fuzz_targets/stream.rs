@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use serde::de::IgnoredAny;
-use tidegate_wire::{Api, ChatCall, Closing, Cost, Dialect, Facts, FailureKind, ReadLimits, Stamp, StreamReader, ToolVerdict};
+use tidegate_wire::{Api, Call, Closing, Cost, Dialect, Facts, FailureKind, ReadLimits, Stamp, StreamReader, ToolVerdict};
 
 fuzz_target!(|input: (u8, u16, &[u8])| {
     let (dialect, split, body) = input;
@@ -22,7 +22,7 @@ fuzz_target!(|input: (u8, u16, &[u8])| {
 });
 
 /// A caller of each API. The Responses API knows `f` as a tool that takes a text.
-static CALLS: LazyLock<[ChatCall; 3]> = LazyLock::new(|| {
+static CALLS: LazyLock<[Call; 3]> = LazyLock::new(|| {
     [
         (Api::Chat, r#"{"messages":[{"role":"user","content":"x"}],"stream":true}"#),
         (Api::Responses, r#"{"input":"x","stream":true,"tools":[{"type":"custom","name":"f"}]}"#),
@@ -53,7 +53,7 @@ struct Relayed {
 
 const TOOLS: &str = r#"[{"type":"function","function":{"name":"f","parameters":{"type":"object","required":["a"]}}}]"#;
 
-fn relay<'a>(call: &ChatCall, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Relayed {
+fn relay<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Relayed {
     let stamp = Stamp { generation_id: "gen-1".into(), model: "author/model".into(), provider: "Fuzz".into(), created: 1 };
     let mut reader = StreamReader::answering(call, dialect, stamp);
     reader.gather_calls();

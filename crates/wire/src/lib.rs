@@ -17,7 +17,7 @@ mod translate;
 
 pub use model::{
     api::{Api, Framing, InPath, Task},
-    call::{ChatCall, Inputs, ReadLimits, ResponseFormat},
+    call::{ChatCall, Inputs, ReadLimits, RequestFacts, ResponseFormat},
     change::Change,
     completion::Completion,
     dialect::Dialect,
@@ -28,14 +28,18 @@ pub use model::{
     learned_quirks::{Lesson, Lessons, refused_field},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},
     quirks::{
-        Asked, BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,
-        NamePattern, Quirks, ReasoningStyle, ResultMedia, ThinkingOff, ThinkingStyle, ThoughtsMember, TokenRange,
+        BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName, NamePattern,
+        Quirks, ReasoningStyle, RequiredFeatures, ResultMedia, ThinkingOff, ThinkingStyle, ThoughtsMember, TokenRange,
     },
     rate_limit::{RateLimitScheme, RateLimits, rate_limits},
     reasoning::Effort,
     target::{AnswerForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict},
+    visit::{ReplaceError, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use prefetch::prefetch;
-pub use protocols::openai_chat::client::write_echo;
-pub use translate::{Progress, StreamReader, encode, read_completion};
+pub use protocols::{
+    openai_chat::client::write_echo,
+    retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
+};
+pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, encode, read_completion};

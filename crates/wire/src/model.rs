@@ -34,3 +34,4 @@ pub(crate) mod target;
 pub(crate) mod time;
 pub(crate) mod tools;
 pub(crate) mod usage;
+pub(crate) mod visit;

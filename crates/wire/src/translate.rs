@@ -4,12 +4,15 @@
 //! methods of model types that need such a match are defined here too.
 
 mod api;
+mod call;
 mod dialect;
 mod stream;
 mod stream_writer;
 mod tool_calls;
+mod visit;
 
 pub use self::{
+    call::{Call, NativeCall, OfferedTools},
     dialect::{encode, read_completion},
     stream::{Progress, StreamReader},
 };

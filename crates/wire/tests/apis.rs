@@ -18,8 +18,8 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidegate_wire::{
-    AnswerForm, Api, ChatCall, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, Stamp,
-    StreamReader, Target, encode, read_completion,
+    AnswerForm, Api, Call, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader,
+    Target, encode, read_completion,
 };
 
 /// APIs with forms of their own.
@@ -29,12 +29,12 @@ fn testdata(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder)
 }
 
-fn read(api: Api, request: &Value) -> ChatCall {
+fn read(api: Api, request: &Value) -> Call {
     api.read(request.to_string().into(), &ReadLimits::default()).unwrap_or_else(|error| panic!("{error}: {request}"))
 }
 
 /// A request of an API that streams.
-fn ask(api: Api) -> ChatCall {
+fn ask(api: Api) -> Call {
     // Recorded streams call `tide` and `f`.
     let tools = json!([
         { "type": "namespace", "name": "n", "tools": [{ "type": "function", "name": "f" }] },
@@ -49,7 +49,7 @@ fn ask(api: Api) -> ChatCall {
 }
 
 /// A request to Google's API, whose path says the rest, by a caller who wants to read thoughts.
-fn ask_google(framing: Framing) -> ChatCall {
+fn ask_google(framing: Framing) -> Call {
     let request =
         json!({ "contents": [{ "parts": [{ "text": "x" }] }], "generationConfig": { "thinkingConfig": { "includeThoughts": true } } });
     let path = InPath { model: "m".to_owned(), stream: true, framing };
@@ -206,13 +206,13 @@ fn relay<'a>(api: Api, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>)
     relay_to(&ask(api), dialect, chunks)
 }
 
-fn relay_to<'a>(call: &ChatCall, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Vec<Value> {
+fn relay_to<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Vec<Value> {
     let text = written(call, dialect, chunks);
     if call.api() == Api::Gemini { pieces(&text) } else { events(&text) }
 }
 
 /// The bytes that answer `call`.
-fn written<'a>(call: &ChatCall, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> String {
+fn written<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> String {
     let mut reader = StreamReader::answering(call, dialect, stamp());
     let mut out = BytesMut::new();
     let mut failed = false;

@@ -13,7 +13,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, ChatCall, Closing, Cost, Dialect, ErrorBody, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, Call, Closing, Cost, Dialect, ErrorBody, ReadLimits, Stamp, StreamReader, read_completion};
 
 fn files(folder: &str, end: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder);
@@ -31,7 +31,7 @@ const DIALECTS: [(Dialect, &str); 4] = [
     (Dialect::OpenaiResponses, "openai_responses"),
 ];
 
-fn ask(members: &Value) -> ChatCall {
+fn ask(members: &Value) -> Call {
     let mut request = json!({ "model": "m", "prompt": "Say \"hi\"", "stream": true });
     request.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
     Api::Completions.read(request.to_string().into(), &ReadLimits::default()).unwrap()
@@ -88,7 +88,7 @@ fn what_has_no_counterpart_is_refused_by_name() {
 }
 
 /// The chunks that a caller gets of a stream.
-fn relay(call: &ChatCall, dialect: Dialect, stream: &[u8]) -> Vec<Value> {
+fn relay(call: &Call, dialect: Dialect, stream: &[u8]) -> Vec<Value> {
     let mut reader = StreamReader::answering(call, dialect, stamp());
     let mut out = BytesMut::new();
     if reader.push(Bytes::copy_from_slice(stream), &mut out).is_err() || reader.end_into(&mut out).is_err() {

@@ -17,7 +17,7 @@ use bytes::{Bytes, BytesMut};
 use serde_json::Value;
 use tidegate_json::sse::MAX_EVENT;
 use tidegate_wire::{
-    ChatCall, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
+    Api, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader, Target, encode,
     read_completion,
 };
 
@@ -26,7 +26,7 @@ fn requests_are_sent_as_expected() {
     for path in cases("request.json") {
         let case: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         let body = Bytes::from(case["body"].to_string());
-        let call = ChatCall::read(body, &ReadLimits::default()).unwrap();
+        let call = Api::Chat.read(body, &ReadLimits::default()).unwrap();
         let unsupported: Vec<&str> = case["unsupported"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         let provider = ProviderCatalog::shipped().get(case["provider"].as_str().unwrap()).unwrap();
         let model = case["model"].as_str().unwrap();

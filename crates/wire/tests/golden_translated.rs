@@ -28,8 +28,8 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidegate_wire::{
-    ChatCall, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, RequestError, Stamp,
-    StreamReader, Target, encode, read_completion,
+    Api, Closing, Cost, Dialect, Facts, Failure, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, RequestError, Stamp, StreamReader,
+    Target, encode, read_completion,
 };
 
 #[test]
@@ -156,7 +156,7 @@ impl Case {
 }
 
 fn encode_for(dialect: Dialect, request: Bytes, target: &Value) -> Result<Value, RequestError> {
-    let call = ChatCall::read(request, &ReadLimits::default())?;
+    let call = Api::Chat.read(request, &ReadLimits::default())?;
     let model = match dialect {
         Dialect::AnthropicMessages => "claude-sonnet-4-5",
         Dialect::Gemini => "gemini-2.5-flash",

@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{ChatCall, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, Call, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
 
 const THOUGHT: &str = "a secret thought";
 const SIGNATURE: &str = "c2lnbmF0dXJl";
@@ -74,9 +74,9 @@ fn stamp() -> Stamp {
 
 const EXCLUDE: &str = r#", "reasoning": {"effort": "low", "exclude": true}"#;
 
-fn call(members: &str) -> ChatCall {
+fn call(members: &str) -> Call {
     let call = format!(r#"{{"model": "author/model", "messages": [{{"role": "user", "content": "x"}}]{members}}}"#);
-    ChatCall::read(Bytes::from(call), &ReadLimits::default()).unwrap()
+    Api::Chat.read(Bytes::from(call), &ReadLimits::default()).unwrap()
 }
 
 fn whole(dialect: Dialect, body: &Value, members: &str) -> String {

@@ -5,7 +5,7 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use tidegate_wire::{ChatCall, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
+use tidegate_wire::{Api, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
 
 fn stamp() -> Stamp {
     Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "P \"q\"".into(), created: 7 }
@@ -161,7 +161,7 @@ proptest! {
     #[test]
     fn hidden_thoughts_are_nowhere(thoughts in prop::collection::vec("[a-z]{12}", 1..5), details: bool) {
         let call = br#"{"messages":[{"role":"user","content":"x"}],"reasoning":{"exclude":true}}"#;
-        let call = ChatCall::read(Bytes::from_static(call), &ReadLimits::default()).unwrap();
+        let call = Api::Chat.read(Bytes::from_static(call), &ReadLimits::default()).unwrap();
         let mut reader = StreamReader::answering(&call, Dialect::OpenaiChat, stamp());
         let mut out = BytesMut::new();
         for thought in &thoughts {

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 use tidegate_wire::{
-    Api, ChatCall, Closing, Cost, Failure, ModelName, ProviderCatalog, ReadLimits, RequestError, Stamp, Target, UpstreamRequest, encode,
+    Api, Call, Closing, Cost, Failure, ModelName, ProviderCatalog, ReadLimits, RequestError, Stamp, Target, UpstreamRequest, encode,
     read_completion,
 };
 
@@ -35,11 +35,11 @@ const RERANK_MODELS: [(&str, &str); 3] = [
     ("google-ai-studio", "gemini-embedding-001"),
 ];
 
-fn read(api: Api, request: &Value) -> Result<ChatCall, RequestError> {
+fn read(api: Api, request: &Value) -> Result<Call, RequestError> {
     api.read(request.to_string().into(), &ReadLimits::default())
 }
 
-fn sent(call: &ChatCall, (provider, model): (&str, &str)) -> Result<UpstreamRequest, RequestError> {
+fn sent(call: &Call, (provider, model): (&str, &str)) -> Result<UpstreamRequest, RequestError> {
     let provider = ProviderCatalog::shipped().get(provider).unwrap();
     let target = Target {
         dialect: provider.dialect,

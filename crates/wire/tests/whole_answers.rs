@@ -4,11 +4,11 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{ChatCall, Dialect, ReadLimits, Stamp, StreamReader};
+use tidegate_wire::{Api, Dialect, ReadLimits, Stamp, StreamReader};
 
 fn is_whole(members: &str, choice: &Value) -> bool {
     let request = format!(r#"{{"model":"m","messages":[{{"role":"user","content":"x"}}],"stream":true{members}}}"#);
-    let call = ChatCall::read(Bytes::from(request), &ReadLimits::default()).unwrap();
+    let call = Api::Chat.read(Bytes::from(request), &ReadLimits::default()).unwrap();
     let stamp = Stamp { generation_id: "gen-1".into(), model: "m".into(), provider: "P".into(), created: 1 };
     let mut reader = StreamReader::answering(&call, Dialect::OpenaiChat, stamp);
     reader.push(format!("data: {}\n\n", json!({"id": "up", "choices": [choice]})).into(), &mut BytesMut::new()).unwrap();

@@ -17,7 +17,7 @@ use tidegate_routing::{
     BlockReason, CredentialIndex, CredentialSpec, Endpoint, EndpointId, EndpointIndex, EndpointSpec, Health, ModelIndex, ModelSpec,
     ParameterSet, Price, ProviderSpec, Snapshot, SnapshotSpec, Timestamp,
 };
-use tidegate_wire::{AuthScheme, ChatCall, Dialect, Failure, ModelName, ProviderInfo, Quirks, Task};
+use tidegate_wire::{AuthScheme, Call, Dialect, Failure, ModelName, ProviderInfo, Quirks, Task};
 
 use crate::active_config::auth::{Account, Owners};
 use crate::active_config::ceiling::Ceiling;
@@ -79,7 +79,7 @@ pub(crate) struct Provider {
 
 impl Target {
     /// The API that serves `call` here.
-    pub(crate) fn dialect_for(&self, call: &ChatCall) -> Dialect {
+    pub(crate) fn dialect_for(&self, call: &Call) -> Dialect {
         self.quirks.dialect_for(self.provider.info.dialect, call)
     }
 }

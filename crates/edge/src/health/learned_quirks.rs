@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_proto::v1::FieldRefusal;
-use tidegate_wire::{ChatCall, Corrections, Failure, Lessons, Quirks, refused_field};
+use tidegate_wire::{Call, Corrections, Failure, Lessons, Quirks, refused_field};
 
 use crate::active_config::state::{RoutingState, Target};
 
@@ -30,7 +30,7 @@ struct Known {
 
 impl LearnedQuirks {
     /// Learns from an attempt that failed at `target` for a caller with this `key`; `now` is in Unix seconds.
-    pub(crate) fn learn_from(&self, target: &Target, call: &ChatCall, key: u64, failure: &Failure, now: u64) {
+    pub(crate) fn learn_from(&self, target: &Target, call: &Call, key: u64, failure: &Failure, now: u64) {
         let Some(field) = refused_field(call, failure) else { return };
         let mut endpoints = self.endpoints.lock();
         let known = endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), lessons: Lessons::default() });
@@ -65,7 +65,7 @@ impl LearnedQuirks {
     }
 
     /// The field of `call` because of which `target` must not get it.
-    pub(crate) fn keeps_away(&self, target: &Target, call: &ChatCall, now: u64) -> Option<&'static str> {
+    pub(crate) fn keeps_away(&self, target: &Target, call: &Call, now: u64) -> Option<&'static str> {
         let endpoints = self.endpoints.lock();
         let mut away = endpoints.get(&target.id)?.lessons.holding(now).filter(|lesson| !lesson.left_out);
         away.find(|lesson| call.field(lesson.field).is_some()).map(|lesson| lesson.field)

@@ -10,16 +10,16 @@ use bytes::Bytes;
 use tidegate_routing::{EndpointIndex, Timestamp};
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::clock::Clock;
-use tidegate_wire::{ChatCall, Facts, FinishReason, ToolCalls, ToolVerdict};
+use tidegate_wire::{Call, Facts, FinishReason, OfferedTools, ToolCalls, ToolVerdict};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 
 /// Whether the calls of an answer to this request, which has tools, are to be judged. To be asked once per answer.
-pub(crate) fn is_sampled(call: &ChatCall, target: &Target, now: Timestamp) -> bool {
+pub(crate) fn is_sampled(call: &Call, target: &Target, now: Timestamp) -> bool {
     target.tool_sample.takes(now)
-        && call.tools().is_some_and(|tools| tools.len() <= MOST_TOOLS)
+        && call.tools_bytes() <= MOST_TOOLS
         // Several choices have several sets of calls under the same numbers.
         && matches!(call.field("n"), None | Some("1"))
 }
@@ -28,7 +28,7 @@ pub(crate) fn is_sampled(call: &ChatCall, target: &Target, now: Timestamp) -> bo
 pub(crate) struct Sampled {
     pub(crate) endpoint: EndpointIndex,
     /// The request's `tools`.
-    pub(crate) tools: Box<str>,
+    pub(crate) tools: OfferedTools,
     /// See [`tidegate_routing::Plan::is_comparable`].
     pub(crate) is_comparable: bool,
 }
@@ -83,9 +83,10 @@ pub(crate) async fn judge_all(mut cases: Receiver<Case>, clock: Clock, stop: Shu
 
 fn judge(case: &Case, now: Timestamp) {
     let Case { context, sampled, made } = case;
+    let Some(tools) = sampled.tools.as_chat() else { return };
     let verdict = match made {
-        ResponseToolCalls::Within(answer) => ToolVerdict::of(&sampled.tools, &ToolCalls::of_answer(context.arrived.api, answer)),
-        ResponseToolCalls::Gathered(calls) => ToolVerdict::of(&sampled.tools, calls),
+        ResponseToolCalls::Within(answer) => ToolVerdict::of(&tools, &ToolCalls::of_answer(context.arrived.api, answer)),
+        ResponseToolCalls::Gathered(calls) => ToolVerdict::of(&tools, calls),
     };
     let Some(verdict) = verdict else { return };
     context.state.target(sampled.endpoint).metrics.tool_calls(verdict);
@@ -95,7 +96,7 @@ fn judge(case: &Case, now: Timestamp) {
 }
 
 /// Bytes of `tools`. Agents with dozens of tools send 20 to 60 KB.
-const MOST_TOOLS: usize = 128 * 1024;
+const MOST_TOOLS: u64 = 128 * 1024;
 /// Bytes of a whole answer.
 const MOST_ANSWER: usize = 256 * 1024;
 /// A few milliseconds of judging.

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use tidegate_http::{Fields, ResponseHead};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Endpoint, ParameterSet, RateHint, Timestamp};
 use tidegate_wire::{
-    AnswerForm, ChatCall, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, Stamp, StreamReader, UpstreamRequest,
+    AnswerForm, Call, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, Stamp, StreamReader, UpstreamRequest,
     classify, encode, prefetch, rate_limits, read_completion,
 };
 use tokio::time::Instant;
@@ -36,7 +36,7 @@ use crate::worker::Worker;
 
 /// What a request brings to every attempt.
 pub(crate) struct AttemptInput {
-    pub(crate) call: ChatCall,
+    pub(crate) call: Call,
     /// The caller's end user, hashed with the account.
     pub(crate) user: Option<String>,
     /// The caller's `anthropic-beta` flags.

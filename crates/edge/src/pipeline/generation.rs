@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_routing::{Decision, Plan, Timestamp};
-use tidegate_wire::{ChatCall, Facts, Stamp, prefetch};
+use tidegate_wire::{Call, Facts, Stamp, prefetch};
 
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
@@ -177,10 +177,10 @@ impl Generation {
     }
 
     /// Keeps what the tool calls of the answer in progress will be judged by; must be called while the request is still kept.
-    pub(crate) fn sample(&mut self, call: &ChatCall) {
+    pub(crate) fn sample(&mut self, call: &Call) {
         let (Some(current), Some(plan), Some(tools)) = (&self.current, &self.plan, call.tools()) else { return };
         let (endpoint, is_comparable) = (current.plan.endpoint, plan.is_comparable());
-        self.sampled = Some(Box::new(Sampled { endpoint, tools: tools.into(), is_comparable }));
+        self.sampled = Some(Box::new(Sampled { endpoint, tools, is_comparable }));
     }
 
     /// The answer is whole: its tool calls can be judged, if that was wanted.

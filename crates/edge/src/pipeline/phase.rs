@@ -16,7 +16,7 @@ use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Plan, Preferences, SortBy, Timestamp};
-use tidegate_wire::ChatCall;
+use tidegate_wire::Call;
 
 use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
@@ -46,7 +46,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) head: Box<Head>,
     pub(super) hints: Hints,
     /// The parsed body, with its preset merged in. Providers receive what this holds when the attempts start.
-    pub(super) call: ChatCall,
+    pub(super) call: Call,
     /// The model as the caller wrote it; kept only for router metadata.
     pub(super) requested: Option<Box<str>>,
     pub(super) preset: Option<Arc<str>>,

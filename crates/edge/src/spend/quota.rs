@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Refusal, Reservation, ReserveRequest, Usage};
 use tidegate_routing::ModelIndex;
-use tidegate_wire::ChatCall;
+use tidegate_wire::Call;
 use ulid::Ulid;
 
 use crate::active_config::auth::{Account, Caller};
@@ -45,7 +45,7 @@ pub(crate) struct Demand<'a> {
     pub(crate) state: &'a RoutingState,
     pub(crate) caller: &'a Arc<Caller>,
     pub(crate) account: &'a Account,
-    pub(crate) call: &'a ChatCall,
+    pub(crate) call: &'a Call,
     /// Accepted models, the first one asked for first.
     pub(crate) models: &'a [ModelIndex],
     pub(crate) prompt_tokens: u32,

@@ -2,7 +2,7 @@
 //!
 //! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the caller's bytes and keeps text as JSON literals
 //! ([`JsonStr`]) and schemas as raw values, so that property order and escape sequences are kept and nothing is copied twice. The form has types
-//! and is no tree of values: members without a field are skipped. Ranges are not checked here, because [`ChatCall::read`] did that.
+//! and is no tree of values: members without a field are skipped. Ranges are not checked here, because [`crate::ChatCall::read`] did that.
 
 mod message;
 mod output;
@@ -21,7 +21,7 @@ pub(crate) use parameters::Parameters;
 pub(crate) use tools::{CustomTool, Tool, ToolChoice};
 
 use crate::model::{
-    call::ChatCall,
+    call::RequestFacts,
     error::{ErrorType, RequestError},
     reasoning::{Effort, Thinking},
 };
@@ -133,10 +133,10 @@ pub(crate) struct ImageConfig<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Parses what `call` has checked, one level deeper.
-    pub(crate) fn parse(call: &'a ChatCall) -> Result<Request<'a>, RequestError> {
+    /// Parses a chat request, or only the settings of a request that was not translated.
+    pub(crate) fn parse(call: &'a RequestFacts) -> Result<Request<'a>, RequestError> {
         let mut request: Request<'a> = call.outlined().checked().read().map_err(|error| {
-            let lines = call.body()[..error.at].split(|byte| *byte == b'\n');
+            let lines = call.outlined()[..error.at].split(|byte| *byte == b'\n');
             let (line, column) = lines.fold((0, 0), |(count, _), line| (count + 1, line.len()));
             RequestError::of(
                 ErrorType::InvalidRequest,
@@ -239,7 +239,7 @@ fn parse_effort(param: &str, name: &str) -> Result<Thinking, RequestError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::call::ReadLimits;
+    use crate::model::call::{ChatCall, ReadLimits};
 
     fn call(members: &str) -> ChatCall {
         let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}]{members}}}"#);

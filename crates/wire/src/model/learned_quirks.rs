@@ -5,7 +5,7 @@
 //! [`Lessons`] for each endpoint that has refused anything, and passes the time in.
 
 use crate::model::{
-    call::ChatCall,
+    call::RequestFacts,
     failure::{Failure, FailureKind},
     field::Field,
 };
@@ -106,7 +106,7 @@ impl Lessons {
 }
 
 /// The field of `call` that a refusal names, if it names exactly one. The field's value was already checked when the call was read.
-pub fn refused_field(call: &ChatCall, failure: &Failure) -> Option<&'static str> {
+pub fn refused_field(call: &RequestFacts, failure: &Failure) -> Option<&'static str> {
     let is_refusal = matches!(failure.kind, FailureKind::InvalidRequest | FailureKind::Unprocessable);
     if !is_refusal || !matches!(failure.status, Some(400 | 422)) {
         return None;
@@ -161,7 +161,10 @@ const BEHIND_A_NAME: [&str; 2] = [" is not supported", ": Extra inputs are not p
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{call::ReadLimits, failure::classify};
+    use crate::model::{
+        call::{ChatCall, ReadLimits},
+        failure::classify,
+    };
 
     #[test]
     fn it_takes_several_keys_within_an_hour_and_holds_for_a_day() {

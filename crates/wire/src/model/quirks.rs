@@ -14,7 +14,7 @@ pub(crate) use table::{CUSTOM, shipped};
 
 use crate::model::{
     api::Api,
-    call::ChatCall,
+    call::RequestFacts,
     dialect::Dialect,
     reasoning::{Effort, Thinking},
 };
@@ -332,7 +332,7 @@ pub struct TokenRange {
 
 /// The parts of a request that some models refuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Asked {
+pub struct RequiredFeatures {
     thinking: Thinking,
     tools: bool,
     custom_tools: bool,
@@ -343,15 +343,15 @@ pub struct Asked {
     only: Option<Dialect>,
 }
 
-impl Asked {
+impl RequiredFeatures {
     /// Reads these parts of `call`; `None` if every model accepts the request as it is.
-    pub fn of(call: &ChatCall) -> Option<Self> {
-        let prefill = call.messages().ends_with_assistant;
+    pub fn of(call: &RequestFacts) -> Option<Self> {
+        let prefill = call.prompt().ends_with_assistant;
         let only = if call.loses_elsewhere() { call.api().dialect() } else { None };
-        let custom_tools = !call.custom_tools().is_empty();
-        let asked =
+        let custom_tools = call.has_custom_tools();
+        let required =
             Self { thinking: call.thinking(), tools: call.has_tools(), custom_tools, forced_tool: call.forces_tool(), prefill, only };
-        (asked.thinking != Thinking::Unset || asked.tools || prefill || only.is_some()).then_some(asked)
+        (required.thinking != Thinking::Unset || required.tools || prefill || only.is_some()).then_some(required)
     }
 }
 
@@ -364,9 +364,9 @@ impl Quirks {
     }
 
     /// Whether a provider of the dialect `own` does exactly what was asked, and not only something similar.
-    pub fn serves(&self, asked: Asked, own: Dialect) -> bool {
+    pub fn serves(&self, required: RequiredFeatures, own: Dialect) -> bool {
         let takes = |effort| self.efforts.is_empty() || self.efforts.contains(&effort);
-        let thinks = match asked.thinking {
+        let thinks = match required.thinking {
             Thinking::Unset | Thinking::Budget(_) => true,
             Thinking::Effort(effort) => takes(effort),
             Thinking::Off if own == Dialect::AnthropicMessages => self.thinking_off != ThinkingOff::Never,
@@ -374,19 +374,19 @@ impl Quirks {
         };
         let calls = match self.forced_tools {
             ForcedTools::Always => true,
-            ForcedTools::WithoutThinking => !asked.forced_tool || asked.thinking == Thinking::Off,
-            ForcedTools::Never => !asked.forced_tool,
+            ForcedTools::WithoutThinking => !required.forced_tool || required.thinking == Thinking::Off,
+            ForcedTools::Never => !required.forced_tool,
         };
-        let calls = calls && (self.custom_tools || !asked.custom_tools);
+        let calls = calls && (self.custom_tools || !required.custom_tools);
         let by_chat = own == Dialect::OpenaiChat && !self.responses_api;
-        let reasons = !(by_chat && asked.tools && self.chat_refuses_tools_while(asked.thinking));
-        let speaks = asked.only.is_none_or(|only| only == own || (only == Dialect::OpenaiResponses && self.responses_api));
-        thinks && calls && reasons && speaks && (self.prefill || !asked.prefill)
+        let reasons = !(by_chat && required.tools && self.chat_refuses_tools_while(required.thinking));
+        let speaks = required.only.is_none_or(|only| only == own || (only == Dialect::OpenaiResponses && self.responses_api));
+        thinks && calls && reasons && speaks && (self.prefill || !required.prefill)
     }
 
     /// The API that a provider of the dialect `own` uses for `call`: the Responses API accepts what chat completions refuse.
-    pub fn dialect_for(&self, own: Dialect, call: &ChatCall) -> Dialect {
-        let shows = || self.result_media == ResultMedia::None && call.messages().media_in_results;
+    pub fn dialect_for(&self, own: Dialect, call: &RequestFacts) -> Dialect {
+        let shows = || self.result_media == ResultMedia::None && call.prompt().media_in_results;
         match own {
             Dialect::OpenaiChat if self.responses_api && call.api() == Api::Responses => Dialect::OpenaiResponses,
             Dialect::OpenaiChat if self.responses_api && (shows() || self.chat_refuses_tools(call)) => Dialect::OpenaiResponses,
@@ -395,7 +395,7 @@ impl Quirks {
     }
 
     /// Whether chat completions refuse `call` because it has tools and the model would reason.
-    pub(crate) fn chat_refuses_tools(&self, call: &ChatCall) -> bool {
+    pub(crate) fn chat_refuses_tools(&self, call: &RequestFacts) -> bool {
         self.chat_tools != ChatTools::Always && call.has_tools() && self.chat_refuses_tools_while(call.thinking())
     }
 
@@ -412,7 +412,10 @@ impl Quirks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{call::ReadLimits, provider::ProviderCatalog};
+    use crate::model::{
+        call::{ChatCall, ReadLimits},
+        provider::ProviderCatalog,
+    };
 
     fn quirks(provider: &str, model: &str) -> Quirks {
         ProviderCatalog::shipped().get(provider).unwrap().quirks_of(ModelName { slug: model, upstream: model })
@@ -437,15 +440,15 @@ mod tests {
             ("openai", "gpt-5.1", r#","reasoning_effort":"minimal""#, false),
             ("openai", "gpt-4o", r#","reasoning_effort":"minimal""#, true),
         ] {
-            let asked = Asked::of(&call(members)).unwrap();
+            let required = RequiredFeatures::of(&call(members)).unwrap();
             let own = ProviderCatalog::shipped().get(provider).unwrap().dialect;
-            assert_eq!(quirks(provider, model).serves(asked, own), expected, "{provider} {model} {members}");
+            assert_eq!(quirks(provider, model).serves(required, own), expected, "{provider} {model} {members}");
         }
-        assert_eq!(Asked::of(&call("")), None, "every model serves a plain request");
+        assert_eq!(RequiredFeatures::of(&call("")), None, "every model serves a plain request");
         let prefill = r#"{"messages":[{"role":"user","content":"x"},{"role":"assistant","content":"y"}]}"#;
-        let asked = Asked::of(&ChatCall::read(prefill.into(), &ReadLimits::default()).unwrap()).unwrap();
+        let required = RequiredFeatures::of(&ChatCall::read(prefill.into(), &ReadLimits::default()).unwrap()).unwrap();
         for (model, expected) in [("claude-sonnet-4-5", true), ("claude-sonnet-4-6", false)] {
-            assert_eq!(quirks("anthropic", model).serves(asked, Dialect::AnthropicMessages), expected, "{model}");
+            assert_eq!(quirks("anthropic", model).serves(required, Dialect::AnthropicMessages), expected, "{model}");
         }
     }
 

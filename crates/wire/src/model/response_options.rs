@@ -13,7 +13,7 @@ use crate::model::{
 pub(crate) struct Wanted {
     pub(crate) api: Api,
     pub(crate) thoughts: Thoughts,
-    /// Whether usage comes in a chunk without any choice; see [`crate::ChatCall::wants_usage_apart`].
+    /// Whether usage comes in a chunk without any choice; see [`crate::RequestFacts::wants_usage_apart`].
     pub(crate) usage_apart: bool,
     /// Anything else from the request that the answer needs.
     pub(crate) context: Option<Arc<Context>>,

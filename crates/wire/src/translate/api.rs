@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::{Call, NativeCall};
 use crate::{
     model::{
         api::{Api, Framing, InPath},
@@ -39,25 +40,25 @@ impl Api {
     }
 
     /// Reads and checks a request body when the path says nothing but the API.
-    pub fn read(self, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    pub fn read(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         self.read_at(&InPath::default(), body, limits)
     }
 
     /// Reads and checks a request body, and what its path says.
-    pub fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    pub fn read_at(self, path: &InPath, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         match self {
-            Self::Chat => ChatCall::read(body, limits),
-            Self::Responses => responses::read(body, limits),
-            Self::Messages => messages::read(body, limits),
-            Self::Completions => completions::read(body, limits),
-            Self::Embeddings => embeddings::read(body, limits),
-            Self::Rerank => rerank::read(body, limits),
-            Self::Gemini => gemini::read(body, path, limits),
+            Self::Chat => ChatCall::read(body, limits).map(Call::Chat),
+            Self::Responses => NativeCall::read_responses(body, limits),
+            Self::Messages => NativeCall::read_messages(body, limits),
+            Self::Gemini => NativeCall::read_gemini(body, path, limits),
+            Self::Completions => NativeCall::read_completions(body, limits),
+            Self::Embeddings => embeddings::read(body, limits).map(Call::Embeddings),
+            Self::Rerank => rerank::read(body, limits).map(Call::Rerank),
         }
     }
 
     /// Reads a request whose tokens are to be counted. In such a request, Google puts everything but the conversation one level deeper.
-    pub fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+    pub fn read_prompt(self, body: Bytes, limits: &ReadLimits) -> Result<Call, RequestError> {
         let body = if self == Self::Gemini { gemini::prompt(body, limits)? } else { body };
         self.read(body, limits)
     }
@@ -131,18 +132,28 @@ impl Completion {
 }
 
 impl Wanted {
-    pub(crate) fn by(call: &ChatCall, form: AnswerForm) -> Self {
+    pub(crate) fn by(call: &Call, form: AnswerForm) -> Self {
         let forwards = form.fits && call.api().dialect() == Some(form.dialect) && call.is_as_sent();
         let thoughts = if call.hides_reasoning() { Thoughts::Hidden } else { Thoughts::Shown };
+        // A response that is forwarded needs nothing from the translation.
+        let (context, custom, path) = match call {
+            Call::Chat(chat) if !forwards => (None, chat.custom_tools().to_vec(), None),
+            Call::Native(native) => {
+                let context = (!forwards).then(|| native.translation().ok()).flatten().map(|translation| translation.context.clone());
+                let custom = context.as_ref().map(|context| context.custom.clone()).unwrap_or_default();
+                (context, custom, native.path())
+            }
+            Call::Chat(_) | Call::Embeddings(_) | Call::Rerank(_) => (None, Vec::new(), None),
+        };
         Self {
             api: call.api(),
             thoughts,
             usage_apart: call.wants_usage_apart(),
-            context: call.context(),
-            framing: call.framing(),
+            context,
+            framing: path.map(|path| path.framing).unwrap_or_default(),
             forwards,
-            custom: if forwards { Vec::new() } else { call.custom_tools().to_vec() },
-            echo: completions::echo(call),
+            custom,
+            echo: completions::echo(call, call.as_sent()),
         }
     }
 

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 
+use super::Call;
 use crate::{
     model::{
         api::Api,
-        call::ChatCall,
+        call::{ChatCall, Untranslatable},
         change::Change,
         completion::Completion,
         custom::GRAMMAR_IN_WORDS,
@@ -24,20 +25,20 @@ use crate::{
 };
 
 /// Writes the request that `target` understands.
-pub fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    match (call.api(), target.dialect, call.source()) {
-        (Api::Responses, Dialect::OpenaiResponses, Some(source)) if openai_responses::client::is_taken(call, target) => {
-            return openai_responses::client::encode(call, source, target);
-        }
-        (Api::Messages, Dialect::AnthropicMessages, Some(source)) if anthropic::client::is_taken(source, target) => {
-            return anthropic::client::encode(call, source, target);
-        }
-        (Api::Gemini, Dialect::Gemini, Some(source)) => return gemini::client::encode(call, source, target),
-        (Api::Embeddings, ..) => return embeddings::encode(call, target),
-        (Api::Rerank, ..) => return rerank::encode(call, target),
-        (Api::Responses | Api::Messages | Api::Gemini | Api::Chat | Api::Completions, ..) => {}
+pub fn encode(call: &Call, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    match call {
+        Call::Chat(chat) => encode_chat(chat, None, target),
+        Call::Native(native) => native.forward(target).unwrap_or_else(|| {
+            let translation = native.translation()?;
+            encode_chat(&translation.chat, Some(&translation.lost), target)
+        }),
+        Call::Embeddings(call) => embeddings::encode(call, target),
+        Call::Rerank(call) => rerank::encode(call, target),
     }
-    let lost = call.lost();
+}
+
+/// Writes a chat request for any dialect. If it is a translation, `lost` is what the original has in addition.
+fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     if let Some(needed) = lost.and_then(|lost| lost.needed.as_deref()) {
         return Err(needed.clone());
     }
@@ -81,11 +82,11 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
 }
 
 /// Reads a whole answer. `call` is the request that it answers, if it is still available.
-pub fn read_completion(form: impl Into<AnswerForm>, body: Bytes, call: Option<&ChatCall>, stamp: &Stamp) -> Result<Completion, Failure> {
-    match call.map(|call| (call.api(), call)) {
-        Some((Api::Embeddings, call)) => return embeddings::read_answer(body, call, stamp),
-        Some((Api::Rerank, call)) => return rerank::read_answer(body, call, stamp),
-        _ => {}
+pub fn read_completion(form: impl Into<AnswerForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
+    match call {
+        Some(Call::Embeddings(call)) => return embeddings::read_answer(body, call, stamp),
+        Some(Call::Rerank(call)) => return rerank::read_answer(body, call, stamp),
+        Some(Call::Chat(_) | Call::Native(_)) | None => {}
     }
     let form = form.into();
     let wanted = call.map(|call| Wanted::by(call, form)).unwrap_or_default();

@@ -3,10 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Usage;
 
-use super::stream_writer::StreamWriter;
+use super::{Call, stream_writer::StreamWriter};
 use crate::{
     model::{
-        call::ChatCall,
         delta::{DeltaWriter, End, Position},
         dialect::Dialect,
         error::ErrorBody,
@@ -58,7 +57,7 @@ impl StreamReader {
     }
 
     /// For the answer to `call`, by an upstream that was asked to report usage.
-    pub fn answering(call: &ChatCall, form: impl Into<AnswerForm>, stamp: Stamp) -> Self {
+    pub fn answering(call: &Call, form: impl Into<AnswerForm>, stamp: Stamp) -> Self {
         let form = form.into();
         let several_choices = call.field("n").is_some_and(|number| number != "1");
         Self { several_choices, ..Self::wanted(&Wanted::by(call, form), form.dialect, stamp, true) }

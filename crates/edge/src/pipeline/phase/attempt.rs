@@ -1,7 +1,7 @@
 //! Phase `attempt`: the failover loop. The plan decides where each attempt goes; [`crate::pipeline::attempt`] makes a single one.
 
 use tidegate_routing::{Next, Plan};
-use tidegate_wire::ChatCall;
+use tidegate_wire::Call;
 
 use super::{Attempting, Begun, ModelRequest};
 use crate::error::{EdgeError, FailedAttempts};
@@ -49,7 +49,7 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Box<AttemptIn
 }
 
 /// Whether the tool calls of a response will be validated. For a stream, this was decided before its first event.
-fn calls_are_sampled(generation: &Generation, call: &ChatCall, response: &UpstreamResponse) -> bool {
+fn calls_are_sampled(generation: &Generation, call: &Call, response: &UpstreamResponse) -> bool {
     match response {
         UpstreamResponse::Stream(stream) => stream.sampled,
         UpstreamResponse::Complete(complete) => {

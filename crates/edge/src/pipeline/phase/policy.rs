@@ -8,7 +8,7 @@ use std::sync::Arc;
 use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_routing::{ModelIndex, Preferences, SortBy};
-use tidegate_wire::{ChatCall, RequestError, Task};
+use tidegate_wire::{Call, RequestError, Task};
 
 use super::ModelRequest;
 use crate::active_config::auth::Caller;
@@ -30,7 +30,7 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
 }
 
 /// The call's unknown fields as a header value, or an error if the configuration refuses them.
-fn unknown(call: &ChatCall, state: &RoutingState) -> Result<Option<HeaderValue>, EdgeError> {
+fn unknown(call: &Call, state: &RoutingState) -> Result<Option<HeaderValue>, EdgeError> {
     let Some(first) = call.unknown().first() else { return Ok(None) };
     if state.config.defaults.refuse_unknown {
         let message = format!("`{first}` is not known here, and this gateway refuses what it does not know");
@@ -50,7 +50,7 @@ fn unknown(call: &ChatCall, state: &RoutingState) -> Result<Option<HeaderValue>,
 }
 
 /// Looks up the models that the call names, and the sort order of the first name that has a routing variant.
-fn models_of(call: &ChatCall, caller: &Caller, state: &RoutingState) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
+fn models_of(call: &Call, caller: &Caller, state: &RoutingState) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
     // A name may be nothing but a preset.
     let asked = call.model().filter(|model| !ModelName::parse(model).slug.is_empty());
     let main = match (asked, call.models().first()) {

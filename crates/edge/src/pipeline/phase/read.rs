@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidegate_routing::Timestamp;
-use tidegate_wire::ChatCall;
+use tidegate_wire::Call;
 
 use super::ModelRequest;
 use super::authenticate::Authenticated;
@@ -68,14 +68,14 @@ pub(crate) async fn run(
 }
 
 /// The model as the caller names it, before aliases, variants and presets are looked up; `None` when it is left to the configuration.
-fn requested(call: &ChatCall) -> Option<Box<str>> {
+fn requested(call: &Call) -> Option<Box<str>> {
     let named = call.model().or_else(|| call.models().first().map(String::as_str));
     let preset = || call.preset().map(|preset| format!("@preset/{}", preset.trim_start_matches("@preset/")).into());
     named.map(Into::into).or_else(preset)
 }
 
 /// The call with its preset merged in, if it names one in any of the three ways.
-fn with_preset(call: ChatCall, state: &RoutingState) -> Result<(ChatCall, Option<Arc<str>>), EdgeError> {
+fn with_preset(call: Call, state: &RoutingState) -> Result<(Call, Option<Arc<str>>), EdgeError> {
     let named = match call.preset() {
         Some(preset) => Some(preset.to_owned()),
         None => call.model().and_then(|model| ModelName::parse(model).preset).map(str::to_owned),

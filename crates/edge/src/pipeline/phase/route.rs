@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 use tidegate_routing::{Affinity, EndpointIndex, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, TierChoice};
-use tidegate_wire::{Asked, ChatCall, Task};
+use tidegate_wire::{Call, RequiredFeatures, Task};
 
 use super::ModelRequest;
 use crate::active_config::hash;
@@ -25,7 +25,7 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
         variant_sort: *variant_sort,
         preferences,
         needs: needs_of(call),
-        only_nearly: Asked::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default(),
+        only_nearly: RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default(),
         refusing: refusing(request),
         // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
         affinity: request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key) }),
@@ -40,7 +40,7 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
 }
 
 /// What a call needs of an endpoint.
-pub(crate) fn needs_of(call: &ChatCall) -> Needs {
+pub(crate) fn needs_of(call: &Call) -> Needs {
     let inputs = call.inputs();
     let mut modalities = ModalitySet::TEXT;
     for (present, modality) in [
@@ -83,7 +83,7 @@ fn conversation_of(request: &ModelRequest<'_>) -> (Option<u64>, bool) {
 }
 
 /// The endpoints of `models` that can only approximate what was `asked`.
-fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: Asked) -> SmallVec<[EndpointIndex; 4]> {
+fn only_nearly(state: &RoutingState, models: &[ModelIndex], asked: RequiredFeatures) -> SmallVec<[EndpointIndex; 4]> {
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
     let nearly = endpoints.filter(|endpoint| {
         let target = state.target(*endpoint);

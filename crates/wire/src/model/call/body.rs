@@ -29,6 +29,14 @@ pub(crate) struct Member {
 }
 
 impl Body {
+    /// Checks a whole document as JSON.
+    pub(crate) fn check(bytes: Bytes) -> Result<Self, ScanError> {
+        let mut cursor = Cursor::open(&bytes)?;
+        cursor.begin_outline();
+        cursor.skip()?;
+        Ok(Self { outline: cursor.finish_outline()?, bytes })
+    }
+
     /// All of it as text. Safe code can only make text of bytes by a pass over them, so ask once.
     pub(crate) fn checked(&self) -> Checked<'_> {
         Checked::document(&self.bytes, &self.outline)

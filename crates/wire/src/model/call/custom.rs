@@ -9,7 +9,7 @@ use tidegate_json::{
     scan::{Kind, ScanError, Span},
 };
 
-use super::{Body, ChatCall, Member, ReadLimits, not_json, validate::Value};
+use super::{Body, ChatCall, Member, not_json, value::Value};
 use crate::model::{
     custom::{self, Format},
     error::RequestError,
@@ -35,20 +35,19 @@ pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
 impl ChatCall {
     /// The names of the caller's custom tools, as written in JSON.
     pub(crate) fn custom_tools(&self) -> &[Box<str>] {
-        self.native.as_ref().map_or(&self.facts.custom_tools, |native| &native.context.custom)
+        &self.settings.custom_tools
     }
 
     /// The same request with functions instead of custom tools, for a model that knows only functions; and whether a grammar was replaced by
     /// words. `None` when there is nothing to change.
     pub(crate) fn with_functions(&self) -> Result<Option<(Self, bool)>, RequestError> {
-        if self.facts.custom_tools.is_empty() {
+        if self.settings.custom_tools.is_empty() {
             return Ok(None);
         }
         let mut edits = Edits::default();
         let spoken = self.put_functions(&mut edits).map_err(not_json)?;
         let body: Bytes = edits.apply(&self.body).concat().into();
-
-        Ok(Some((Self { native: self.native.clone(), ..Self::read(body, &ReadLimits::NONE)? }, spoken)))
+        Ok(Some((self.with_body(body)?, spoken)))
     }
 
     fn put_functions(&self, edits: &mut Edits) -> Result<bool, ScanError> {

@@ -6,7 +6,7 @@
 
 use tidegate_json::scan::Kind;
 
-use super::validate::Value;
+use super::value::Value;
 use crate::model::{error::RequestError, field::Field, limits::MAX_FIELDS};
 
 /// The known members of one object, and which of them are objects with known members themselves.

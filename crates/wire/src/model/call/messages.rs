@@ -3,15 +3,18 @@
 use smallvec::SmallVec;
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
-use super::{Inputs, not_json};
+use super::{
+    Inputs, not_json,
+    prompt::{Opening, PromptFacts},
+};
 use crate::model::error::RequestError;
 
 /// Bytes of text that are added for the frame of each message; vendors count three or four tokens for it.
-const FRAME_BYTES: u64 = 12;
+pub(super) const FRAME_BYTES: u64 = 12;
 
 /// Number of bytes at the start and at the end of a message that are hashed to identify it.
-const HASHED_HEAD: usize = 1024;
-const HASHED_TAIL: usize = 128;
+pub(crate) const HASHED_HEAD: usize = 1024;
+pub(crate) const HASHED_TAIL: usize = 128;
 
 /// Facts of the messages. Spans lie in the body.
 #[derive(Debug, Clone, Default)]
@@ -19,15 +22,15 @@ pub(crate) struct Messages {
     /// The array.
     pub(crate) span: Span,
     pub(crate) count: usize,
-    pub(crate) inputs: Inputs,
+    inputs: Inputs,
     /// Bytes of text as sent, without base64 data.
-    pub(crate) text_bytes: u64,
-    pub(crate) media_parts: u32,
+    text_bytes: u64,
+    media_parts: u32,
     pub(crate) cache_marked: bool,
     /// Whether the last message is one of the assistant without calls.
-    pub(crate) ends_with_assistant: bool,
+    ends_with_assistant: bool,
     /// Whether the result of a tool contains a picture or a file.
-    pub(crate) media_in_results: bool,
+    media_in_results: bool,
     /// Whether a message has an empty `tool_calls`. Clients send it back, and several vendors refuse it.
     pub(crate) empty_calls: bool,
     /// The spans of all role values (with quotes) that are `developer`.
@@ -68,17 +71,10 @@ impl Messages {
         self.first_system.is_some()
     }
 
-    pub(crate) fn conversation_hash(&self, body: &[u8]) -> u64 {
-        let mut hash = Fold::default();
-        for (tag, span) in [(1, self.first_system), (2, self.first_other)] {
-            let Some(span) = span else { continue };
-            let bytes = span.of(body);
-            hash.word(tag);
-            hash.word(bytes.len() as u64);
-            hash.bytes(&bytes[..bytes.len().min(HASHED_HEAD)]);
-            hash.bytes(&bytes[bytes.len().saturating_sub(HASHED_TAIL)..]);
-        }
-        hash.0
+    pub(super) fn prompt(&self) -> PromptFacts {
+        let Self { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, .. } = *self;
+        let opening = Opening::Spans([self.first_system, self.first_other]);
+        PromptFacts { inputs, text_bytes, media_parts, ends_with_assistant, media_in_results, opening }
     }
 
     fn read_message(&mut self, cursor: &mut Cursor<'_>) -> Result<(), RequestError> {
@@ -207,6 +203,30 @@ impl Messages {
         }
         Ok(())
     }
+}
+
+/// Hashes the contents of the first system message and the first other message, which are at these spans of `body`.
+pub(super) fn hash_spans(spans: [Option<Span>; 2], body: &[u8]) -> u64 {
+    hash_opening(spans.map(|span| {
+        let bytes = span?.of(body);
+        Some((bytes.len(), &bytes[..bytes.len().min(HASHED_HEAD)], &bytes[bytes.len().saturating_sub(HASHED_TAIL)..]))
+    }))
+}
+
+/// The length, the first bytes and the last bytes of a content.
+pub(super) type Ends<'a> = (usize, &'a [u8], &'a [u8]);
+
+/// The same hash from the ends of each content.
+pub(super) fn hash_opening(contents: [Option<Ends<'_>>; 2]) -> u64 {
+    let mut hash = Fold::default();
+    for (tag, content) in (1..).zip(contents) {
+        let Some((len, head, tail)) = content else { continue };
+        hash.word(tag);
+        hash.word(len as u64);
+        hash.bytes(head);
+        hash.bytes(tail);
+    }
+    hash.0
 }
 
 /// Whether an array has nothing in it.

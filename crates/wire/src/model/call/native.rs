@@ -1,36 +1,17 @@
-//! The original request, if its API is not chat completions.
-//!
-//! Routing, limits and most encoders work with a [`ChatCall`], so the reader of another API rewrites the request as one. But an upstream that
-//! speaks the same API gets the caller's own bytes, so that nothing is lost that chat completions cannot express.
+//! The body of a request whose API is not chat completions, and the parts of it that chat completions cannot express.
 
-use std::{borrow::Cow, sync::Arc};
+use std::borrow::Cow;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::scan::{Checked, Cursor, Kind};
 
-use super::{Body, ChatCall, Member, ReadLimits, not_json, refuse_duplicates};
+use super::{Body, Member, ReadLimits, not_json, refuse_duplicates};
 use crate::model::{
-    api::{Api, Framing},
     change::Change,
-    context::{Context, History},
     error::{ErrorType, RequestError},
     field::Field,
 };
-
-/// What a call remembers of the original request.
-#[derive(Debug, Clone)]
-pub(crate) struct Native {
-    pub(crate) api: Api,
-    pub(crate) source: Source,
-    /// Whether a preset was merged into the request. The original bytes are then no longer complete.
-    changed: bool,
-    /// What chat completions cannot express.
-    pub(crate) lost: Untranslatable,
-    pub(crate) context: Arc<Context>,
-    framing: Framing,
-    history: History,
-}
 
 /// The parts of a request that only an upstream of the request's own API receives.
 #[derive(Debug, Clone, Default)]
@@ -65,7 +46,7 @@ impl Untranslatable {
         self.needed.get_or_insert_with(|| Box::new(RequestError::invalid(param, message)));
     }
 
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty() && self.changed.is_empty() && self.needed.is_none()
     }
 }
@@ -78,7 +59,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// Checks all of a body as JSON, as [`ChatCall::read`] does.
+    /// Checks all of a body as JSON, as [`super::ChatCall::read`] does.
     pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<Self, RequestError> {
         if body.len() > limits.max_body {
             let message = format!("the request body is larger than {} bytes", limits.max_body);
@@ -111,116 +92,20 @@ impl Source {
         given.map(move |member| (member.key.decode(&self.body), member.kind, all.at(member.value)))
     }
 
+    /// The same, with the values that `placeholder` returns for some names. The bytes of those fields are not read.
+    pub(crate) fn given_with<'a>(
+        &'a self,
+        placeholder: impl Fn(&str) -> Option<&'a str>,
+    ) -> impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)> {
+        self.members.iter().filter(|member| member.kind != Kind::Null).map(move |member| {
+            let name = member.key.decode(&self.body);
+            let value = placeholder(&name).unwrap_or_else(|| member.value.text(&self.body));
+            (name, member.kind, Checked::alone(value))
+        })
+    }
+
     /// Whether this member is given, and not null.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.kind != Kind::Null && member.key.is(&self.body, name))
-    }
-}
-
-impl Native {
-    /// For a request that is no conversation.
-    pub(super) fn of_texts(api: Api, source: Source) -> Self {
-        Self::new(api, source, Untranslatable::default(), Context::default())
-    }
-
-    fn new(api: Api, source: Source, lost: Untranslatable, context: Context) -> Self {
-        Self { api, source, changed: false, lost, context: Arc::new(context), framing: Framing::default(), history: History::default() }
-    }
-}
-
-impl ChatCall {
-    /// Reads the chat request that was written from `source`.
-    pub(crate) fn made_of(
-        source: Source,
-        api: Api,
-        chat: Bytes,
-        lost: Untranslatable,
-        context: Context,
-        limits: &ReadLimits,
-    ) -> Result<Self, RequestError> {
-        // The length of the original request was already checked.
-        let mut call =
-            Self::read(chat, &ReadLimits { max_messages: limits.max_messages, max_models: limits.max_models, ..ReadLimits::NONE })?;
-        call.native = Some(Box::new(Native::new(api, source, lost, context)));
-        Ok(call)
-    }
-
-    /// The API of the caller's request, in which the answer is written too.
-    pub fn api(&self) -> Api {
-        self.native.as_ref().map_or(Api::Chat, |native| native.api)
-    }
-
-    /// Sets the session that the caller named, for an API with its own member for this.
-    pub(crate) fn in_session(mut self, session: &str) -> Self {
-        self.facts.metadata_user_id = Some(super::Text::Decoded(session.into()));
-        self
-    }
-
-    /// Sets how the caller wants the chunks of a stream to be separated.
-    pub(crate) fn framed(mut self, framing: Framing) -> Self {
-        if let Some(native) = &mut self.native {
-            native.framing = framing;
-        }
-        self
-    }
-
-    /// What separates the chunks of a stream.
-    pub(crate) fn framing(&self) -> Framing {
-        self.native.as_ref().map(|native| native.framing).unwrap_or_default()
-    }
-
-    /// Keeps what the reader saw in the contents of a request to Google's API.
-    pub(crate) fn with_history(mut self, history: History) -> Self {
-        if let Some(native) = &mut self.native {
-            native.history = history;
-        }
-        self
-    }
-
-    /// See [`ChatCall::with_history`].
-    pub(crate) fn history(&self) -> History {
-        self.native.as_ref().map(|native| native.history).unwrap_or_default()
-    }
-
-    /// Hides thoughts, because the caller did not ask for them and this API shows them only on request.
-    pub(crate) fn hiding_thoughts(mut self) -> Self {
-        self.facts.hides_reasoning = true;
-        self
-    }
-
-    /// The bytes that the caller sent.
-    pub fn as_sent(&self) -> &Bytes {
-        self.native.as_ref().map_or(&self.body, |native| &native.source.body)
-    }
-
-    /// What the answer needs to know of the request.
-    pub(crate) fn context(&self) -> Option<Arc<Context>> {
-        self.native.as_ref().map(|native| Arc::clone(&native.context))
-    }
-
-    /// The parts that upstreams of other APIs do not receive.
-    pub(crate) fn lost(&self) -> Option<&Untranslatable> {
-        self.native.as_ref().map(|native| &native.lost)
-    }
-
-    /// The original request, if it is still complete.
-    pub(crate) fn source(&self) -> Option<&Source> {
-        self.native.as_ref().filter(|native| !native.changed).map(|native| &native.source)
-    }
-
-    /// Whether the bytes that the caller sent are still the complete request.
-    pub(crate) fn is_as_sent(&self) -> bool {
-        self.native.as_ref().is_none_or(|native| !native.changed)
-    }
-
-    /// Whether only an upstream of the request's own API receives all of the request.
-    pub(crate) fn loses_elsewhere(&self) -> bool {
-        self.native.as_ref().is_some_and(|native| !native.lost.is_empty())
-    }
-
-    /// Keeps the original request of `before`, and notes that a preset has changed it.
-    pub(super) fn changed_from(mut self, before: Option<Box<Native>>) -> Self {
-        self.native = before.map(|native| Box::new(Native { changed: true, ..*native }));
-        self
     }
 }

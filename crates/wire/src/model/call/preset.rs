@@ -8,7 +8,7 @@ use tidegate_json::{
     scan::{Cursor, Kind, Span},
 };
 
-use super::{ChatCall, ReadLimits, not_json};
+use super::{ChatCall, not_json};
 use crate::model::{error::RequestError, field::Field, limits::MAX_OPTIONS};
 
 /// The preset's name for a system prompt. It is put before the messages of a request that has no system message.
@@ -24,8 +24,7 @@ impl ChatCall {
     /// Merges a preset, given as a JSON object. The merge is shallow, and the request wins. There are three exceptions: `tools` are united by
     /// name; rules about data stay in force unless the request sets them again; and a `system_prompt` of the preset is used only if the request
     /// has no system message. The request's `preset` field is removed, because it has no further use.
-    pub fn with_preset(mut self, fields: &str) -> Result<Self, RequestError> {
-        let native = self.native.take();
+    pub fn with_preset(&self, fields: &str) -> Result<Self, RequestError> {
         let preset = fields.as_bytes();
         let preset_members = read_members(preset)?;
         let mut body = Vec::with_capacity(self.body.len() + preset.len());
@@ -72,8 +71,7 @@ impl ChatCall {
             }
         }
         body.push(b'}');
-
-        Ok(Self::read(body.into(), &ReadLimits::NONE)?.changed_from(native))
+        self.with_body(body.into())
     }
 }
 

@@ -4,7 +4,7 @@
 
 use tidegate_json::scan::{Cursor, Kind, Span};
 
-use super::validate::Value;
+use super::value::Value;
 use crate::model::error::RequestError;
 
 /// The first plugin that is not switched off.

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::ChatCall;
+use super::RequestFacts;
 use crate::model::{
     field::Field,
     reasoning::{Effort, Thinking},
@@ -16,7 +16,7 @@ struct Wish {
     enabled: Option<bool>,
 }
 
-impl ChatCall {
+impl RequestFacts {
     /// Combines the spellings: `reasoning` wins over the shorthand, and the shorthand over the old flag.
     pub(crate) fn thinking(&self) -> Thinking {
         let wish: Wish = self.raw(Field::Reasoning).and_then(|raw| serde_json::from_str(raw).ok()).unwrap_or_default();

@@ -1,8 +1,12 @@
 //! Checks the known fields against the ranges of the public API, and keeps what they say.
 
-use tidegate_json::scan::{Cursor, Kind, Members, ScanError, Span, StringToken};
+use tidegate_json::scan::{Cursor, Kind};
 
-use super::{Body, Member, ReadLimits, RequestFacts, ResponseFormat, Text, Tools, custom, known, router};
+use super::{
+    Body, Member, ReadLimits, ResponseFormat, Tools, custom, known, router,
+    settings::{Settings, Text},
+    value::Value,
+};
 use crate::model::{
     error::{ErrorType, RequestError},
     field::Field,
@@ -18,31 +22,22 @@ const MAX_METADATA_PAIRS: usize = 16;
 const MAX_METADATA_KEY: usize = 64;
 const MAX_METADATA_VALUE: usize = 512;
 
-pub(super) fn read_facts(body: &Body, members: &[Member], tools: Tools, limits: &ReadLimits) -> Result<RequestFacts, RequestError> {
-    let mut facts = RequestFacts { tools, ..RequestFacts::default() };
+pub(super) fn read_settings(body: &Body, members: &[Member], tools: Tools, limits: &ReadLimits) -> Result<Settings, RequestError> {
+    let mut settings = Settings { tools, ..Settings::default() };
     for member in members {
         if member.kind == Kind::Null {
             continue;
         }
         match member.field {
-            Some(field) => Value { body, field, span: member.value, kind: member.kind }.read(&mut facts, limits)?,
-            None => known::top_level(&member.key.decode(body), &mut facts.unknown)?,
+            Some(field) => Value { body, field, span: member.value, kind: member.kind }.read(&mut settings, limits)?,
+            None => known::top_level(&member.key.decode(body), &mut settings.unknown)?,
         }
     }
-    Ok(facts)
+    Ok(settings)
 }
 
-/// One known field with its value, inside a body that is known to be well-formed.
-#[derive(Clone, Copy)]
-pub(super) struct Value<'a> {
-    pub(super) body: &'a Body,
-    pub(super) field: Field,
-    pub(super) span: Span,
-    pub(super) kind: Kind,
-}
-
-impl<'a> Value<'a> {
-    fn read(self, facts: &mut RequestFacts, limits: &ReadLimits) -> Result<(), RequestError> {
+impl Value<'_> {
+    fn read(self, settings: &mut Settings, limits: &ReadLimits) -> Result<(), RequestError> {
         if self.span.len() > MAX_OPTIONS && matches!(self.field, Field::Provider | Field::Reasoning | Field::StreamOptions) {
             return Err(self.invalid(&format!("is larger than {MAX_OPTIONS} bytes. Send only the options that the API defines")));
         }
@@ -50,36 +45,36 @@ impl<'a> Value<'a> {
             Field::N if self.span.text(self.body).parse::<f64>().is_ok_and(|choices| choices > f64::from(MAX_CHOICES)) => {
                 return Err(self.invalid(&format!("asks for more than {MAX_CHOICES} choices. Send several requests")));
             }
-            Field::Model => facts.model = Some(self.short_string()?),
-            Field::Models => facts.models = self.strings(limits.max_models)?,
-            Field::Stream => facts.stream = self.boolean()?,
+            Field::Model => settings.model = Some(self.short_string()?),
+            Field::Models => settings.models = self.strings(limits.max_models)?,
+            Field::Stream => settings.stream = self.boolean()?,
             Field::StreamOptions => {
-                facts.wants_usage_apart = self.flag("include_usage")?;
-                facts.wants_usage |= facts.wants_usage_apart;
+                settings.wants_usage_apart = self.flag("include_usage")?;
+                settings.wants_usage |= settings.wants_usage_apart;
             }
-            Field::Usage => facts.wants_usage |= self.flag("include")?,
-            Field::Preset => facts.preset = Some(self.short_string()?),
+            Field::Usage => settings.wants_usage |= self.flag("include")?,
+            Field::Preset => settings.preset = Some(self.short_string()?),
             Field::SessionId => {
                 let text = self.short_string()?;
                 if text.get(self.body).chars().count() > MAX_SESSION_ID {
                     return Err(self.too_long(format!("`session_id` is longer than {MAX_SESSION_ID} characters")));
                 }
-                facts.session_id = Some(text);
+                settings.session_id = Some(text);
             }
-            Field::PromptCacheKey => facts.prompt_cache_key = Some(self.short_string()?),
-            Field::User => facts.user = Some(self.short_string()?),
-            Field::ServiceTier => facts.service_tier = Some(self.short_string()?),
+            Field::PromptCacheKey => settings.prompt_cache_key = Some(self.short_string()?),
+            Field::User => settings.user = Some(self.short_string()?),
+            Field::ServiceTier => settings.service_tier = Some(self.short_string()?),
             Field::Route => {
                 let route = self.short_string()?;
                 if !matches!(route.get(self.body), "fallback" | "sort") {
                     return Err(self.invalid("must be `fallback` or `sort`"));
                 }
-                facts.route = Some(route);
+                settings.route = Some(route);
             }
             Field::MaxTokens | Field::MaxCompletionTokens => {
                 let limit = self.integer(1, u64::MAX)?;
                 let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-                facts.max_output = Some(facts.max_output.map_or(limit, |other| other.min(limit)));
+                settings.max_output = Some(settings.max_output.map_or(limit, |other| other.min(limit)));
             }
             Field::Temperature | Field::RepetitionPenalty => self.number(0.0, 2.0)?,
             Field::TopP | Field::MinP | Field::TopA => self.number(0.0, 1.0)?,
@@ -93,8 +88,8 @@ impl<'a> Value<'a> {
             Field::MaxToolCalls => {
                 self.integer(0, u64::MAX)?;
             }
-            Field::Reasoning => facts.hides_reasoning |= self.flag("exclude")?,
-            Field::IncludeReasoning => facts.hides_reasoning |= !self.boolean()?,
+            Field::Reasoning => settings.hides_reasoning |= self.flag("exclude")?,
+            Field::IncludeReasoning => settings.hides_reasoning |= !self.boolean()?,
             Field::Seed => self.whole_number()?,
             Field::Logprobs | Field::ParallelToolCalls | Field::StructuredOutputs => {
                 self.boolean()?;
@@ -105,23 +100,23 @@ impl<'a> Value<'a> {
             Field::WebSearchOptions | Field::PromptCacheOptions => self.expect(Kind::Object, "must be an object")?,
             Field::CacheControl => {
                 self.expect(Kind::Object, "must be an object")?;
-                facts.cache_marked = true;
+                settings.cache_marked = true;
             }
             Field::Plugins => {
                 self.expect(Kind::Array, "must be an array")?;
-                facts.for_routers = router::plugin(self)?.map(|name| (Field::Plugins, name));
+                settings.for_routers = router::plugin(self)?.map(|name| (Field::Plugins, name));
             }
             Field::Modalities | Field::Transforms | Field::StopServerToolsWhen => self.expect(Kind::Array, "must be an array")?,
             Field::Stop => self.stop()?,
             Field::Tools => {
                 self.expect(Kind::Array, "must be an array")?;
-                if let Some(index) = facts.tools.wrong {
+                if let Some(index) = settings.tools.wrong {
                     return Err(RequestError::invalid(format!("tools[{index}]"), "a tool must be an object"));
                 }
-                facts.tools_bytes = self.span.len() as u64;
-                facts.custom_tools = custom::names(self)?;
-                if let Some(tool) = facts.tools.of_router.take() {
-                    facts.for_routers.get_or_insert((Field::Tools, tool));
+                settings.tools_bytes = self.span.len() as u64;
+                settings.custom_tools = custom::names(self)?;
+                if let Some(tool) = settings.tools.of_router.take() {
+                    settings.for_routers.get_or_insert((Field::Tools, tool));
                 }
             }
             Field::ToolChoice => {
@@ -130,13 +125,13 @@ impl<'a> Value<'a> {
                 }
             }
             Field::ResponseFormat => {
-                facts.response_format = Some(self.response_format()?);
-                facts.format_bytes = self.span.len() as u64;
+                settings.response_format = Some(self.response_format()?);
+                settings.format_bytes = self.span.len() as u64;
             }
             Field::ReasoningEffort => self.one_of(&["max", "xhigh", "high", "medium", "low", "minimal", "none"])?,
             Field::Verbosity => self.one_of(&["low", "medium", "high", "xhigh", "max"])?,
-            Field::Metadata => facts.metadata_user_id = self.metadata()?,
-            Field::Debug => facts.debug_echo = self.flag("echo_upstream_body")?,
+            Field::Metadata => settings.metadata_user_id = self.metadata()?,
+            Field::Debug => settings.debug_echo = self.flag("echo_upstream_body")?,
             // These are forwarded without a check, because only the vendor knows their rules.
             Field::Messages
             | Field::N
@@ -149,7 +144,7 @@ impl<'a> Value<'a> {
             | Field::XSearchFilter
             | Field::PromptCacheRetention => {}
         }
-        known::look_into(self, &mut facts.unknown)
+        known::look_into(self, &mut settings.unknown)
     }
 
     fn short_string(self) -> Result<Text, RequestError> {
@@ -300,41 +295,6 @@ impl<'a> Value<'a> {
             return Err(self.invalid(&what));
         }
         if strings { Ok(user_id) } else { Err(self.invalid("must map strings to strings")) }
-    }
-
-    pub(super) fn each_member(self, mut visit: impl FnMut(StringToken, Kind, Span)) -> Result<(), RequestError> {
-        let mut walk = || -> Result<(), ScanError> {
-            let mut cursor = self.cursor();
-            let mut object: Members = cursor.enter_object()?;
-            while let Some(key) = cursor.next_key(&mut object)? {
-                let kind = cursor.kind()?;
-                visit(key, kind, cursor.skip()?);
-            }
-            Ok(())
-        };
-        walk().map_err(|error| self.broken(error))
-    }
-
-    pub(super) fn each_element(self, mut visit: impl FnMut(Kind, Span)) -> Result<(), RequestError> {
-        let mut walk = || -> Result<(), ScanError> {
-            let mut cursor = self.cursor();
-            let mut array: Members = cursor.enter_array()?;
-            while cursor.next_element(&mut array)? {
-                let kind = cursor.kind()?;
-                visit(kind, cursor.skip()?);
-            }
-            Ok(())
-        };
-        walk().map_err(|error| self.broken(error))
-    }
-
-    fn cursor(self) -> Cursor<'a> {
-        self.body.cursor(self.span.start)
-    }
-
-    /// The body was accepted before, so this does not happen; it is an error nevertheless, because a panic would not answer the caller.
-    fn broken(self, error: ScanError) -> RequestError {
-        RequestError::invalid(self.field.name(), error.to_string())
     }
 
     fn invalid(self, what: &str) -> RequestError {

@@ -6,17 +6,20 @@
 
 mod content;
 mod error;
+mod facts;
 mod forward;
 mod request;
 mod response;
 mod stream;
 mod tools;
 mod usage;
+pub(crate) mod visit;
 
 pub(crate) use self::{
     error::{error, write_stream_error},
+    facts::{History, scan},
     forward::{Forwarder, encode, is_taken, read_completion},
-    request::read,
+    request::{translate, translate_tools},
     response::answer,
     stream::StreamWriter,
     usage::write_closing,

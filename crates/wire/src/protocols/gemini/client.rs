@@ -7,6 +7,7 @@
 mod calls;
 mod content;
 mod error;
+mod facts;
 mod forward;
 mod frames;
 mod history;
@@ -20,12 +21,14 @@ mod signature;
 mod stream;
 mod tools;
 mod usage;
+pub(crate) mod visit;
 
 pub(crate) use self::{
     error::{error, write_stream_error},
+    facts::scan,
     forward::{Forwarder, encode, read_completion},
     frames::{KEEP_ALIVE, write_note},
-    request::{prompt, read},
+    request::{prompt, translate, translate_tools},
     response::answer,
     stream::StreamWriter,
     usage::write_closing,

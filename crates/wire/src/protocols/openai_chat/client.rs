@@ -9,6 +9,7 @@ mod parts;
 mod response;
 mod stream;
 mod usage;
+pub(crate) mod visit;
 
 pub use self::stream::write_echo;
 pub(crate) use self::{

@@ -8,11 +8,12 @@ mod logprobs;
 mod request;
 mod response;
 mod stream;
+pub(crate) mod visit;
 
 use crate::model::context::Echo;
 
 pub(crate) use self::{
-    request::{echo, read},
+    request::{echo, translate},
     response::answer,
     stream::{StreamWriter, write_stream_error},
 };

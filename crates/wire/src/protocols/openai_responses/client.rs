@@ -4,26 +4,29 @@
 //! request is rewritten as a chat completion ([`request`]), and the answer is written as items and events ([`stream`]).
 
 mod error;
+mod facts;
 mod forward;
 mod input;
 mod request;
 mod stream;
 mod tools;
 mod usage;
+pub(crate) mod visit;
 
 use tidegate_json::Json;
 
 pub(crate) use self::{
     error::error,
+    facts::{History, scan},
     forward::{Forwarder, encode, read_completion},
-    request::read,
+    request::{translate, translate_tools},
     stream::{StreamWriter, answer},
     tools::flat_name,
     usage::write_closing,
 };
 
 use crate::model::{
-    call::ChatCall,
+    call::RequestFacts,
     context::{ALWAYS, Context},
     facts::Stamp,
     target::Target,
@@ -31,8 +34,8 @@ use crate::model::{
 
 /// Whether an upstream of this API accepts the request as it came. Copies of the API and OpenAI's older models know only functions; they get the
 /// request as a chat completion first.
-pub(crate) fn is_taken(call: &ChatCall, target: &Target<'_>) -> bool {
-    target.quirks.custom_tools || !call.lost().is_some_and(|lost| lost.for_openai)
+pub(crate) fn is_taken(call: &RequestFacts, target: &Target<'_>) -> bool {
+    target.quirks.custom_tools || !call.is_for_openai()
 }
 
 /// Members of chat completions under the names of this API.

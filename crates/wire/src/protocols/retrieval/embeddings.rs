@@ -8,5 +8,7 @@ mod request;
 mod response;
 mod upstream;
 mod vector;
+pub(crate) mod visit;
 
+pub use self::request::EmbeddingsCall;
 pub(crate) use self::{request::read, response::read_answer, upstream::encode};

@@ -5,7 +5,9 @@
 
 mod request;
 mod response;
+pub(crate) mod visit;
 
+pub use self::request::RerankCall;
 pub(crate) use self::{
     request::{encode, read},
     response::read_answer,

@@ -10,7 +10,7 @@ use tidegate_ledger::Usage;
 
 use crate::model::{
     aggregator::provider_constraints,
-    call::{ChatCall, Member, remove},
+    call::{Member, RequestFacts, remove},
     error::RequestError,
     facts::{Closing, Facts},
     field::{Field, Treatment},
@@ -32,12 +32,12 @@ pub(crate) enum Fate {
 /// Rewrites the caller's bytes for an upstream of nearly the same shape. `fate` gets each member that chat completions do not have, and says what
 /// happens to it.
 pub(crate) fn rewrite(
-    call: &ChatCall,
+    call: &RequestFacts,
     target: &Target<'_>,
     path: String,
     mut fate: impl FnMut(&str, &Member) -> Result<Fate, RequestError>,
 ) -> Result<UpstreamRequest, RequestError> {
-    let (body, members) = (call.body(), call.members());
+    let (body, members) = (call.outlined(), call.members());
     let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
     let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(members.len());
     for member in members {
@@ -70,7 +70,7 @@ pub(crate) fn rewrite(
 }
 
 /// What happens to a member that chat completions have too.
-fn common(field: Field, call: &ChatCall, target: &Target<'_>) -> Fate {
+fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> Fate {
     match field {
         Field::Model => Fate::Value(quoted(target.model)),
         Field::User => match target.user {
@@ -87,7 +87,7 @@ fn common(field: Field, call: &ChatCall, target: &Target<'_>) -> Fate {
 }
 
 /// The members that chat completions have too, and that have no meaning here.
-pub(crate) fn meaningless(call: &ChatCall, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
+pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
     let given = call.members().iter().filter(|member| member.kind != Kind::Null).filter_map(|member| member.field);
     let dropped = given.filter_map(|field| match common(field, call, target) {
         Fate::Drop(name) => Some(name),

@@ -167,7 +167,7 @@ impl Writer<'_, '_, '_> {
                     // Chat completions have no mark for a failed result.
                     self.json.open_object();
                     self.json.string_at("type", "text");
-                    self.json.string_at("text", "The tool failed:");
+                    self.json.string_at("text", FAILED);
                     self.json.close_object();
                 }
                 match text {
@@ -376,3 +376,6 @@ fn end_part(mark: Option<&RawValue>, json: &mut Json<'_>) {
 fn blocks<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Block<'a>>, RequestError> {
     raw.read().map_err(|_| path.invalid("must be a text or a list of blocks"))
 }
+
+/// Begins the result of a tool that failed.
+pub(super) const FAILED: &str = "The tool failed:";

@@ -11,11 +11,11 @@ use tidegate_json::{
     sse::Event,
 };
 
-use super::{stream::stop, usage};
+use super::{History, stream::stop, usage};
 use crate::{
     model::{
         api::Api,
-        call::{Body, ChatCall, Source, members, remove},
+        call::{Body, RequestFacts, Source, members, remove},
         completion::Completion,
         delta::End,
         error::RequestError,
@@ -35,7 +35,7 @@ const GATEWAY: &str = "fallbacks";
 
 /// Whether the model accepts the request as it came. Other models get it as a chat completion, whose encoder knows how to replace what they do not
 /// accept.
-pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
+pub(crate) fn is_taken(source: &Source, history: History, target: &Target<'_>) -> bool {
     let body = &source.body;
     let value = |name: &str| source.members.iter().find(|member| member.key.is(body, name)).map(|member| member.value.of(body));
     let has = |name: &str, word: &[u8]| value(name).is_some_and(|value| memchr::memmem::find(value, word).is_some());
@@ -46,11 +46,11 @@ pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
         ThinkingStyle::Effort => !has("thinking", b"\"enabled\""),
     };
     // This finds only roles: a role is a string in quotes, and a quote inside a text is escaped.
-    thinks && (target.quirks.late_system || !has("messages", b"\"system\""))
+    thinks && (target.quirks.late_system || !history.may_have_system_message || !has("messages", b"\"system\""))
 }
 
 /// Writes the caller's own request for an upstream that speaks the same API.
-pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
     let body = &source.body;
     let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
@@ -77,7 +77,7 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
                     edits.replace(member.value, [b"{\"user_id\":".as_slice(), &quoted(user), b"}"].concat());
                 }
             }
-            "messages" => forget_foreign_thoughts(body, member.value, &mut edits)
+            "messages" if history.may_have_foreign_signature => forget_foreign_thoughts(body, member.value, &mut edits)
                 .map_err(|error| RequestError::invalid("messages", error.to_string()))?,
             _ => {}
         }

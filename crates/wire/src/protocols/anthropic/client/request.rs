@@ -1,24 +1,41 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::Bytes;
+use std::borrow::Cow;
+
+use bytes::BytesMut;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use tidegate_json::{Json, JsonStr, Text, scan::Checked};
+use tidegate_json::{
+    Json, JsonStr, Text,
+    scan::{Checked, Kind},
+};
 
 use super::{content, tools};
 use crate::model::{
     api::Api,
     at::At,
-    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    call::{ReadLimits, Source, Translation, Untranslatable},
     context::Context,
     error::RequestError,
     reasoning::Effort,
 };
 
-/// Reads a request body.
-pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
-    let source = Source::read(body, limits)?;
-    let mut chat = source.body.room_for_translation();
+/// Translates a request.
+pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translation, RequestError> {
+    write(source.given(), source.body.room_for_translation(), limits)
+}
+
+/// Translates a list of tools into the fields of the open chat request.
+pub(crate) fn translate_tools(list: Checked<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    tools::write(list, json, &mut Untranslatable::default())
+}
+
+/// Translates these top-level fields into `chat`.
+pub(super) fn write<'a>(
+    fields: impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)>,
+    mut chat: BytesMut,
+    limits: &ReadLimits,
+) -> Result<Translation, RequestError> {
     let mut writer = Writer {
         json: Json::new(&mut chat),
         lost: Untranslatable::default(),
@@ -29,7 +46,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
         session: None,
     };
     writer.json.open_object();
-    for (name, _, value) in source.given() {
+    for (name, _, value) in fields {
         writer.member(&name, value)?;
     }
     writer.write_thinking();
@@ -37,11 +54,11 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
     writer.json.close_object();
     let Writer { lost, session, .. } = writer;
     let session = session.map(|session| session.decode().into_owned());
-    let call = ChatCall::made_of(source, Api::Messages, chat.freeze(), lost, Context::default(), limits)?;
-    Ok(match session {
-        Some(session) => call.in_session(&session),
-        None => call,
-    })
+    let mut translation = Translation::read(Api::Messages, chat.freeze(), lost, Context::default(), limits)?;
+    if let Some(session) = session {
+        translation.set_session(&session);
+    }
+    Ok(translation)
 }
 
 struct Writer<'w, 'a> {

@@ -123,7 +123,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
             parameters.change("max_tokens", "the answer ends where the model's room does");
         }
         // A caller of the same API gets the answer as it comes, and would see the tool that is used for structured output.
-        let is_seen = call.api() == Api::Messages && call.source().is_some();
+        let is_seen = call.api() == Api::Messages && call.is_as_sent();
         let can_force = tools.is_empty() && !plan.thinks() && can_be_forced && !is_seen;
         let output = Output::choose(request, &mut parameters, quirks, can_force)?;
         let binds_thoughts = quirks.binds_thoughts && plan.mode != Mode::BetweenTools && has_signed_thoughts(request);

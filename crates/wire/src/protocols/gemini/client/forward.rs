@@ -13,6 +13,7 @@ use tidegate_json::{
 };
 
 use super::{
+    History,
     frames::Frames,
     history,
     object::camel,
@@ -22,7 +23,7 @@ use super::{
 use crate::{
     model::{
         api::{Api, Framing},
-        call::{Body, ChatCall, Source, members, remove},
+        call::{Body, RequestFacts, Source, members, remove},
         change::Change,
         completion::Completion,
         delta::End,
@@ -36,7 +37,7 @@ use crate::{
 };
 
 /// Writes the caller's own request for an upstream that speaks the same API.
-pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let mut writer =
         Writer { call, target, body: &source.body, edits: Edits::default(), dropped: SmallVec::new(), changed: SmallVec::new() };
     let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
@@ -47,7 +48,7 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
-            "contents" if is_kept && call.history().may_be_refused(target.quirks) => {
+            "contents" if is_kept && history.may_be_refused(target.quirks) => {
                 history::fit(writer.body, member, target.quirks, &mut writer.edits).map_err(unread)?;
             }
             "generationConfig" if member.kind == Kind::Object => writer.config(member.value).map_err(unread)??,
@@ -67,7 +68,7 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
 }
 
 struct Writer<'a> {
-    call: &'a ChatCall,
+    call: &'a RequestFacts,
     target: &'a Target<'a>,
     body: &'a Body,
     edits: Edits,

@@ -79,22 +79,27 @@ pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, los
         }
     }
     let address = address.ok_or_else(|| At::Member(at, "fileUri").invalid("is required"))?;
-    let uri = address.decode();
-    if !(uri.starts_with("https://") || uri.starts_with("http://")) || uri.starts_with(UPLOADS) {
-        lost.need(at.to_string(), "only Google can read a file that is stored there; send it with its data or by a public address");
-        return Ok(());
+    match kind_of_file(&address.decode(), media_type.as_deref()) {
+        Ok(kind) => {
+            json.open_object();
+            write_addressed(kind, name, |json| json.literal(address), json);
+            json.close_object();
+        }
+        Err(reason) => lost.need(at.to_string(), reason),
     }
-    let guessed = || if is_video_page(&uri) { "video/mp4" } else { media_type_of(&uri).unwrap_or("application/pdf") };
-    let media_type = media_type.unwrap_or_else(|| guessed().into());
-    let kind = media_type.split('/').next().unwrap_or_default();
-    if kind == "audio" {
-        lost.need(at.to_string(), "only Google fetches sounds by their address; send it as `inlineData`");
-        return Ok(());
-    }
-    json.open_object();
-    write_addressed(kind, name, |json| json.literal(address), json);
-    json.close_object();
     Ok(())
+}
+
+/// The kind of the file at `uri`, such as `image`; or the reason why only Google can read it.
+pub(super) fn kind_of_file<'t>(uri: &str, media_type: Option<&'t str>) -> Result<&'t str, &'static str> {
+    if !(uri.starts_with("https://") || uri.starts_with("http://")) || uri.starts_with(UPLOADS) {
+        return Err("only Google can read a file that is stored there; send it with its data or by a public address");
+    }
+    let guessed = || if is_video_page(uri) { "video/mp4" } else { media_type_of(uri).unwrap_or("application/pdf") };
+    match media_type.unwrap_or_else(guessed).split('/').next().unwrap_or_default() {
+        "audio" => Err("only Google fetches sounds by their address; send it as `inlineData`"),
+        kind => Ok(kind),
+    }
 }
 
 /// Writes the members of a part with an address. The address may also be a data URL.
@@ -122,17 +127,21 @@ fn plain(data: &str) -> Cow<'_, str> {
     if memchr::memchr2(b'-', b'_', data.as_bytes()).is_none() {
         return data.into();
     }
-    data.chars()
-        .map(|letter| match letter {
-            '-' => '+',
-            '_' => '/',
-            letter => letter,
-        })
-        .collect()
+    // Only ASCII is replaced, so the result is UTF-8.
+    String::from_utf8(data.bytes().map(standard_digit).collect()).unwrap_or_default().into()
+}
+
+/// A base64 digit of either alphabet in the standard alphabet.
+pub(super) fn standard_digit(digit: u8) -> u8 {
+    match digit {
+        b'-' => b'+',
+        b'_' => b'/',
+        digit => digit,
+    }
 }
 
 /// The name of an audio format in chat completions.
-fn audio_format(subtype: &str) -> &str {
+pub(super) fn audio_format(subtype: &str) -> &str {
     match subtype {
         "mpeg" | "mpeg3" | "x-mp3" => "mp3",
         "x-wav" | "wave" | "vnd.wave" => "wav",

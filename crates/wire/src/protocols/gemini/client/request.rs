@@ -1,6 +1,8 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::Bytes;
+use std::borrow::Cow;
+
+use bytes::{Bytes, BytesMut};
 use tidegate_json::{
     Json,
     scan::{Checked, Kind},
@@ -14,28 +16,43 @@ use super::{
 use crate::model::{
     api::{Api, InPath},
     at::At,
-    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    call::{ReadLimits, Source, Translation, Untranslatable},
     context::Context,
     error::RequestError,
     field::Field,
 };
 
-/// Reads a request body, and what its path says.
-pub(crate) fn read(body: Bytes, path: &InPath, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
-    let source = Source::read(body, limits)?;
-    let mut chat = source.body.room_for_translation();
+/// Translates a request and what its path says.
+pub(crate) fn translate(source: &Source, path: &InPath, limits: &ReadLimits) -> Result<(Translation, History), RequestError> {
+    write(source.given(), path, source.body.room_for_translation(), limits)
+}
+
+/// Translates a list of tools into the fields of the open chat request.
+pub(crate) fn translate_tools(list: Checked<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    tools::write(Some(list), &tools::Choice::default(), json, &mut Untranslatable::default())
+}
+
+/// Translates these top-level fields into `chat`.
+pub(super) fn write<'a>(
+    fields: impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)>,
+    path: &InPath,
+    mut chat: BytesMut,
+    limits: &ReadLimits,
+) -> Result<(Translation, History), RequestError> {
     let mut writer = Writer { json: Json::new(&mut chat), lost: Untranslatable::default(), given: Given::default(), shows_thoughts: false };
     writer.json.open_object();
-    for (name, _, value) in source.given() {
+    for (name, _, value) in fields {
         writer.member(&name, value)?;
     }
     let history = writer.write(path)?;
     writer.json.close_object();
     let Writer { lost, shows_thoughts, .. } = writer;
-    let call = ChatCall::made_of(source, Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
-    let call = call.framed(path.framing).with_history(history);
-    // Only callers who ask for the model's thoughts get them.
-    Ok(if shows_thoughts { call } else { call.hiding_thoughts() })
+    let mut translation = Translation::read(Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
+    // This API shows reasoning only on request.
+    if !shows_thoughts {
+        translation.hide_reasoning();
+    }
+    Ok((translation, history))
 }
 
 /// The request whose tokens are to be counted: the value of `generateContentRequest`, if the body has it.

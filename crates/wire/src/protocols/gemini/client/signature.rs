@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The beginning of a marked seal: [`seal::MARK`] in base64, without the last characters, which depend on the byte after the mark.
-const ENCODED_MARK: &str = "dGlkZWdhdGUx";
+pub(super) const ENCODED_MARK: &str = "dGlkZWdhdGUx";
 
 /// The seal of `detail`, if it has one, as a JSON string.
 pub(super) fn write(detail: &Detail<'_>) -> Option<BytesMut> {

@@ -19,6 +19,13 @@ pub(super) struct Choice<'a> {
     allowed: Vec<Cow<'a, str>>,
 }
 
+impl Choice<'_> {
+    /// Whether all functions are offered. Chat completions can force one function by name; if several are allowed, only these are offered.
+    pub(super) fn offers_all(&self) -> bool {
+        self.allowed.is_empty() || (self.mode == "ANY" && self.allowed.len() == 1)
+    }
+}
+
 /// Reads `toolConfig`.
 pub(super) fn read_config<'a>(raw: Checked<'a>, lost: &mut Untranslatable) -> Result<Choice<'a>, RequestError> {
     let top = At::Top("toolConfig");
@@ -57,10 +64,9 @@ pub(super) fn write(
     json: &mut Json<'_>,
     lost: &mut Untranslatable,
 ) -> Result<(), RequestError> {
-    // Chat completions can force one function by its name. If several are allowed, only these are offered.
-    let (is_forced, named) = (choice.mode == "ANY", choice.allowed.as_slice());
+    let named = choice.allowed.as_slice();
     let allowed: HashSet<&str> = named.iter().map(|name| &**name).collect();
-    let is_offered = |name: &str| (is_forced && named.len() == 1) || named.is_empty() || allowed.contains(name);
+    let is_offered = |name: &str| choice.offers_all() || allowed.contains(name);
     if let Some(raw) = raw {
         let top = At::Top("tools");
         let mut searches = false;

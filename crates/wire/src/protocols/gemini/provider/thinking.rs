@@ -5,7 +5,7 @@ use serde::Deserialize;
 use tidegate_json::{Json, Text};
 
 use crate::model::{
-    call::ChatCall,
+    call::RequestFacts,
     canonical::Request,
     error::RequestError,
     quirks::{Quirks, ReasoningStyle, ThinkingStyle, TokenRange},
@@ -58,7 +58,7 @@ pub(crate) enum Fitted {
 }
 
 /// Changes the `thinkingConfig` of `call`, which itself speaks this API, into what the model accepts.
-pub(crate) fn fitted(own: &str, call: &ChatCall, target: &Target<'_>) -> Result<Fitted, RequestError> {
+pub(crate) fn fitted(own: &str, call: &RequestFacts, target: &Target<'_>) -> Result<Fitted, RequestError> {
     #[derive(Deserialize)]
     struct Own<'a> {
         #[serde(borrow, default, alias = "thinking_level", rename = "thinkingLevel")]

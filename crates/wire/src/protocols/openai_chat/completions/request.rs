@@ -1,12 +1,12 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use serde_json::value::RawValue;
 use tidegate_json::{Json, JsonStr, scan::Kind};
 
 use crate::model::{
     api::Api,
-    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    call::{ReadLimits, RequestFacts, Source, Translation, Untranslatable},
     context::{Context, Echo},
     error::RequestError,
     limits::MAX_ECHO,
@@ -22,9 +22,8 @@ const MOST_LOGPROBS: u32 = 5;
 const OF_CONVERSATIONS: [&str; 8] =
     ["messages", "tools", "tool_choice", "functions", "function_call", "parallel_tool_calls", "modalities", "audio"];
 
-/// Reads a request body.
-pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
-    let source = Source::read(body, limits)?;
+/// Translates a request.
+pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translation, RequestError> {
     let mut chat = BytesMut::with_capacity(source.body.len() + 128);
     let mut json = Json::new(&mut chat);
     json.open_object();
@@ -77,7 +76,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
     json.close_object();
     json.close_array();
     json.close_object();
-    ChatCall::made_of(source, Api::Completions, chat.freeze(), Untranslatable::default(), Context::default(), limits)
+    Translation::read(Api::Completions, chat.freeze(), Untranslatable::default(), Context::default(), limits)
 }
 
 /// One text, or a list of one.
@@ -107,18 +106,18 @@ impl Echo {
 }
 
 /// The prompt, if the response must begin with it.
-pub(crate) fn echo(call: &ChatCall) -> Option<Echo> {
+pub(crate) fn echo(call: &RequestFacts, sent: &[u8]) -> Option<Echo> {
     if call.api() != Api::Completions {
         return None;
     }
-    let sent = call.as_sent();
-    let source: Asked<'_> = serde_json::from_slice(sent).ok()?;
+
+    let source: EchoFields<'_> = serde_json::from_slice(sent).ok()?;
     let prompt = source.echo?.then(|| read_prompt(source.prompt?.get()).ok()).flatten()?;
     Some(Echo { text: prompt.inner().into(), characters: prompt.decode().chars().count(), choices: call.field("n").map_or(1, count_of) })
 }
 
 #[derive(serde::Deserialize)]
-struct Asked<'a> {
+struct EchoFields<'a> {
     #[serde(default)]
     echo: Option<bool>,
     #[serde(borrow, default)]

@@ -125,7 +125,7 @@ pub(super) fn give_parameters(call: &ChatCall, edits: &mut Edits) -> Result<(), 
 /// For a vendor that accepts only text from tools: moves the pictures and files in results into a message of the user after the results. Returns
 /// whether there were any.
 pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<bool, ScanError> {
-    if quirks.result_media != ResultMedia::None || !call.messages().media_in_results {
+    if quirks.result_media != ResultMedia::None || !call.prompt().media_in_results {
         return Ok(false);
     }
     let (body, messages) = (call.outlined(), call.messages().span);

@@ -11,10 +11,11 @@ use tidegate_json::{
     sse::Event,
 };
 
+use super::History;
 use crate::{
     model::{
         api::Api,
-        call::{ChatCall, Source, members, remove},
+        call::{RequestFacts, Source, members, remove},
         change::Change,
         completion::Completion,
         delta::End,
@@ -36,11 +37,12 @@ use crate::{
 const SEALED: &str = "reasoning.encrypted_content";
 
 /// Writes the caller's own request for an upstream that speaks the same API.
-pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let able = (target.supports)("reasoning") && target.quirks.reasoning != ReasoningStyle::None;
     let mut writer = Writer {
         call,
         source,
+        history,
         target,
         able,
         edits: Edits::default(),
@@ -61,8 +63,9 @@ pub(crate) fn encode(call: &ChatCall, source: &Source, target: &Target<'_>) -> R
 }
 
 struct Writer<'a> {
-    call: &'a ChatCall,
+    call: &'a RequestFacts,
     source: &'a Source,
+    history: History,
     target: &'a Target<'a>,
     /// Whether the model has settings for reasoning.
     able: bool,
@@ -194,10 +197,11 @@ impl Writer<'_> {
     /// Removes the thoughts that the vendor could not read: those of other vendors, and those without a seal.
     fn input(&mut self, span: Span) -> Result<(), ScanError> {
         let body = &self.source.body;
-        if memchr::memmem::find(span.of(body), b"\"reasoning\"").is_none() {
+        let reads = self.able && (self.target.supports)("reasoning_details");
+        let may_remove = if reads { self.history.may_have_unreadable_reasoning } else { self.history.may_have_reasoning };
+        if !may_remove || memchr::memmem::find(span.of(body), b"\"reasoning\"").is_none() {
             return Ok(());
         }
-        let reads = self.able && (self.target.supports)("reasoning_details");
         let starts = body.objects(span.start)?;
         let mut kept = None;
         for (at, &start) in starts.iter().enumerate() {

@@ -200,7 +200,7 @@ impl<'a> Messages<'_, '_, 'a> {
                 if let Some(author) = item.author {
                     self.json.open_object();
                     self.json.string_at("type", "text");
-                    self.json.string_at("text", &format!("Message from the agent {}:", author.decode()));
+                    self.json.string_at("text", &format!("{FROM_AGENT}{}:", author.decode()));
                     self.json.close_object();
                 }
                 for (at, part) in parts(self.input.part(content), &path)?.iter().enumerate() {
@@ -412,3 +412,6 @@ impl Call<'_> {
 fn parts<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Part<'a>>, RequestError> {
     raw.read().map_err(|_| path.invalid("must be a text or a list of parts"))
 }
+
+/// Begins a message from another agent. Its name follows.
+pub(super) const FROM_AGENT: &str = "Message from the agent ";

@@ -1,6 +1,8 @@
 //! Reads a request, and rewrites it as a chat completion.
 
-use bytes::Bytes;
+use std::borrow::Cow;
+
+use bytes::BytesMut;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidegate_json::{
@@ -14,14 +16,27 @@ use super::{
 };
 use crate::model::{
     api::Api,
-    call::{ChatCall, ReadLimits, Source, Untranslatable},
+    call::{ReadLimits, Source, Translation, Untranslatable},
     error::RequestError,
 };
 
-/// Reads a request body.
-pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
-    let source = Source::read(body, limits)?;
-    let mut chat = source.body.room_for_translation();
+/// Translates a request.
+pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translation, RequestError> {
+    write(source.given(), source, source.body.room_for_translation(), limits)
+}
+
+/// Translates a list of tools into the fields of the open chat request.
+pub(crate) fn translate_tools(list: Checked<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+    tools::write(&[("tools".to_owned(), list)], json, &mut Untranslatable::default()).map(drop)
+}
+
+/// Translates these top-level fields of `source` into `chat`.
+pub(super) fn write<'a>(
+    fields: impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)>,
+    source: &Source,
+    mut chat: BytesMut,
+    limits: &ReadLimits,
+) -> Result<Translation, RequestError> {
     let mut writer = Writer {
         json: Json::new(&mut chat),
         lost: Untranslatable::default(),
@@ -31,7 +46,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
         tools: Vec::new(),
     };
     writer.json.open_object();
-    for (name, kind, value) in source.given() {
+    for (name, kind, value) in fields {
         writer.member(&name, kind, value)?;
     }
     writer.write_messages()?;
@@ -41,7 +56,7 @@ pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, Request
         Json::continuing(&mut writer.context.repeated).copy(name, usual);
     }
     let Writer { lost, context, .. } = writer;
-    ChatCall::made_of(source, Api::Responses, chat.freeze(), lost, context, limits)
+    Translation::read(Api::Responses, chat.freeze(), lost, context, limits)
 }
 
 struct Writer<'w, 'a> {

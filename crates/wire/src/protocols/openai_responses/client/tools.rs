@@ -21,7 +21,7 @@ const LONGEST_NAME: usize = 64;
 const SEPARATOR: &str = "__";
 
 /// The namespace of tools that are called without one.
-const IMPLICIT: &str = "functions";
+pub(super) const IMPLICIT: &str = "functions";
 
 /// The namespace, unless it is the implicit one.
 pub(super) fn named(namespace: Option<JsonStr<'_>>) -> Option<JsonStr<'_>> {

@@ -1,11 +1,11 @@
-//! What a caller asks for.
+//! Reads an embeddings request.
 
 use bytes::Bytes;
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
 use crate::model::{
     api::Api,
-    call::{ChatCall, Member, ReadLimits, Source, Texts},
+    call::{InputSize, Member, ReadLimits, RequestFacts, Source},
     error::RequestError,
 };
 
@@ -17,27 +17,35 @@ pub(super) const INPUT_TYPE: &str = "input_type";
 /// Members that chat completions do not have.
 const OWN: [&str; 4] = [INPUT, DIMENSIONS, ENCODING_FORMAT, INPUT_TYPE];
 
+/// A request to embed texts.
+#[derive(Debug, Clone)]
+pub struct EmbeddingsCall {
+    pub(crate) facts: RequestFacts,
+    pub(super) options: Options,
+    pub(super) input: Input,
+}
+
 /// Reads a request body.
-pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
+pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<EmbeddingsCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let asked = Asked::of(&source.body, &source.members)?;
-    let input = Input::read(&source.body, asked.input)?;
+    let options = Options::of(&source.body, &source.members)?;
+    let input = Input::read(&source.body, options.input)?;
     if input.count() > limits.max_messages {
         return Err(RequestError::invalid(INPUT, format!("more than {} texts", limits.max_messages)));
     }
-    let texts = input.texts();
-    ChatCall::of_texts(source, Api::Embeddings, &OWN, texts, limits)
+    let facts = RequestFacts::without_conversation(source, Api::Embeddings, &OWN, input.size(), limits)?;
+    Ok(EmbeddingsCall { facts, options, input })
 }
 
-/// The members of a request that are about vectors.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Asked<'a> {
-    pub(super) input: Span,
+/// The fields that only this API has.
+#[derive(Debug, Clone)]
+pub(super) struct Options {
+    input: Span,
     /// Numbers in each vector.
     pub(super) dimensions: Option<u32>,
     pub(super) format: Format,
     /// What the texts are for, as a JSON string.
-    pub(super) input_type: Option<&'a str>,
+    pub(super) input_type: Option<Box<str>>,
 }
 
 /// How a caller wants its vectors written.
@@ -50,8 +58,8 @@ pub(super) enum Format {
     Base64,
 }
 
-impl<'a> Asked<'a> {
-    pub(super) fn of(body: &'a [u8], members: &[Member]) -> Result<Self, RequestError> {
+impl Options {
+    fn of(body: &[u8], members: &[Member]) -> Result<Self, RequestError> {
         let (mut input, mut dimensions, mut format, mut input_type) = (None, None, Format::default(), None);
         for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
             let value = member.value.text(body);
@@ -69,7 +77,7 @@ impl<'a> Asked<'a> {
                         _ => return Err(RequestError::invalid(ENCODING_FORMAT, "`encoding_format` must be `float` or `base64`")),
                     }
                 }
-                INPUT_TYPE if member.kind == Kind::String => input_type = Some(value),
+                INPUT_TYPE if member.kind == Kind::String => input_type = Some(value.into()),
                 INPUT_TYPE => return Err(RequestError::invalid(INPUT_TYPE, "`input_type` must be a string, such as `search_query`")),
                 _ => {}
             }
@@ -80,17 +88,17 @@ impl<'a> Asked<'a> {
 }
 
 /// What is to become vectors: one vector for each entry.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Input {
     /// The texts, with their quotes.
     Texts(Vec<Span>),
-    /// Texts that the caller has already turned into tokens of the model: the number of tokens in each.
+    /// InputSize that the caller has already turned into tokens of the model: the number of tokens in each.
     Tokens(Vec<u32>),
 }
 
 impl Input {
     /// Reads the value at `span` of a body that is known to be well-formed.
-    pub(super) fn read(body: &[u8], span: Span) -> Result<Self, RequestError> {
+    fn read(body: &[u8], span: Span) -> Result<Self, RequestError> {
         let mut cursor = Cursor::resume(body, span.start);
         let read = match cursor.kind() {
             Ok(Kind::String) => return Ok(Self::Texts(vec![span])),
@@ -140,10 +148,10 @@ impl Input {
         }
     }
 
-    fn texts(&self) -> Texts {
-        let mut all = Texts::default();
+    fn size(&self) -> InputSize {
+        let mut all = InputSize::default();
         match self {
-            Self::Texts(texts) => texts.iter().for_each(|text| all.add(Texts::tokens_of(text.len()))),
+            Self::Texts(texts) => texts.iter().for_each(|text| all.add(InputSize::tokens_of(text.len()))),
             Self::Tokens(lists) => lists.iter().for_each(|tokens| all.add(*tokens)),
         }
         all

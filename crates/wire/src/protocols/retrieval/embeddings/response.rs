@@ -5,14 +5,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidegate_json::Json;
 
-use super::{
-    request::{Asked, Format, Input},
-    vector::Vector,
-};
+use super::{EmbeddingsCall, vector::Vector};
 use crate::{
     model::{
         api::Api,
-        call::ChatCall,
         completion::Completion,
         facts::Stamp,
         failure::{self, Failure, FailureKind},
@@ -22,7 +18,7 @@ use crate::{
 
 /// The members that any provider may send. Their shapes have no member in common, so the members that are present show which shape it is.
 #[derive(Deserialize)]
-struct Answer<'a> {
+struct ProviderResponse<'a> {
     #[serde(borrow, default)]
     id: Option<&'a RawValue>,
     #[serde(borrow, default)]
@@ -57,7 +53,7 @@ struct ByForm<'a> {
     base64: Option<Vec<&'a RawValue>>,
 }
 
-impl<'a> Answer<'a> {
+impl<'a> ProviderResponse<'a> {
     /// The vectors in the order of the request.
     fn vectors(&mut self) -> Option<Vec<Vector<'a>>> {
         let embeddings = match (self.data.take(), self.embeddings) {
@@ -79,27 +75,25 @@ impl<'a> Answer<'a> {
 }
 
 /// Reads an answer that came with a success status.
-pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result<Completion, Failure> {
+pub(crate) fn read_answer(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let mut answer: Answer<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    let mut answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
     let vectors = answer.vectors().ok_or_else(|| malformed("it has no vectors"))?;
-    // The request was already checked when it came, so both can be read from it again.
-    let asked = Asked::of(call.body(), call.members()).ok();
-    let wanted = asked.and_then(|asked| Input::read(call.body(), asked.input).ok()).map_or(vectors.len(), |input| input.count());
+    let wanted = call.input.count();
     if vectors.len() != wanted {
         return Err(malformed(&format!("{} vectors for {wanted} texts", vectors.len())));
     }
-    if let Some(dimensions) = asked.and_then(|asked| asked.dimensions)
+    if let Some(dimensions) = call.options.dimensions
         && let Some(other) = vectors.iter().map(|vector| vector.dimensions()).find(|length| *length != dimensions as usize)
     {
         // The upstream ignored `dimensions`. Other providers may know it, so the request can still go to them.
         let message = format!("the vectors of this provider have {other} numbers whatever is asked for, not {dimensions}");
         return Err(Failure::seen(FailureKind::InvalidRequest, message));
     }
-    let format = asked.map_or(Format::Numbers, |asked| asked.format);
+    let format = call.options.format;
     let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata };
     let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
     // Leaves room for the members that are appended at the end.

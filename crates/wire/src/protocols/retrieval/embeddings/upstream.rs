@@ -4,10 +4,12 @@ use bytes::BytesMut;
 use smallvec::{SmallVec, smallvec};
 use tidegate_json::Json;
 
-use super::request::{Asked, DIMENSIONS, ENCODING_FORMAT, Format, INPUT, INPUT_TYPE, Input};
+use super::{
+    EmbeddingsCall,
+    request::{DIMENSIONS, ENCODING_FORMAT, Format, INPUT, INPUT_TYPE, Input},
+};
 use crate::{
     model::{
-        call::ChatCall,
         dialect::Dialect,
         error::RequestError,
         quirks::{DimensionsField, EmbeddingsApi},
@@ -17,22 +19,21 @@ use crate::{
 };
 
 /// Writes the request that `target` understands.
-pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    let asked = Asked::of(call.body(), call.members())?;
-    if asked.dimensions.is_some() && rejects(target, DIMENSIONS) {
+pub(crate) fn encode(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    if call.options.dimensions.is_some() && rejects(target, DIMENSIONS) {
         return Err(RequestError::invalid(DIMENSIONS, "the vectors of this model have one length: leave it out"));
     }
     match (target.dialect, target.quirks.embeddings_api) {
-        (Dialect::Gemini, _) => for_gemini(call, &asked, target),
+        (Dialect::Gemini, _) => for_gemini(call, target),
         (Dialect::AnthropicMessages, _) => Err(RequestError::invalid("model", "the API of this provider has no embeddings")),
-        (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Cohere) => for_cohere(call, &asked, target),
+        (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Cohere) => for_cohere(call, target),
         (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Openai) => for_openai(call, target),
     }
 }
 
-fn for_openai(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embeddings".to_owned());
-    texts::rewrite(call, target, path, |name, _| {
+    texts::rewrite(&call.facts, target, path, |name, _| {
         Ok(match name {
             INPUT => Fate::Keep,
             DIMENSIONS => match target.quirks.dimensions_field {
@@ -49,14 +50,19 @@ fn for_openai(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, R
 }
 
 /// Google's `batchEmbedContents`, for one text as well as for many.
-fn for_gemini(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let model = if target.model.contains('/') { target.model.to_owned() } else { format!("models/{}", target.model) };
-    let task = asked.input_type.and_then(|purpose| Purpose::parse(purpose.trim_matches('"'))).filter(|_| !rejects(target, INPUT_TYPE));
-    let mut body = BytesMut::with_capacity(call.body().len() + 512);
+    let task = call
+        .options
+        .input_type
+        .as_deref()
+        .and_then(|purpose| Purpose::parse(purpose.trim_matches('"')))
+        .filter(|_| !rejects(target, INPUT_TYPE));
+    let mut body = BytesMut::with_capacity(call.facts.outlined().len() + 512);
     let mut json = Json::new(&mut body);
     json.open_object();
     json.array_at("requests");
-    for text in texts_of(call, asked)? {
+    for text in texts_of(call)? {
         json.open_object();
         json.string_at("model", &model);
         json.object_at("content");
@@ -70,7 +76,7 @@ fn for_gemini(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result
         if let Some(purpose) = task {
             json.string_at("taskType", purpose.to_google());
         }
-        if let Some(dimensions) = asked.dimensions {
+        if let Some(dimensions) = call.options.dimensions {
             json.key("outputDimensionality");
             json.integer(dimensions);
         }
@@ -78,8 +84,8 @@ fn for_gemini(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result
     }
     json.close_array();
     json.close_object();
-    let mut dropped = texts::meaningless(call, target);
-    if asked.input_type.is_some() && task.is_none() {
+    let mut dropped = texts::meaningless(&call.facts, target);
+    if call.options.input_type.is_some() && task.is_none() {
         dropped.push(INPUT_TYPE);
     }
     let path = google_path(target.model, "batchEmbedContents");
@@ -94,31 +100,31 @@ fn for_gemini(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result
 }
 
 /// Cohere's own `embed`, because Cohere's copy of OpenAI's API knows neither `dimensions` nor the purpose of a text.
-fn for_cohere(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+fn for_cohere(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     // Cohere demands a purpose. A caller who names none has only one kind of text, such as documents that are compared with each other.
-    let purpose = match asked.input_type {
+    let purpose = match call.options.input_type.as_deref() {
         Some(purpose) => Purpose::parse(purpose.trim_matches('"')).ok_or_else(|| {
             RequestError::invalid(INPUT_TYPE, "this model knows `search_query`, `search_document`, `classification` and `clustering`")
         })?,
         None => Purpose::Document,
     };
-    let mut body = BytesMut::with_capacity(call.body().len() + 256);
+    let mut body = BytesMut::with_capacity(call.facts.outlined().len() + 256);
     let mut json = Json::new(&mut body);
     json.open_object();
     json.string_at("model", target.model);
     json.string_at("input_type", purpose.to_cohere());
     json.array_at("embedding_types");
-    json.string(match asked.format {
+    json.string(match call.options.format {
         Format::Numbers => "float",
         Format::Base64 => "base64",
     });
     json.close_array();
-    if let Some(dimensions) = asked.dimensions {
+    if let Some(dimensions) = call.options.dimensions {
         json.key("output_dimension");
         json.integer(dimensions);
     }
     json.array_at("texts");
-    for text in texts_of(call, asked)? {
+    for text in texts_of(call)? {
         json.raw(text);
     }
     json.close_array();
@@ -128,16 +134,16 @@ fn for_cohere(call: &ChatCall, asked: &Asked<'_>, target: &Target<'_>) -> Result
         path,
         body: smallvec![body.freeze()],
         headers: SmallVec::new(),
-        dropped: texts::meaningless(call, target),
+        dropped: texts::meaningless(&call.facts, target),
         changed: SmallVec::new(),
         answer_fits: true,
     })
 }
 
 /// The texts with their quotes.
-fn texts_of<'a>(call: &'a ChatCall, asked: &Asked<'_>) -> Result<Vec<&'a str>, RequestError> {
-    match Input::read(call.body(), asked.input)? {
-        Input::Texts(texts) => Ok(texts.into_iter().map(|text| text.text(call.body())).collect()),
+fn texts_of(call: &EmbeddingsCall) -> Result<Vec<&str>, RequestError> {
+    match &call.input {
+        Input::Texts(texts) => Ok(texts.iter().map(|text| text.text(call.facts.outlined())).collect()),
         Input::Tokens(_) => Err(RequestError::invalid(INPUT, "this model takes texts only, no tokens")),
     }
 }

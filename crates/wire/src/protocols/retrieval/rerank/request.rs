@@ -3,12 +3,15 @@
 use bytes::{Bytes, BytesMut};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use tidegate_json::{Json, JsonStr, scan::Kind};
+use tidegate_json::{
+    Json, JsonStr,
+    scan::{Kind, Span},
+};
 
 use crate::{
     model::{
         api::Api,
-        call::{ChatCall, Member, ReadLimits, Source, Texts},
+        call::{InputSize, Member, ReadLimits, RequestFacts, Source},
         dialect::Dialect,
         error::RequestError,
         target::{Target, UpstreamRequest},
@@ -27,37 +30,50 @@ const OWN: [&str; 5] = [QUERY, DOCUMENTS, TOP_N, RETURN_DOCUMENTS, "max_tokens_p
 /// Number of documents that providers charge as one search.
 const DOCUMENTS_PER_SEARCH: usize = 100;
 
-/// Reads a request body.
-pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<ChatCall, RequestError> {
-    let source = Source::read(body, limits)?;
-    let asked = Asked::of(&source.body, &source.members)?;
-    if asked.documents.len() > limits.max_messages {
-        return Err(RequestError::invalid(DOCUMENTS, format!("more than {} documents", limits.max_messages)));
-    }
-    let mut texts =
-        Texts { searches: u32::try_from(asked.documents.len().div_ceil(DOCUMENTS_PER_SEARCH)).unwrap_or(u32::MAX), ..Texts::default() };
-    // The model reads the question again with each document.
-    asked.documents.iter().for_each(|document| texts.add(Texts::tokens_of(asked.query.inner().len() + document.text.inner().len())));
-    ChatCall::of_texts(source, Api::Rerank, &OWN, texts, limits)
-}
-
-/// The members of a request that are about ranking.
-#[derive(Debug)]
-pub(super) struct Asked<'a> {
-    query: JsonStr<'a>,
-    pub(super) documents: Vec<Document<'a>>,
-    /// How many of the best documents are wanted.
+/// A request to rank documents by a query.
+#[derive(Debug, Clone)]
+pub struct RerankCall {
+    pub(crate) facts: RequestFacts,
+    pub(super) documents: Vec<Document>,
+    /// How many of the best documents the client wants.
     pub(super) top: usize,
-    /// Whether the answer must contain the documents. OpenRouter and Jina send them unless the request says no.
+    /// Whether the response must contain the documents. OpenRouter and Jina send them by default.
     pub(super) returns_documents: bool,
 }
 
-/// One document.
+/// Reads a request body.
+pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<RerankCall, RequestError> {
+    let source = Source::read(body, limits)?;
+    let fields = Fields::of(&source.body, &source.members)?;
+    if fields.documents.len() > limits.max_messages {
+        return Err(RequestError::invalid(DOCUMENTS, format!("more than {} documents", limits.max_messages)));
+    }
+    let mut size = InputSize {
+        searches: u32::try_from(fields.documents.len().div_ceil(DOCUMENTS_PER_SEARCH)).unwrap_or(u32::MAX),
+        ..InputSize::default()
+    };
+    // The model reads the query again with each document.
+    let Fields { query, documents, top, returns_documents } = fields;
+    documents.iter().for_each(|document| size.add(InputSize::tokens_of(query.inner().len() + document.text.unquoted().len())));
+    let facts = RequestFacts::without_conversation(source, Api::Rerank, &OWN, size, limits)?;
+    Ok(RerankCall { facts, documents, top, returns_documents })
+}
+
+/// The fields that only this API has.
+struct Fields<'a> {
+    query: JsonStr<'a>,
+    documents: Vec<Document>,
+    top: usize,
+    returns_documents: bool,
+}
+
+/// One document. The spans lie in the request body.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Document<'a> {
-    pub(super) text: JsonStr<'a>,
-    /// The document as it was sent, if that was more than its text.
-    pub(super) object: Option<&'a RawValue>,
+pub(super) struct Document {
+    /// A string with its quotes.
+    pub(super) text: Span,
+    /// The whole document, if it is an object.
+    pub(super) object: Option<Span>,
 }
 
 #[derive(Deserialize)]
@@ -66,14 +82,14 @@ struct Object<'a> {
     text: JsonStr<'a>,
 }
 
-impl<'a> Asked<'a> {
-    pub(super) fn of(body: &'a [u8], members: &[Member]) -> Result<Self, RequestError> {
+impl<'a> Fields<'a> {
+    fn of(body: &'a [u8], members: &[Member]) -> Result<Self, RequestError> {
         let (mut query, mut documents, mut top, mut returns_documents) = (None, None, None, true);
         for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
             let value = member.value.text(body);
             match &*member.key.decode(body) {
                 QUERY => query = Some(serde_json::from_str(value).map_err(|_| RequestError::invalid(QUERY, "`query` must be a string"))?),
-                DOCUMENTS => documents = Some(read_documents(value)?),
+                DOCUMENTS => documents = Some(read_documents(body, value)?),
                 TOP_N => {
                     let whole = value.parse::<usize>().ok().filter(|top| *top > 0);
                     top = Some(whole.ok_or_else(|| RequestError::invalid(TOP_N, "`top_n` must be a whole number of at least 1"))?);
@@ -90,16 +106,21 @@ impl<'a> Asked<'a> {
     }
 }
 
-fn read_documents(list: &str) -> Result<Vec<Document<'_>>, RequestError> {
+/// `list` is a part of `body`.
+fn read_documents(body: &[u8], list: &str) -> Result<Vec<Document>, RequestError> {
+    let span = |json: &str| {
+        let start = json.as_bytes().first().and_then(|first| body.element_offset(first)).unwrap_or_default();
+        Span { start, end: start + json.len() }
+    };
     let list: Vec<&RawValue> = serde_json::from_str(list)
         .map_err(|_| RequestError::invalid(DOCUMENTS, "`documents` must be a list of texts, or of objects with a `text`"))?;
     if list.is_empty() {
         return Err(RequestError::invalid(DOCUMENTS, "`documents` must not be empty"));
     }
     let read = |(index, raw): (usize, _)| match JsonStr::from_raw(raw) {
-        Some(text) => Ok(Document { text, object: None }),
+        Some(text) => Ok(Document { text: span(text.literal()), object: None }),
         None => match serde_json::from_str::<Object<'_>>(raw.get()) {
-            Ok(object) => Ok(Document { text: object.text, object: Some(raw) }),
+            Ok(object) => Ok(Document { text: span(object.text.literal()), object: Some(span(raw.get())) }),
             Err(_) => Err(RequestError::invalid(
                 format!("{DOCUMENTS}[{index}]"),
                 "each of `documents` must be a text, or an object with a `text`",
@@ -110,15 +131,15 @@ fn read_documents(list: &str) -> Result<Vec<Document<'_>>, RequestError> {
 }
 
 /// Writes the request that `target` understands.
-pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+pub(crate) fn encode(call: &RerankCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     if matches!(target.dialect, Dialect::Gemini | Dialect::AnthropicMessages) {
         return Err(RequestError::invalid("model", "the API of this provider does not rank"));
     }
     let path = target.provider.rerank_path.clone().unwrap_or_else(|| "/rerank".to_owned());
-    let documents = Asked::of(call.body(), call.members())?.documents;
-    texts::rewrite(call, target, path, |name, _| {
+
+    texts::rewrite(&call.facts, target, path, |name, _| {
         Ok(match name {
-            DOCUMENTS if documents.iter().any(|document| document.object.is_some()) => Fate::Value(as_texts(&documents)),
+            DOCUMENTS if call.documents.iter().any(|document| document.object.is_some()) => Fate::Value(as_texts(call)),
             QUERY | DOCUMENTS => Fate::Keep,
             // The answer gets the documents here, not from the provider.
             RETURN_DOCUMENTS => Fate::Remove,
@@ -128,10 +149,10 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
     })
 }
 
-fn as_texts(documents: &[Document<'_>]) -> Vec<u8> {
+fn as_texts(call: &RerankCall) -> Vec<u8> {
     let mut list = BytesMut::from(&b"["[..]);
     let mut json = Json::new(&mut list);
-    documents.iter().for_each(|document| json.literal(document.text));
+    call.documents.iter().for_each(|document| json.raw(document.text.text(call.facts.outlined())));
     json.close_array();
     list.into()
 }

@@ -5,11 +5,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidegate_json::Json;
 
-use super::request::Asked;
+use super::RerankCall;
 use crate::{
     model::{
         api::Api,
-        call::ChatCall,
         completion::Completion,
         facts::Stamp,
         failure::{self, Failure, FailureKind},
@@ -18,7 +17,7 @@ use crate::{
 };
 
 #[derive(Deserialize)]
-struct Answer<'a> {
+struct ProviderResponse<'a> {
     #[serde(borrow, default)]
     id: Option<&'a RawValue>,
     #[serde(borrow, default)]
@@ -45,28 +44,27 @@ impl Ranked<'_> {
 }
 
 /// Reads an answer that came with a success status.
-pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result<Completion, Failure> {
+pub(crate) fn read_answer(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let answer: Answer<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    let answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
     let mut results = answer.results.ok_or_else(|| malformed("it has no results"))?;
-    // The request was already checked when it came.
-    let asked = Asked::of(call.body(), call.members()).map_err(|error| malformed(&error.message))?;
-    if results.iter().any(|ranked| ranked.index >= asked.documents.len() || ranked.score().is_none()) {
+    let request = call.facts.outlined();
+    if results.iter().any(|ranked| ranked.index >= call.documents.len() || ranked.score().is_none()) {
         return Err(malformed("a result without a score, or of no document"));
     }
     // Each result is written with a copy of its document.
-    let mut seen = vec![false; asked.documents.len()];
+    let mut seen = vec![false; call.documents.len()];
     if results.iter().any(|ranked| std::mem::replace(&mut seen[ranked.index], true)) {
         return Err(malformed("two results for one document"));
     }
     results.sort_by(|one, other| other.score().unwrap_or_default().total_cmp(&one.score().unwrap_or_default()));
-    if results.len() < asked.top {
-        return Err(malformed(&format!("{} results instead of {}", results.len(), asked.top)));
+    if results.len() < call.top {
+        return Err(malformed(&format!("{} results instead of {}", results.len(), call.top)));
     }
-    results.truncate(asked.top);
+    results.truncate(call.top);
     let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: None };
     let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
 
@@ -87,13 +85,13 @@ pub(crate) fn read_answer(body: Bytes, call: &ChatCall, stamp: &Stamp) -> Result
         let mut result = Json::new(list);
         result.integer_at("index", ranked.index as u64);
         result.member_bytes("relevance_score", ranked.relevance_score.get().as_bytes());
-        let document = asked.documents[ranked.index];
-        match document.object.filter(|_| asked.returns_documents) {
-            Some(object) => result.member_bytes("document", object.get().as_bytes()),
-            None if asked.returns_documents => {
+        let document = call.documents[ranked.index];
+        match document.object.filter(|_| call.returns_documents) {
+            Some(object) => result.member_bytes("document", object.of(request)),
+            None if call.returns_documents => {
                 let text = result.key("document");
                 text.extend_from_slice(b"{\"text\":");
-                text.extend_from_slice(document.text.literal().as_bytes());
+                text.extend_from_slice(document.text.of(request));
                 text.push(b'}');
             }
             None => {}

@@ -1,0 +1,162 @@
+//! Visits and edits the texts of a request, a response or a chunk of a stream, in any client API.
+//!
+//! [`Texts`] lists the texts with what each one is. The list owns its document, so it can wait for an external service before the edits are made.
+//! Everything that is not replaced keeps its bytes. Time and memory are linear in the size of the document, and nothing here runs unless it is
+//! called.
+//!
+//! These are not listed: tool definitions, names and IDs, URLs, base64 data (text files too), citations, and the tokens of `logprobs`.
+
+mod collector;
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use tidegate_json::{
+    Edits, quoted,
+    scan::{Cursor, Span},
+};
+
+pub(crate) use self::collector::{Collector, Node, Object, Signed};
+
+/// The texts of one document, and the replacements for some of them.
+#[derive(Debug)]
+pub struct Texts {
+    document: Bytes,
+    entries: Vec<Entry>,
+    /// Tool arguments that the API writes as JSON inside a string: the span of that string, and its decoded JSON.
+    embedded: Vec<(Span, Bytes)>,
+}
+
+/// One text of a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TextRef<'a> {
+    /// Its number, for [`Texts::replace`].
+    pub index: usize,
+    /// The decoded text, as it is in the document.
+    pub text: Cow<'a, str>,
+    /// What it is.
+    pub info: TextInfo,
+}
+
+/// What a text is. In a stream, deltas with the same `role`, `item` and `block` continue the same text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TextInfo {
+    /// Whose text it is.
+    pub role: TextRole,
+    /// Whether it is complete.
+    pub form: TextForm,
+    /// The index of the message or input in a request, or of the choice in a response. It is 0 for a system prompt in a field of its own.
+    pub item: u32,
+    /// In a stream: the number of the block or tool call within its choice.
+    pub block: u32,
+    /// False for reasoning that is signed, or whose signature may follow later: its vendor would reject it in the next turn.
+    pub is_editable: bool,
+}
+
+/// Whose text it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum TextRole {
+    /// A system or developer prompt.
+    System,
+    /// A user message, a prompt, or an input to embed or rerank.
+    User,
+    /// The model's output, now or in an earlier turn.
+    Assistant,
+    /// The model's reasoning, or a summary of it.
+    Reasoning,
+    /// The arguments of a tool call.
+    ToolArguments,
+    /// The result of a tool call.
+    ToolResult,
+}
+
+/// Whether a text is complete.
+///
+/// Arguments and results that are JSON are listed value by value, so no replacement can make them invalid. A number that is replaced becomes a
+/// string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum TextForm {
+    /// A complete text. The last events of a Responses stream repeat their deltas in this form.
+    Whole,
+    /// The name of a field in JSON arguments or results.
+    FieldName,
+    /// A part of a streamed text.
+    Delta,
+    /// A part of streamed JSON arguments, cut anywhere. The edited parts together must still be JSON.
+    JsonDelta,
+}
+
+/// Why a text was not replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ReplaceError {
+    /// See [`TextInfo::is_editable`].
+    #[error("signed reasoning cannot be edited")]
+    Signed,
+    /// The index is not one of this document.
+    #[error("the document has no text with this index")]
+    NoSuchText,
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// A string with its quotes, or a number.
+    span: Span,
+    /// The index in [`Texts::embedded`] of the JSON that `span` lies in; `None` for the document itself.
+    within: Option<u32>,
+    info: TextInfo,
+    /// As a JSON string.
+    replacement: Option<Box<[u8]>>,
+}
+
+impl Texts {
+    /// The texts, message by message. Each is decoded when it is reached.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = TextRef<'_>> {
+        self.entries.iter().enumerate().map(|(index, entry)| {
+            let json = entry.within.map_or(&self.document, |within| &self.embedded[within as usize].1);
+            let text = match Cursor::resume(entry.span.of(json), 0).string() {
+                Ok(string) => string.decode(entry.span.of(json)),
+                Err(_) => entry.span.text(json).into(),
+            };
+            TextRef { index, text, info: entry.info }
+        })
+    }
+
+    /// Replaces the text with this [`TextRef::index`]. The last replacement counts.
+    pub fn replace(&mut self, index: usize, text: &str) -> Result<(), ReplaceError> {
+        let entry = self.entries.get_mut(index).ok_or(ReplaceError::NoSuchText)?;
+        if !entry.info.is_editable {
+            return Err(ReplaceError::Signed);
+        }
+        entry.replacement = Some(quoted(text).into());
+        Ok(())
+    }
+
+    /// Whether any text was replaced.
+    pub fn is_edited(&self) -> bool {
+        self.entries.iter().any(|entry| entry.replacement.is_some())
+    }
+
+    /// The document with its replacements. Without any, it is not copied.
+    pub fn finish(self) -> Bytes {
+        if !self.is_edited() {
+            return self.document;
+        }
+        let mut edits = Edits::default();
+        let mut entries = self.entries;
+        // The values of one embedded JSON are listed together.
+        for group in entries.chunk_by_mut(|one, next| one.within == next.within) {
+            let embedded = group[0].within.map(|within| &self.embedded[within as usize]);
+            let mut replacements = group.iter_mut().filter_map(|entry| Some((entry.span, entry.replacement.take()?))).peekable();
+            match embedded {
+                None => replacements.for_each(|(span, text)| edits.replace(span, text)),
+                Some((string, json)) if replacements.peek().is_some() => {
+                    let mut inner = Edits::default();
+                    replacements.for_each(|(span, text)| inner.replace(span, text));
+                    edits.replace(*string, quoted(&String::from_utf8_lossy(&inner.apply(json).concat())));
+                }
+                Some(_) => {}
+            }
+        }
+        edits.apply(&self.document).concat().into()
+    }
+}

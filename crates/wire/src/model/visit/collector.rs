@@ -1,0 +1,262 @@
+//! The means by which each API lists its texts.
+//!
+//! A check must see whatever a provider may read. So a field that is given twice is visited twice, and names match in any case, with or without
+//! underscores: Google accepts `snake_case`, and servers written in Go ignore case.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+use tidegate_json::scan::{self, Cursor, Kind, ScanError, Span};
+
+use super::{Entry, TextForm, TextInfo, TextRole, Texts};
+use crate::model::call::{Body, Member};
+
+/// Collects the texts of one document.
+pub(crate) struct Collector {
+    texts: Texts,
+    /// Where the JSON that is being visited begins in the document.
+    offset: usize,
+    is_stream: bool,
+    /// See [`TextInfo::item`]; applies to the texts that are added next.
+    pub(crate) item: u32,
+    /// See [`TextInfo::block`]; applies to the texts that are added next.
+    pub(crate) block: u32,
+}
+
+/// Whether reasoning has a signature.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Signed {
+    No,
+    Yes,
+}
+
+impl Collector {
+    /// The texts that `visit` finds in a JSON document.
+    pub(crate) fn document(document: Bytes, visit: impl FnOnce(&Object<'_>, &mut Self)) -> Result<Texts, ScanError> {
+        let body = Body::check(document.clone())?;
+        let mut collector = Self::new(document);
+        // Some hosts of Google's API put a response into a list.
+        if let Some(root) = Node::root(&body)?.objects().next() {
+            visit(&root, &mut collector);
+        }
+        Ok(collector.texts)
+    }
+
+    /// The texts that `visit` finds in the events of `chunk`, which holds whole events as this crate writes them: the JSON of each on one line.
+    pub(crate) fn stream(chunk: Bytes, mut visit: impl FnMut(&Object<'_>, &mut Self)) -> Result<Texts, ScanError> {
+        let mut collector = Self { is_stream: true, ..Self::new(chunk.clone()) };
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', &chunk).chain([chunk.len()]) {
+            // The data of an event, or an element of the one array that Google streams.
+            let json = [b"data:".as_slice(), b"[", b","].iter().find_map(|prefix| chunk[start..end].strip_prefix(*prefix));
+            start = end + 1;
+            let Some(json) = json.map(<[u8]>::trim_ascii_start).filter(|json| json.starts_with(b"{")) else { continue };
+            (collector.offset, collector.item, collector.block) = (end - json.len(), 0, 0);
+            let body = Body::check(chunk.slice(collector.offset..end))?;
+            visit(&Node::root(&body)?.object(), &mut collector);
+        }
+        Ok(collector.texts)
+    }
+
+    fn new(document: Bytes) -> Self {
+        Self { texts: Texts { document, entries: Vec::new(), embedded: Vec::new() }, offset: 0, is_stream: false, item: 0, block: 0 }
+    }
+
+    /// Adds the strings in these fields of `object`.
+    pub(crate) fn add(&mut self, object: &Object<'_>, names: &[&str], role: TextRole, form: TextForm) {
+        for node in names.iter().flat_map(|name| object.all(name)) {
+            self.string(node, role, form);
+        }
+    }
+
+    /// Adds `node` if it is a string.
+    pub(crate) fn string(&mut self, node: Node<'_>, role: TextRole, form: TextForm) {
+        if node.kind == Kind::String {
+            self.push(self.in_document(node.span), None, self.info(role, form));
+        }
+    }
+
+    /// Adds the reasoning in these fields of `object`. In a stream, the signature comes after the text.
+    pub(crate) fn reasoning(&mut self, object: &Object<'_>, names: &[&str], signed: Signed, form: TextForm) {
+        let first = self.texts.entries.len();
+        self.add(object, names, TextRole::Reasoning, form);
+        let is_editable = signed == Signed::No && !self.is_stream;
+        self.texts.entries[first..].iter_mut().for_each(|entry| entry.info.is_editable = is_editable);
+    }
+
+    /// Adds a content: a string, or a list of strings and parts. `part` visits each part.
+    pub(crate) fn content(&mut self, node: Node<'_>, role: TextRole, form: TextForm, mut part: impl FnMut(&Object<'_>, &mut Self)) {
+        for element in node.elements() {
+            match element.kind {
+                Kind::Object => part(&element.object(), self),
+                _ => self.string(element, role, form),
+            }
+        }
+    }
+
+    /// Adds the field names, strings and numbers of a JSON value.
+    pub(crate) fn values(&mut self, node: Node<'_>, role: TextRole) {
+        // The document was checked, so this cannot fail.
+        let _ = leaves(&mut node.body.cursor(node.span.start), &mut |span, form| {
+            self.push(self.in_document(span), None, self.info(role, form));
+        });
+    }
+
+    /// Adds arguments that are JSON inside a string. If they are not JSON, they are one text.
+    pub(crate) fn arguments(&mut self, node: Node<'_>) {
+        let Some(json) = node.string() else { return self.values(node, TextRole::ToolArguments) };
+        if !json.trim_start().starts_with(['{', '[']) || scan::check(json.as_bytes()).is_err() {
+            return self.string(node, TextRole::ToolArguments, TextForm::Whole);
+        }
+        let within = u32::try_from(self.texts.embedded.len()).ok();
+        let _ = leaves(&mut Cursor::resume(json.as_bytes(), 0), &mut |span, form| {
+            self.push(span, within, self.info(TextRole::ToolArguments, form));
+        });
+        self.texts.embedded.push((self.in_document(node.span), json.into_owned().into()));
+    }
+
+    /// Calls `visit` for each element of the lists in the field `name`, with [`Collector::item`] set to its index.
+    pub(crate) fn items(&mut self, object: &Object<'_>, name: &str, mut visit: impl FnMut(Node<'_>, &mut Self)) {
+        for (index, element) in object.all(name).flat_map(|list| (0..).zip(list.elements())) {
+            self.item = index;
+            visit(element, self);
+        }
+        self.item = 0;
+    }
+
+    /// The same for choices, which have their number in the field `index`.
+    pub(crate) fn choices(&mut self, object: &Object<'_>, name: &str, mut visit: impl FnMut(&Object<'_>, &mut Self)) {
+        self.items(object, name, |choice, collector| {
+            let choice = choice.object();
+            collector.item = choice.number("index").unwrap_or(collector.item);
+            visit(&choice, collector);
+        });
+    }
+
+    fn info(&self, role: TextRole, form: TextForm) -> TextInfo {
+        TextInfo { role, form, item: self.item, block: if self.is_stream { self.block } else { 0 }, is_editable: true }
+    }
+
+    fn in_document(&self, span: Span) -> Span {
+        Span { start: self.offset + span.start, end: self.offset + span.end }
+    }
+
+    fn push(&mut self, span: Span, within: Option<u32>, info: TextInfo) {
+        self.texts.entries.push(Entry { span, within, info, replacement: None });
+    }
+}
+
+/// Consumes a value, and reports its field names, strings and numbers. The recursion is as deep as the JSON, at most [`scan::MAX_DEPTH`].
+fn leaves(cursor: &mut Cursor<'_>, leaf: &mut impl FnMut(Span, TextForm)) -> Result<(), ScanError> {
+    match cursor.kind()? {
+        Kind::Object => {
+            let mut object = cursor.enter_object()?;
+            while let Some(key) = cursor.next_key(&mut object)? {
+                leaf(key.outer(), TextForm::FieldName);
+                leaves(cursor, leaf)?;
+            }
+        }
+        Kind::Array => {
+            let mut array = cursor.enter_array()?;
+            while cursor.next_element(&mut array)? {
+                leaves(cursor, leaf)?;
+            }
+        }
+        Kind::String | Kind::Number => leaf(cursor.skip()?, TextForm::Whole),
+        Kind::Bool | Kind::Null => _ = cursor.skip()?,
+    }
+    Ok(())
+}
+
+/// A value of a checked document. A value of an unexpected type has no fields and no text.
+#[derive(Clone, Copy)]
+pub(crate) struct Node<'a> {
+    body: &'a Body,
+    span: Span,
+    kind: Kind,
+}
+
+impl<'a> Node<'a> {
+    fn root(body: &'a Body) -> Result<Self, ScanError> {
+        let mut cursor = body.cursor(0);
+        Ok(Self { body, kind: cursor.kind()?, span: Span { start: cursor.position(), end: body.len() } })
+    }
+
+    /// The fields.
+    pub(crate) fn object(self) -> Object<'a> {
+        let members = if self.kind == Kind::Object { self.body.members(self.span.start).ok() } else { None };
+        Object { body: self.body, members: members.unwrap_or_default() }
+    }
+
+    /// The elements of an array. Any other value counts as a list of one.
+    pub(crate) fn elements(self) -> impl Iterator<Item = Self> + use<'a> {
+        let mut alone = (self.kind != Kind::Array).then_some(self);
+        let mut array = alone.is_none().then(|| Box::new(self.body.cursor(self.span.start))).and_then(|mut cursor| {
+            let members = cursor.enter_array().ok()?;
+            Some((cursor, members))
+        });
+        let mut next = move || {
+            let (cursor, members) = array.as_mut()?;
+            cursor.next_element(members).ok().filter(|has_next| *has_next)?;
+            Some(Self { kind: cursor.kind().ok()?, span: cursor.skip().ok()?, ..self })
+        };
+        std::iter::from_fn(move || alone.take().or_else(&mut next)).fuse()
+    }
+
+    /// The elements as objects.
+    pub(crate) fn objects(self) -> impl Iterator<Item = Object<'a>> + use<'a> {
+        self.elements().map(Self::object)
+    }
+
+    fn string(self) -> Option<Cow<'a, str>> {
+        (self.kind == Kind::String)
+            .then(|| self.body.cursor(self.span.start).string().ok())
+            .flatten()
+            .map(|string| string.decode(self.body))
+    }
+}
+
+/// The fields of an object.
+pub(crate) struct Object<'a> {
+    body: &'a Body,
+    members: SmallVec<[Member; 8]>,
+}
+
+impl<'a> Object<'a> {
+    /// The values of the fields with this name, which is given in lower case.
+    pub(crate) fn all(&self, name: &str) -> impl Iterator<Item = Node<'a>> {
+        let named = self.members.iter().filter(move |member| letters(&member.key.decode(self.body)).eq(letters(name)));
+        named.map(|member| Node { body: self.body, span: member.value, kind: member.kind })
+    }
+
+    /// The objects in the fields with this name: each value, or each of its elements.
+    pub(crate) fn objects(&self, name: &str) -> impl Iterator<Item = Self> {
+        self.all(name).flat_map(Node::objects)
+    }
+
+    /// The string in a field such as `type` or `role`; empty if there is none.
+    pub(crate) fn word(&self, name: &str) -> Cow<'a, str> {
+        self.all(name).filter_map(Node::string).last().unwrap_or_default()
+    }
+
+    /// The whole number in a field such as `index`.
+    pub(crate) fn number(&self, name: &str) -> Option<u32> {
+        self.all(name).last()?.span.text(self.body).parse().ok()
+    }
+
+    /// Whether a field is `true`.
+    pub(crate) fn is_true(&self, name: &str) -> bool {
+        self.all(name).any(|node| node.span.of(self.body) == b"true")
+    }
+
+    /// Whether one of these fields holds a signature.
+    pub(crate) fn signed(&self, names: &[&str]) -> Signed {
+        let is_signed = names.iter().flat_map(|name| self.all(name)).any(|node| node.kind == Kind::String && node.span.len() > 2);
+        if is_signed { Signed::Yes } else { Signed::No }
+    }
+}
+
+fn letters(name: &str) -> impl Iterator<Item = u8> {
+    name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+}

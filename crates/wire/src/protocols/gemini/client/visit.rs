@@ -1,0 +1,50 @@
+//! Where the texts are in the Gemini API.
+
+use crate::model::visit::{Collector, Object, Signed, TextForm, TextRole};
+
+/// Lists the texts of a request.
+pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
+    request.objects("system_instruction").for_each(|system| content(&system, TextRole::System, TextForm::Whole, texts));
+    texts.items(request, "contents", |node, texts| {
+        let object = node.object();
+        content(&object, if object.word("role") == "model" { TextRole::Assistant } else { TextRole::User }, TextForm::Whole, texts);
+    });
+}
+
+/// Lists the texts of a whole response.
+pub(crate) fn response(response: &Object<'_>, texts: &mut Collector) {
+    candidates(response, TextForm::Whole, texts);
+}
+
+/// Lists the texts of a chunk. Function calls arrive whole.
+pub(crate) fn event(chunk: &Object<'_>, texts: &mut Collector) {
+    candidates(chunk, TextForm::Delta, texts);
+}
+
+fn candidates(response: &Object<'_>, form: TextForm, texts: &mut Collector) {
+    texts.choices(response, "candidates", |candidate, texts| {
+        candidate.objects("content").for_each(|object| content(&object, TextRole::Assistant, form, texts));
+    });
+}
+
+fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Collector) {
+    for part in content.objects("parts") {
+        if part.is_true("thought") {
+            // The signature may be in any later part of the turn.
+            texts.reasoning(&part, &["text"], Signed::Yes, form);
+        } else {
+            texts.add(&part, &["text"], role, form);
+        }
+        for (name, field, role) in VALUES {
+            part.objects(name).for_each(|object| object.all(field).for_each(|value| texts.values(value, role)));
+        }
+    }
+}
+
+/// The kinds of parts that belong to tools, each with the field that holds its values.
+const VALUES: [(&str, &str, TextRole); 4] = [
+    ("function_call", "args", TextRole::ToolArguments),
+    ("executable_code", "code", TextRole::ToolArguments),
+    ("function_response", "response", TextRole::ToolResult),
+    ("code_execution_result", "output", TextRole::ToolResult),
+];

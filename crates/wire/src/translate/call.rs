@@ -1,0 +1,125 @@
+//! A request in any client API, as one closed enum.
+//!
+//! To add a kind of request, such as images or audio: give its protocol a type that holds [`RequestFacts`] and its own fields, and add a variant.
+//! Routing, limits and records read only the facts, so they need no change.
+
+mod native;
+
+use std::{borrow::Cow, ops::Deref};
+
+use bytes::Bytes;
+
+pub use self::native::NativeCall;
+use crate::{
+    model::{
+        api::{Api, InPath},
+        call::{ChatCall, ReadLimits, RequestFacts, not_json},
+        error::RequestError,
+        field::Field,
+        visit::Texts,
+    },
+    protocols::retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
+};
+
+/// A request that was read and checked. It dereferences to the [`RequestFacts`] that all kinds share.
+#[derive(Debug, Clone)]
+pub enum Call {
+    /// A conversation in chat completions.
+    Chat(ChatCall),
+    /// A conversation in another API.
+    Native(Box<NativeCall>),
+    /// Texts to embed.
+    Embeddings(EmbeddingsCall),
+    /// Documents to rank by a query.
+    Rerank(RerankCall),
+}
+
+impl Deref for Call {
+    type Target = RequestFacts;
+
+    #[inline]
+    fn deref(&self) -> &RequestFacts {
+        match self {
+            Self::Chat(call) => call,
+            Self::Native(call) => call.facts(),
+            Self::Embeddings(call) => &call.facts,
+            Self::Rerank(call) => &call.facts,
+        }
+    }
+}
+
+impl Call {
+    /// The bytes that the client sent. A chat request includes its preset.
+    pub fn as_sent(&self) -> &Bytes {
+        match self {
+            Self::Native(call) => call.as_sent(),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.outlined(),
+        }
+    }
+
+    /// A conversation as a chat request, which this translates if necessary. Anything else is returned as it was sent.
+    pub fn body(&self) -> &Bytes {
+        match self {
+            Self::Native(call) => call.translation().map_or(call.as_sent(), |translation| translation.chat.body()),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.as_sent(),
+        }
+    }
+
+    /// A copy of the tools, to judge the tool calls of the response later.
+    pub fn tools(&self) -> Option<OfferedTools> {
+        match self {
+            Self::Chat(call) => OfferedTools::of(call),
+            Self::Native(call) => call.tools(),
+            Self::Embeddings(_) | Self::Rerank(_) => None,
+        }
+    }
+
+    /// Merges a preset, given as a JSON object with the fields of chat completions. See [`ChatCall::with_preset`].
+    pub fn with_preset(self, fields: &str) -> Result<Self, RequestError> {
+        match self {
+            Self::Chat(call) => call.with_preset(fields).map(Self::Chat),
+            Self::Native(call) => call.change_translation(|chat| chat.with_preset(fields)).map(Self::Native),
+            Self::Embeddings(_) | Self::Rerank(_) => Err(RequestFacts::no_presets()),
+        }
+    }
+
+    /// The texts of the request, with those of its preset. Pass them to [`Call::with_texts`] after editing.
+    pub fn texts(&self) -> Result<Texts, RequestError> {
+        let (api, body) = if self.is_as_sent() { (self.api(), self.as_sent()) } else { (Api::Chat, self.body()) };
+        api.request_texts(body.clone()).map_err(not_json)
+    }
+
+    /// The request with the replacements in `texts`, and with facts that match. The limits on size do not apply to the result.
+    pub fn with_texts(self, texts: Texts) -> Result<Self, RequestError> {
+        if !texts.is_edited() {
+            return Ok(self);
+        }
+        let body = texts.finish();
+        match self {
+            Self::Native(call) if !call.facts().is_as_sent() => call.change_translation(|chat| chat.with_body(body)).map(Self::Native),
+            Self::Native(call) => call.facts().api().read_at(call.path().unwrap_or(&InPath::default()), body, &ReadLimits::NONE),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.api().read(body, &ReadLimits::NONE),
+        }
+    }
+}
+
+/// The tools of a request, in the API that the client wrote them in.
+#[derive(Debug, Clone)]
+pub struct OfferedTools {
+    api: Api,
+    json: Box<str>,
+}
+
+impl OfferedTools {
+    fn of(call: &ChatCall) -> Option<Self> {
+        call.raw(Field::Tools).map(|json| Self { api: Api::Chat, json: json.into() })
+    }
+
+    /// The tools as the JSON array of a chat request. This may translate them, so call it off the request path.
+    pub fn as_chat(&self) -> Option<Cow<'_, str>> {
+        if self.api == Api::Chat { Some(Cow::Borrowed(&self.json)) } else { native::translate_tools(self.api, &self.json).map(Cow::Owned) }
+    }
+}
+
+#[cfg(test)]
+mod tests;
