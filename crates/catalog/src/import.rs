@@ -214,7 +214,7 @@ fn day(time: &Number) -> Option<String> {
     // 1e11 seconds are the year 5138, 1e11 milliseconds the year 1973.
     let seconds = if time >= 1e11 { time / 1_000.0 } else { time };
     let is_calendar = (1.0..LAST_SECOND).contains(&seconds);
-    is_calendar.then(|| tidegate_ledger::UnixMillis(seconds as u64 * 1_000).to_string().chars().take(10).collect())
+    is_calendar.then(|| tidegate_ledger::UnixMillis(seconds as u64 * 1_000).date().to_string())
 }
 
 /// The end of the year 9999.

@@ -82,8 +82,8 @@ fn open(config: &ObjectsConfig) -> io::Result<AmazonS3> {
 
 /// What the object of a finished file is called: by day, then as the file, whose name tells the journal and the part of it that it holds.
 fn object_name(prefix: &str, file: &str) -> ObjectPath {
-    let day = UnixMillis(files::begun_ms(file).unwrap_or_default()).to_string();
-    ObjectPath::from(format!("{prefix}/{}/{file}", day.get(..10).unwrap_or_default()))
+    let day = UnixMillis(files::begun_ms(file).unwrap_or_default()).date();
+    ObjectPath::from(format!("{prefix}/{day}/{file}"))
 }
 
 /// The thread that sends.

@@ -1,10 +1,8 @@
 //! Calendar periods: days, weeks from Monday, months; at a fixed offset from UTC.
-//!
-//! Calendar days are computed by hand (Howard Hinnant's `civil_from_days`, public domain): five lines of integers instead of a time
-//! zone database that a quota with a fixed offset does not need.
 
 use std::fmt;
 
+use chrono::{Datelike, NaiveDate};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Micros;
@@ -42,9 +40,9 @@ impl Period {
                 (monday, monday + 7)
             }
             Window::Month => {
-                let (year, month, _) = civil(day);
-                let next = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
-                (days(year, month), days(next.0, next.1))
+                let date = date_of(day);
+                let first = day - i64::from(date.day0());
+                (first, first + i64::from(date.num_days_in_month()))
             }
         };
         let at = |day: i64| Micros::try_from(day * DAY - offset).unwrap_or(0);
@@ -61,35 +59,19 @@ impl Period {
 impl fmt::Display for Period {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let local = i64::try_from(self.start).unwrap_or(0) + i64::from(self.utc_offset_minutes) * 60 * 1_000_000;
-        let (year, month, day) = civil(local.div_euclid(DAY));
+        let date = date_of(local.div_euclid(DAY));
         match self.window {
-            Window::Day => write!(out, "d:{year:04}-{month:02}-{day:02}"),
-            Window::Week => write!(out, "w:{year:04}-{month:02}-{day:02}"),
-            Window::Month => write!(out, "m:{year:04}-{month:02}"),
+            Window::Day => write!(out, "d:{date}"),
+            Window::Week => write!(out, "w:{date}"),
+            Window::Month => write!(out, "m:{:04}-{:02}", date.year(), date.month()),
             Window::Total => out.write_str("t"),
         }
     }
 }
 
-/// Year, month and day of a day counted from 1970-01-01.
-fn civil(day: i64) -> (i64, i64, i64) {
-    let z = day + 719_468;
-    let era = z.div_euclid(146_097);
-    let doe = z.rem_euclid(146_097);
-    let yoe = (doe - doe / 1_460 + doe / 36_524 - doe / 146_096) / 365;
-    let doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    let mp = (5 * doy + 2) / 153;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    (yoe + era * 400 + i64::from(month <= 2), month, doy - (153 * mp + 2) / 5 + 1)
-}
-
-/// The first day of a month, counted from 1970-01-01.
-fn days(year: i64, month: i64) -> i64 {
-    let year = year - i64::from(month <= 2);
-    let era = year.div_euclid(400);
-    let yoe = year.rem_euclid(400);
-    let doy = (153 * ((month + 9) % 12) + 2) / 5;
-    era * 146_097 + yoe * 365 + yoe / 4 - yoe / 100 + doy - 719_468
+/// The date of a day counted from 1970-01-01. Saturates at the last date that `chrono` can represent.
+fn date_of(day: i64) -> NaiveDate {
+    i32::try_from(day).ok().and_then(NaiveDate::from_epoch_days).unwrap_or(NaiveDate::MAX)
 }
 
 #[cfg(test)]

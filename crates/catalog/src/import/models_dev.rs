@@ -122,7 +122,7 @@ fn offer(provider: &str, id: &str, slug: Option<String>, entry: &Model) -> Resul
         tag: provider.to_owned(),
         model,
         model_name: entry.name.clone(),
-        created: entry.release_date.clone().filter(|date| tidegate_ledger::UnixMillis::parse(&format!("{date}T00:00:00Z")).is_some()),
+        created: entry.release_date.clone().filter(|date| tidegate_ledger::UnixMillis::parse_date(date).is_some()),
         upstream_model: id.to_owned(),
         prices,
         overrides,

@@ -164,7 +164,7 @@ fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
     };
     let mut bytes = serde_json::to_vec(&line)?;
     bytes.push(b'\n');
-    let day = &UnixMillis(stored.created_ms).to_string()[..10];
+    let day = UnixMillis(stored.created_ms).date();
     let path = directory.join(format!("{}_{day}.jsonl", file_name(&stored.key)));
     LineFile::open(&path, 0o600)?.append(&bytes).map_err(|unwritten| unwritten.error)
 }

@@ -12,7 +12,7 @@ use super::{Generation, UnixMillis};
 pub struct Line<'a> {
     v: u8,
     id: &'a str,
-    created_at: String,
+    created_at: UnixMillis,
     created_ms: u64,
     organisation: Option<&'a str>,
     workspace: Option<&'a str>,
@@ -67,7 +67,7 @@ impl<'a> From<&'a Generation> for Line<'a> {
         Line {
             v: VERSION,
             id: &record.id,
-            created_at: UnixMillis(record.created_ms).to_string(),
+            created_at: UnixMillis(record.created_ms),
             created_ms: record.created_ms,
             organisation: record.organisation.as_deref(),
             workspace: record.workspace.as_deref(),

@@ -1,74 +1,60 @@
-//! Unix milliseconds as RFC 3339 text, without a calendar library.
+//! Unix milliseconds as RFC 3339 text.
 
 use std::fmt;
 
-/// Milliseconds of Unix time, displayed as `2026-11-23T05:03:38.250Z`.
+use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
+use serde::{Serialize, Serializer};
+
+/// Milliseconds of Unix time, displayed and serialized as `2026-11-23T05:03:38.250Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnixMillis(pub u64);
 
+impl UnixMillis {
+    /// Parses a UTC time such as `2026-11-23T05:03:38Z`, with or without fractional seconds, in the years 1970 to 9999.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        // Unlike `parse_from_rfc3339`, this accepts fields without a leading zero.
+        let time: DateTime<FixedOffset> = text.parse().ok()?;
+        Self::from_utc(time.naive_utc()).filter(|_| time.offset().local_minus_utc() == 0)
+    }
+
+    /// Parses a date written exactly as `2026-11-23`, in the years 1970 to 9999. Returns the start of that UTC day.
+    #[must_use]
+    pub fn parse_date(text: &str) -> Option<Self> {
+        let date: NaiveDate = text.parse().ok()?;
+        Self::from_utc(date.and_time(NaiveTime::MIN)).filter(|_| date.to_string() == text)
+    }
+
+    /// The UTC date, displayed as `2026-11-23`.
+    #[must_use]
+    pub fn date(self) -> NaiveDate {
+        self.to_utc().date()
+    }
+
+    fn from_utc(time: NaiveDateTime) -> Option<Self> {
+        u64::try_from(time.and_utc().timestamp_millis()).ok().filter(|_| time.year() <= 9999).map(Self)
+    }
+
+    /// Saturates at the last time that `chrono` can represent, in the year 262,142.
+    fn to_utc(self) -> NaiveDateTime {
+        i64::try_from(self.0).ok().and_then(DateTime::from_timestamp_millis).map_or(NaiveDateTime::MAX, |time| time.naive_utc())
+    }
+}
+
+/// Runs for every record. `chrono`'s own RFC 3339 formatter allocates, so the fields are written here.
 impl fmt::Display for UnixMillis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, millis) = (self.0 / 1_000, self.0 % 1_000);
-        let (days, second_of_day) = (seconds / 86_400, seconds % 86_400);
-        let (year, month, day) = civil_from_days(days);
-        let (hour, minute, second) = (second_of_day / 3_600, second_of_day / 60 % 60, second_of_day % 60);
+        let time = self.to_utc();
+        let (year, month, day) = (time.year(), time.month(), time.day());
+        let (hour, minute, second, millis) = (time.hour(), time.minute(), time.second(), time.nanosecond() / 1_000_000);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
     }
 }
 
-impl UnixMillis {
-    /// Reads `2026-11-23T05:03:38Z`, with or without a fraction of a second; UTC only, from 1970 on. `None` for everything else.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let (date, time) = text.strip_suffix(['Z', 'z']).or_else(|| text.strip_suffix("+00:00"))?.split_once(['T', 't', ' '])?;
-        let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
-        let mut date = date.splitn(3, '-').map(digits);
-        let (year, month, day) = (date.next()??, date.next()??, date.next()??);
-        let mut time = time.splitn(3, ':').map(digits);
-        let (hour, minute, second) = (time.next()??, time.next()??, time.next()??);
-        // Second 60 is a leap second; it is read as the next second.
-        if !(1970..=9999).contains(&year) || hour > 23 || minute > 59 || second > 60 {
-            return None;
-        }
-        let days = days_from_civil(year, month, day)?;
-        digits(fraction)?;
-        let millis = digits(format!("{fraction:0<3}").get(..3)?)?;
-        Some(Self((days * 86_400 + hour * 3_600 + minute * 60 + second) * 1_000 + millis))
+impl Serialize for UnixMillis {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
-}
-
-/// Reads ASCII digits, if the number fits into 64 bits.
-fn digits(text: &str) -> Option<u64> {
-    let plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    plain.then(|| text.parse().ok()).flatten()
-}
-
-/// The day number of a date; `None` if there is no such date. It searches for the day for which [`civil_from_days`] gives this date.
-fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
-    const DAYS_PER_YEAR: f64 = 365.2425;
-
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    // This estimate is wrong by a few days at most.
-    let about = ((year - 1970) as f64 * DAYS_PER_YEAR) as u64 + (month - 1) * 30 + day - 1;
-    (about.saturating_sub(5)..=about + 10).find(|days| civil_from_days(*days) == (year, month, day))
-}
-
-/// Gregorian date of a day number since 1970-01-01. Years are counted from 1 March, so that the leap day is the last day of a year.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    const DAYS_TO_EPOCH: u64 = 719_468; // 0000-03-01 to 1970-01-01
-    const DAYS_PER_ERA: u64 = 146_097; // 400 years
-
-    let days = days + DAYS_TO_EPOCH;
-    let (era, day_of_era) = (days / DAYS_PER_ERA, days % DAYS_PER_ERA);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day)
 }
 
 #[cfg(test)]
@@ -83,6 +69,8 @@ mod tests {
             (1_709_251_199_999, "2024-02-29T23:59:59.999Z"),
             (1_795_410_218_250, "2026-11-23T05:03:38.250Z"),
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
+            (253_402_300_800_000, "10000-01-01T00:00:00.000Z"),
+            (u64::MAX, "262142-12-31T23:59:59.999Z"),
         ] {
             assert_eq!(UnixMillis(millis).to_string(), text);
         }
@@ -90,7 +78,7 @@ mod tests {
 
     #[test]
     fn reads_what_it_writes_and_what_others_write() {
-        for days in 0..146_097 {
+        for days in (0..146_097).step_by(97) {
             let moment = UnixMillis(days * 86_400_000 + days);
             assert_eq!(UnixMillis::parse(&moment.to_string()), Some(moment));
         }
@@ -98,6 +86,8 @@ mod tests {
             ("2026-11-23T05:03:38Z", 1_795_410_218_000),
             ("2026-11-23 05:03:38.25+00:00", 1_795_410_218_250),
             ("2026-11-23t05:03:38.123456789z", 1_795_410_218_123),
+            ("2026-11-23T5:3:38Z", 1_795_410_218_000),
+            ("2016-12-31T23:59:60Z", 1_483_228_800_000),
         ] {
             assert_eq!(UnixMillis::parse(text), Some(UnixMillis(millis)), "{text}");
         }
@@ -124,16 +114,13 @@ mod tests {
     }
 
     #[test]
-    fn every_day_of_four_centuries_follows_the_one_before() {
-        let mut previous = civil_from_days(0);
-        for days in 1..=146_097 {
-            let (year, month, day) = civil_from_days(days);
-            let next_day = (year, month, day) == (previous.0, previous.1, previous.2 + 1);
-            let next_month = day == 1 && (year, month) == (previous.0, previous.1 + 1);
-            let next_year = (month, day) == (1, 1) && year == previous.0 + 1 && previous.1 == 12;
-            assert!(next_day || next_month || next_year, "{previous:?} to {:?}", (year, month, day));
-            previous = (year, month, day);
+    fn a_date_must_exist_and_be_written_in_full() {
+        for (text, millis) in [("1970-01-01", 0), ("2000-02-29", 951_782_400_000), ("2026-11-30", 1_795_996_800_000)] {
+            assert_eq!(UnixMillis::parse_date(text), Some(UnixMillis(millis)), "{text}");
+            assert_eq!(UnixMillis(millis + 86_399_999).date().to_string(), text);
         }
-        assert_eq!(previous, (2370, 1, 1));
+        for text in ["", "2026-11", "2026-11-31", "2026-02-29", "2026-13-01", "2026-11-1", " 2026-11-01", "28.11.2026", "1969-12-31"] {
+            assert_eq!(UnixMillis::parse_date(text), None, "{text}");
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Anthropic messages.
 
+use chrono::{DateTime, SecondsFormat, Utc};
 use http::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};
 
@@ -270,20 +271,10 @@ pub(super) fn rate_headers(standing: &RateLimitStatus, unix_now: u64, headers: &
     }
 }
 
-/// `2026-03-14T15:09:26Z`. The calendar arithmetic is Howard Hinnant's `civil_from_days`, for years after 1970.
+/// Formats Unix seconds as `2026-03-14T15:09:26Z`.
 fn rfc3339(unix_seconds: u64) -> String {
-    let (days, second) = (unix_seconds / 86_400, unix_seconds % 86_400);
-    let shifted = days + 719_468;
-    let era = shifted / 146_097;
-    let day_of_era = shifted % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    let time = i64::try_from(unix_seconds).ok().and_then(DateTime::from_timestamp_secs).unwrap_or(DateTime::<Utc>::MAX_UTC);
+    time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
 /// How the signature of a thinking block begins. By such signatures, real providers recognise their own thoughts.

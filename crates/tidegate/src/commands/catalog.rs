@@ -25,9 +25,9 @@ pub(super) fn import(args: &ImportArgs, output: &mut Output) -> anyhow::Result<E
     };
     let imported = imported.with_context(|| format!("import {}", args.file.display()))?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let date = tidegate_ledger::UnixMillis(now.as_secs().saturating_mul(1_000)).to_string();
+    let date = tidegate_ledger::UnixMillis(now.as_secs().saturating_mul(1_000)).date().to_string();
     let file = args.file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let yaml = document(&imported, &Origin { source, licence, file: &file, date: &date[..10] });
+    let yaml = document(&imported, &Origin { source, licence, file: &file, date: &date });
     match &args.output {
         Some(path) => std::fs::write(path, yaml).with_context(|| format!("write {}", path.display()))?,
         None => output.text(yaml),

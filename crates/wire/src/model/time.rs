@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, NaiveDateTime};
+
 /// Longest wait that is believed; anything longer is a daily quota or a wrong clock.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
@@ -51,59 +53,14 @@ fn go_duration(text: &str) -> Option<Duration> {
 
 /// `2026-10-21T07:28:00.5Z` or with an offset, as Unix seconds.
 fn rfc3339(text: &str) -> Option<f64> {
-    let (date, clock) = text.split_once(['T', 't', ' '])?;
-    let mut date = date.splitn(3, '-').map(str::parse::<i64>);
-    let days = days(date.next()?.ok()?, date.next()?.ok()?, date.next()?.ok()?)?;
-    let zone = clock.find(['Z', 'z', '+', '-'])?;
-    let (clock, zone) = clock.split_at(zone);
-    let offset = match zone.as_bytes() {
-        [b'Z' | b'z'] => 0,
-        [sign, ..] => {
-            let (hours, minutes) = zone[1..].split_once(':')?;
-            let (hours, minutes): (i64, i64) = (hours.parse().ok()?, minutes.parse().ok()?);
-            if !(0..24).contains(&hours) || !(0..60).contains(&minutes) {
-                return None;
-            }
-            let seconds = (hours * 60 + minutes) * 60;
-            if *sign == b'-' { -seconds } else { seconds }
-        }
-        [] => return None,
-    };
-    Some((days * 86_400 - offset) as f64 + clock_seconds(clock)?)
+    let time = DateTime::parse_from_rfc3339(text).ok()?;
+    Some(time.timestamp() as f64 + f64::from(time.timestamp_subsec_nanos()) / 1e9)
 }
 
-/// `Wed, 21 Oct 2026 07:28:00 GMT`, as Unix seconds. The two older forms that HTTP still allows are not sent by any vendor.
+/// `Wed, 21 Oct 2026 07:28:00 GMT`, as Unix seconds. The weekday is not checked. No vendor sends the two older formats that HTTP allows.
 fn http_date(text: &str) -> Option<f64> {
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (_, rest) = text.split_once(", ")?;
-    let mut words = rest.split_ascii_whitespace();
-    let day = words.next()?.parse().ok()?;
-    let month = words.next()?;
-    let month = MONTHS.iter().position(|name| *name == month)? as i64 + 1;
-    let year = words.next()?.parse().ok()?;
-    let clock = clock_seconds(words.next()?)?;
-    (words.next()? == "GMT").then_some(days(year, month, day)? as f64 * 86_400.0 + clock)
-}
-
-/// Seconds of the day.
-fn clock_seconds(text: &str) -> Option<f64> {
-    let mut parts = text.splitn(3, ':');
-    let (hours, minutes): (u32, u32) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-    let seconds: f64 = parts.next()?.parse().ok()?;
-    let sane = hours < 24 && minutes < 60 && (0.0..61.0).contains(&seconds);
-    sane.then(|| f64::from(hours * 3600 + minutes * 60) + seconds)
-}
-
-/// Days since 1970-01-01 of a Gregorian date. Years are counted from March, which puts the leap day last; 400 years are 146,097
-/// days.
-fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    if !(1970..10_000).contains(&year) || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let year = if month > 2 { year } else { year - 1 };
-    let (era, of_era) = (year / 400, year % 400);
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    Some(era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + day_of_year - 719_468)
+    let (_weekday, rest) = text.split_once(", ")?;
+    Some(NaiveDateTime::parse_from_str(rest, "%d %b %Y %H:%M:%S GMT").ok()?.and_utc().timestamp() as f64)
 }
 
 #[cfg(test)]
@@ -156,6 +113,8 @@ mod tests {
             "5x",
             "1m x",
             "2026-13-01T00:00:00Z",
+            "2026-11-31T00:00:00Z",
+            "Tue, 31 Nov 2026 00:00:00 GMT",
             "2026-10-21",
             "2026-10-21T07:29:30+24:00",
             "2026-10-21T07:29:30+01:60",
@@ -181,11 +140,6 @@ mod tests {
             for text in [rfc3339, http, go] {
                 let _ = parse_wait(&text, NOW);
             }
-        }
-
-        #[test]
-        fn dates_follow_each_other(year in 1970..9999_i64, month in 1..=12_i64, day in 1..=27_i64) {
-            prop_assert_eq!(days(year, month, day).unwrap() + 1, days(year, month, day + 1).unwrap());
         }
     }
 }

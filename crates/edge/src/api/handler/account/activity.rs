@@ -36,7 +36,7 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
 fn shown(row: &Row) -> Value {
     let (facets, totals) = (&row.facets, &row.totals);
     json!({
-        "date": &UnixMillis(row.period.begins_ms()).to_string()[..10],
+        "date": UnixMillis(row.period.begins_ms()).date().to_string(),
         "model": &*facets.model,
         "model_permaslug": &*facets.model,
         "endpoint_id": &*facets.endpoint,
@@ -53,16 +53,7 @@ fn shown(row: &Row) -> Value {
 
 /// The number of a day written as `2026-11-28`.
 fn day_of(text: &str) -> Option<u32> {
-    let mut parts = text.splitn(3, '-').map(|part| part.parse::<u32>().ok());
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    // Howard Hinnant's `days_from_civil` domain; years of this API begin in 1970.
-    if text.len() != 10 || !(1970..=9999).contains(&year) || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let shifted = if month <= 2 { year - 1 } else { year };
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let days = shifted * 365 + shifted / 4 - shifted / 100 + shifted / 400 + day_of_year;
-    days.checked_sub(719_468)
+    UnixMillis::parse_date(text).map(|start| Period::day_of(start.0).number())
 }
 
 /// Days that are shown.
@@ -78,7 +69,7 @@ mod tests {
             let text = UnixMillis(Period::Day(day).begins_ms()).to_string();
             assert_eq!(day_of(&text[..10]), Some(day), "{text}");
         }
-        for wrong in ["", "2026-11", "2026-13-01", "2026-11-1", "28.11.2026", "0001-01-01"] {
+        for wrong in ["", "2026-11", "2026-11-31", "2026-02-29", "2026-13-01", "2026-11-1", "28.11.2026", "0001-01-01"] {
             assert_eq!(day_of(wrong), None, "{wrong}");
         }
     }
