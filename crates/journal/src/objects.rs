@@ -22,6 +22,8 @@ use object_store::{ObjectStoreExt, PutPayload, RetryConfig};
 use secrecy::ExposeSecret;
 use tidegate_ledger::UnixMillis;
 use tidegate_runtime::Clock;
+use tidegate_runtime::http_client::Transport;
+use tidegate_runtime::tls::TrustedRoots;
 use tokio::sync::mpsc::{Receiver, channel};
 
 use self::connection::Connector;
@@ -59,9 +61,9 @@ pub fn start(
 fn open(config: &ObjectsConfig) -> io::Result<AmazonS3> {
     let bad = |error: String| io::Error::new(io::ErrorKind::InvalidInput, format!("object store of the ledger: {error}"));
     let plain = config.endpoint.as_deref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-    let connector = match plain {
-        true => Connector::plain(),
-        false => Connector::trusting(config.extra_roots.as_deref()).map_err(|error| bad(error.to_string()))?,
+    let transport = match plain {
+        true => Transport::Plain,
+        false => Transport::tls(TrustedRoots::SystemAndExtra, config.extra_roots.as_deref()).map_err(|error| bad(error.to_string()))?,
     };
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
@@ -70,7 +72,7 @@ fn open(config: &ObjectsConfig) -> io::Result<AmazonS3> {
         .with_secret_access_key(config.secret_access_key.expose_secret())
         // The sender has its own pauses, and keeps trying.
         .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-        .with_http_connector(connector);
+        .with_http_connector(Connector::new(transport));
     if let Some(token) = &config.session_token {
         builder = builder.with_token(token.expose_secret());
     }

@@ -29,6 +29,7 @@ pub use grpc::{ChannelOptions, Incoming, MeshIo, channel, dial_error, incoming, 
 pub use identity::{Identity, IdentityFiles};
 pub use mtls::{MtlsDialer, MtlsListener, MtlsOptions};
 pub use name::{MeshName, NameError, Role};
+pub(crate) use plain::connect as connect_tcp;
 pub use plain::{PlainDialer, PlainListener};
 pub use refusal::MeshMetrics;
 pub use security::{Security, SecurityError};

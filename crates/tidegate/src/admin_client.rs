@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use bytes::Bytes;
 use clap::{Args, ValueHint};
 use http::{Method, Request, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
 use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 use tidegate_runtime::Clock;
+use tidegate_runtime::http_client::{Limits, Transport};
 use tidegate_runtime::mesh::{Dial, Expect, Identity, IdentityFiles, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer, Role};
+
+use crate::blocking_client::{BlockingClient, is_connect_error};
 
 /// Where the control node is, and who calls.
 #[derive(Debug, Clone, Args)]
@@ -52,10 +53,8 @@ impl Reason {
     }
 }
 
-/// Longest time for one exchange: a joining node may have to catch up first.
-const TIMEOUT: Duration = Duration::from_secs(90);
-/// Enough for a backup of a million keys.
-const MAX_ANSWER_BYTES: usize = 1 << 30;
+/// A joining node may have to catch up before it responds. The size allows for a backup of a million keys.
+const LIMITS: Limits = Limits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
 /// Wait between two tries.
 const AGAIN: Duration = Duration::from_millis(500);
 /// Path that every route of the admin API begins with.
@@ -63,12 +62,11 @@ const PREFIX: &str = "/admin/v1";
 
 /// Calls one control node.
 pub(crate) struct AdminClient {
-    runtime: tokio::runtime::Runtime,
-    dial: Arc<dyn Dial>,
-    address: String,
+    client: BlockingClient,
     url: String,
     token: Option<SecretString>,
-    patience: Duration,
+    /// How long to retry while the node is unreachable or there is no leader.
+    retry_for: Duration,
 }
 
 /// The control node did nothing; the same request may succeed later.
@@ -95,14 +93,12 @@ impl AdminClient {
             ("http", _) => Arc::new(PlainDialer::default()),
             (other, _) => bail!("`{other}` is no scheme of the admin API: use `http` or `https`"),
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("start")?;
+        let transport = Transport::Mesh(dial, Expect::role(Role::Control));
         Ok(AdminClient {
-            runtime,
-            dial,
-            address,
+            client: BlockingClient::with_transport(&format!("{scheme}://{address}{PREFIX}"), transport, LIMITS)?,
             url: plane.url.clone(),
             token: plane.token.clone(),
-            patience: Duration::from_secs(plane.patience),
+            retry_for: Duration::from_secs(plane.patience),
         })
     }
 
@@ -125,41 +121,26 @@ impl AdminClient {
     pub(crate) fn send(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Bytes> {
         let since = Instant::now();
         loop {
-            let exchange = async {
-                let exchanged = tokio::time::timeout(TIMEOUT, self.exchange(method.clone(), path, body.clone())).await;
-                exchanged.with_context(|| format!("{} did not answer within {} s", self.url, TIMEOUT.as_secs()))?
-            };
-            match self.runtime.block_on(exchange) {
-                Err(error) if error.is::<NotYet>() && since.elapsed() < self.patience => std::thread::sleep(AGAIN),
+            match self.exchange(method.clone(), path, body.clone()) {
+                Err(error) if error.is::<NotYet>() && since.elapsed() < self.retry_for => std::thread::sleep(AGAIN),
                 outcome => return outcome,
             }
         }
     }
 
-    async fn exchange(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Bytes> {
-        let io = self.dial.dial(&self.address, Expect::role(Role::Control)).await;
-        let io = io
-            .map_err(anyhow::Error::new)
-            .with_context(|| NotYet(format!("reach the control node at {}: does it run, and is this its admin address?", self.url)))?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await.context("speak HTTP")?;
-        let mut request = Request::builder().method(method).uri(format!("{PREFIX}{path}")).header(header::HOST, &self.address);
+    fn exchange(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Bytes> {
+        let mut request = Request::builder().method(method);
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.expose_secret()));
         }
-        let request = request.body(Full::new(body)).context("put the request together")?;
-        let exchange = async {
-            let response = sender.send_request(request).await.context("ask the control node")?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_ANSWER_BYTES).collect().await;
-            let body = body.map_err(|error| anyhow::anyhow!("read the answer: {error}"))?.to_bytes();
-            Ok::<_, anyhow::Error>((status, body))
+        let response = match self.client.send(request, path, body) {
+            Err(error) if is_connect_error(&error) => {
+                let hint = format!("reach the control node at {}: does it run, and is this its admin address?", self.url);
+                return Err(error.context(NotYet(hint)));
+            }
+            other => other?,
         };
-        tokio::pin!(exchange);
-        // The connection only moves bytes for the exchange. When it ends first, the exchange learns of it and ends too.
-        let (status, body) = tokio::select! {
-            result = &mut exchange => result?,
-            _ = connection => exchange.await?,
-        };
+        let (status, body) = (response.status(), response.into_body());
         if status.is_success() {
             return Ok(body);
         }

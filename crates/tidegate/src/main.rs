@@ -6,12 +6,12 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin_client;
+mod blocking_client;
 mod cli;
 mod commands;
 mod key;
 mod output;
 mod price_jump;
-mod web;
 
 use std::process::ExitCode;
 

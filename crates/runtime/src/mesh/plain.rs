@@ -61,7 +61,7 @@ impl Accept for PlainListener {
 }
 
 /// A TCP connection to the first address of `address` that takes one. Names are looked up anew, so a peer that moved is found.
-pub(super) async fn connect(address: &str) -> Result<TcpStream, DialError> {
+pub(crate) async fn connect(address: &str) -> Result<TcpStream, DialError> {
     let resolve = |source| DialError::Resolve { address: address.to_owned(), source };
     let connect = |source| DialError::Connect { address: address.to_owned(), source };
     let mut last = None;

@@ -9,9 +9,10 @@ use clap::{Args, ValueHint};
 use http::{Method, Request, header};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
+use tidegate_runtime::http_client::Limits;
 
+use crate::blocking_client::BlockingClient;
 use crate::output::Output;
-use crate::web::{Server, Trust};
 
 /// `tidegate ask`.
 #[derive(Debug, Args)]
@@ -46,11 +47,11 @@ pub(crate) struct AskArgs {
 }
 
 pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let server = Server::new(&args.url, args.ca.as_deref().map_or(Trust::System, Trust::Only), ANSWER)?;
+    let client = BlockingClient::new(&args.url, args.ca.as_deref(), LIMITS)?;
     let since = Instant::now();
     let (answer, took) = loop {
         let asked = Instant::now();
-        match ask(&server, args) {
+        match ask(&client, args) {
             Ok(answer) => break (answer, asked.elapsed()),
             Err(error) if since.elapsed() < Duration::from_secs(args.patience) => {
                 output.note(format_args!("{error:#}; asking again"));
@@ -70,16 +71,16 @@ pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-fn ask(server: &Server, args: &AskArgs) -> anyhow::Result<Value> {
+fn ask(client: &BlockingClient, args: &AskArgs) -> anyhow::Result<Value> {
     let mut body = json!({ "messages": [{ "role": "user", "content": args.text }] });
     if let Some(model) = &args.model {
         body["model"] = model.as_str().into();
     }
-    let mut request = Request::builder().method(Method::POST);
+    let mut request = Request::builder().method(Method::POST).header(header::CONTENT_TYPE, "application/json");
     if let Some(key) = &args.key {
         request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.expose_secret().trim()));
     }
-    let answer = server.call(request, "/chat/completions", body.to_string().into())?;
+    let answer = client.send(request, "/chat/completions", body.to_string().into())?;
     let status = answer.status();
     let answer: Value = serde_json::from_slice(answer.body()).with_context(|| format!("{} is no API for models: {status}", args.url))?;
     if !status.is_success() {
@@ -89,6 +90,6 @@ fn ask(server: &Server, args: &AskArgs) -> anyhow::Result<Value> {
     Ok(answer)
 }
 
-/// Longest time for one answer.
-const ANSWER: Duration = Duration::from_secs(600);
+/// A model may take minutes; the size is above what any model writes.
+const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 64 << 20 };
 const AGAIN: Duration = Duration::from_secs(1);

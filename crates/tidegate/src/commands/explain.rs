@@ -19,7 +19,7 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     let text = match (&args.file, &args.id) {
         (Some(path), _) => text_file::read(path).with_context(|| format!("read {}", path.display()))?,
-        (None, Some(id)) => operations::wait(ask(&args.url, id))?,
+        (None, Some(id)) => ask(&args.url, id)?,
         (None, None) => bail!("give the id of a generation, or `--file`"),
     };
     let explanation: Value = serde_json::from_str(&text).context("the answer is not JSON")?;
@@ -59,11 +59,11 @@ fn summary(generation: &Value) -> String {
 }
 
 /// Asks the edge for an explanation.
-async fn ask(url: &str, id: &str) -> anyhow::Result<String> {
+fn ask(url: &str, id: &str) -> anyhow::Result<String> {
     if !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')) {
         bail!("`{id}` is not the id of a generation, such as gen-01JD8Z5V9Q");
     }
-    match operations::get(url, &format!("/explain/{id}")).await? {
+    match operations::get(url, &format!("/explain/{id}"))? {
         (http::StatusCode::OK, text) => Ok(text),
         (http::StatusCode::NOT_FOUND, _) => bail!(
             "the edge at {url} does not know generation {id}: another edge served it, or it was forgotten (`generations` in the \

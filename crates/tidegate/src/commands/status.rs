@@ -87,7 +87,7 @@ struct ControlPlane {
 pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let (mut good, mut all) = (true, Vec::new());
     for url in &args.url {
-        let asked = operations::wait(operations::get(url, "/status")).and_then(|(status, text)| {
+        let asked = operations::get(url, "/status").and_then(|(status, text)| {
             anyhow::ensure!(status.is_success(), "it answered {status}: is this the operations port of an edge?");
             let answer: Value = serde_json::from_str(&text).context("the answer is not JSON")?;
             let edge = Edge::deserialize(&answer).context("the answer is of another version")?;

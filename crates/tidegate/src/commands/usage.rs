@@ -21,7 +21,7 @@ pub(super) fn run(args: &UsageArgs, output: &mut Output) -> anyhow::Result<ExitC
     let mut rows = Rows::default();
     let mut regions = HashSet::new();
     for url in &args.url {
-        match operations::wait(operations::get(url, &path))? {
+        match operations::get(url, &path)? {
             // Where a region has a ledger, all its edges give the same sums: only the first answer counts.
             (http::StatusCode::OK, text) if region_of(&text).is_some_and(|region| !regions.insert(region)) => {}
             (http::StatusCode::OK, text) => rows.add(&text, args).with_context(|| format!("read the answer of {url}"))?,

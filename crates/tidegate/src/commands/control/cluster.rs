@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Context;
+use bytes::Bytes;
 use http::Method;
-use hyper::body::Bytes;
 use serde_json::{Value, json};
 
 use super::{ControlCommand, backup};

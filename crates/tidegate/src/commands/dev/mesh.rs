@@ -218,7 +218,7 @@ impl Mesh<'_> {
         for edge in &edges {
             let url = format!("http://127.0.0.1:{}", edge.operations);
             self.until(&format!("{} is ready", edge.name), |_| {
-                operations::wait(operations::get(&url, "/readyz")).is_ok_and(|(status, _)| status.is_success())
+                operations::get(&url, "/readyz").is_ok_and(|(status, _)| status.is_success())
             })?;
         }
         Ok(())

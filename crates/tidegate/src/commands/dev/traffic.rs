@@ -3,11 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full};
-use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
 use tidegate_runtime::Tasks;
-use tokio::net::TcpStream;
+use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 
 /// Demo requests to the address that callers use, at a steady pace.
 pub(super) struct Traffic(Tasks);
@@ -16,6 +13,7 @@ impl Traffic {
     pub(super) fn start(edge: SocketAddr, key: &str, per_second: f64) -> Self {
         let tasks = Tasks::new();
         let (key, requests, shutdown) = (key.to_owned(), tasks.clone(), tasks.shutdown().clone());
+        let client = HttpClient::new(Transport::Plain, LIMITS);
         // Ends when it is stopped.
         tasks.spawn("demo-traffic", async move {
             let mut ticks = tokio::time::interval(Duration::from_secs_f64(1.0 / per_second));
@@ -29,13 +27,13 @@ impl Traffic {
                 if requests.len() > MOST_AT_ONCE {
                     continue;
                 }
-                let (key, shutdown) = (key.clone(), shutdown.clone());
+                let (client, key, shutdown) = (client.clone(), key.clone(), shutdown.clone());
                 // Ends with its answer, or when the traffic is stopped.
                 requests.spawn("demo-request", async move {
                     // Losing either branch is safe: to the edge, a request that is cut off is a caller that left.
                     tokio::select! {
                         () = shutdown.requested() => {}
-                        done = one(edge, &key, number) => if let Err(error) = done {
+                        done = one(&client, edge, &key, number) => if let Err(error) = done {
                             tracing::debug!(%error, "a demo request failed");
                         }
                     }
@@ -52,29 +50,22 @@ impl Traffic {
     }
 }
 
-async fn one(edge: SocketAddr, key: &str, number: u64) -> anyhow::Result<()> {
-    let stream = TcpStream::connect(edge).await?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+async fn one(client: &HttpClient, edge: SocketAddr, key: &str, number: u64) -> anyhow::Result<()> {
     let body = serde_json::json!({
         "model": super::DEFAULT_MODEL,
         "stream": number.is_multiple_of(2),
         "max_tokens": 60,
         "messages": [{ "role": "user", "content": format!("How high is the tide? ({number})") }],
     });
-    let request = hyper::Request::post("/v1/chat/completions")
-        .header("host", edge.to_string())
+    let request = http::Request::post(format!("http://{edge}/v1/chat/completions"))
         .header("authorization", format!("Bearer {key}"))
         .header("x-title", "demo traffic")
-        .body(Full::new(Bytes::from(body.to_string())))?;
-    let exchange = async move {
-        let response = sender.send_request(request).await?;
-        response.into_body().collect().await?;
-        Ok::<_, hyper::Error>(())
-    };
-    // The connection ends with the exchange, because its sender is gone then.
-    let (exchanged, _) = tokio::join!(exchange, connection);
-    Ok(exchanged?)
+        .body(body.to_string().into())?;
+    client.send(request).await?;
+    Ok(())
 }
 
+/// The timeout is the edge's default deadline, so that the edge decides when a stalled provider has failed.
+const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
 /// Most demo requests at the same time: slow answers must not pile up.
 const MOST_AT_ONCE: usize = 32;

@@ -7,19 +7,20 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
-use hyper::body::Bytes;
 use serde_json::{Value, json};
+use tidegate_runtime::http_client::Limits;
 
 use super::Cluster;
-use crate::web::{Server, Trust};
+use crate::blocking_client::BlockingClient;
 
 /// The content of a Secret, by key.
 pub(super) type Content = BTreeMap<String, String>;
 
 /// The API server of a cluster.
 pub(super) struct ApiServer {
-    server: Server,
+    client: BlockingClient,
     /// File of the service account's token; it is renewed while the pod runs.
     token: Option<PathBuf>,
     namespace: String,
@@ -36,16 +37,17 @@ impl ApiServer {
     /// The server that the arguments name, or that of the pod's own cluster. `timeout` is for each call.
     pub(super) fn of(cluster: &Cluster, timeout: Duration) -> anyhow::Result<ApiServer> {
         let namespace = cluster.namespace.clone();
+        let limits = Limits { timeout, max_response_bytes: MAX_RESPONSE_BYTES };
         if let Some(url) = &cluster.api {
-            return Ok(ApiServer { server: Server::new(url, Trust::System, timeout)?, token: None, namespace });
+            return Ok(ApiServer { client: BlockingClient::new(url, None, limits)?, token: None, namespace });
         }
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let (Some(host), Some(port)) = (variable("KUBERNETES_SERVICE_HOST"), variable("KUBERNETES_SERVICE_PORT")) else {
             bail!("this is no pod of a Kubernetes cluster: run `kubectl proxy` and give `--api http://127.0.0.1:8001`");
         };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let server = Server::new(&format!("https://{host}:{port}"), Trust::Only(&Path::new(ACCOUNT).join("ca.crt")), timeout)?;
-        Ok(ApiServer { server, token: Some(Path::new(ACCOUNT).join("token")), namespace })
+        let client = BlockingClient::new(&format!("https://{host}:{port}"), Some(&Path::new(ACCOUNT).join("ca.crt")), limits)?;
+        Ok(ApiServer { client, token: Some(Path::new(ACCOUNT).join("token")), namespace })
     }
 
     /// A Secret, if there is one.
@@ -97,12 +99,12 @@ impl ApiServer {
 
     fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<(StatusCode, Value)> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
-        let mut request = Request::builder().method(method);
+        let mut request = Request::builder().method(method).header(header::CONTENT_TYPE, "application/json");
         if let Some(path) = &self.token {
             let token = std::fs::read_to_string(path).with_context(|| format!("read the token {}", path.display()))?;
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
-        let answer = self.server.call(request, path, body)?;
+        let answer = self.client.send(request, path, body)?;
         Ok((answer.status(), serde_json::from_slice(answer.body()).unwrap_or_default()))
     }
 }
@@ -119,3 +121,5 @@ fn good(status: StatusCode, answer: Value, what: &str) -> anyhow::Result<Value> 
 pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Longest time for one call of a command.
 pub(super) const CALL: Duration = Duration::from_secs(30);
+/// Far above the 1 MiB that a Secret may hold.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
