@@ -30,10 +30,4 @@ impl Usage {
             Dimension::Spend(_) => self.micro_dollars,
         }
     }
-
-    /// Pico-dollars (the ledger's unit) as micro-dollars, rounded **up**: a counter never knows less than was spent.
-    pub const fn micro_dollars_from_pico(pico: u128) -> u64 {
-        let micro = pico.div_ceil(1_000_000);
-        if micro > u64::MAX as u128 { u64::MAX } else { micro as u64 }
-    }
 }

@@ -238,11 +238,6 @@ impl Health {
         }
     }
 
-    /// Retries the model's budget would allow now.
-    pub fn retry_balance(&self, model: ModelIndex, now: Timestamp) -> f64 {
-        self.budgets.get(model.get()).map_or(0.0, |budget| budget.balance(&self.settings, now))
-    }
-
     pub(crate) fn cell(&self, endpoint: EndpointIndex) -> Option<&Arc<EndpointCell>> {
         self.endpoints.get(endpoint.get())
     }

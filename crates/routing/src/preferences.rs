@@ -139,16 +139,6 @@ impl SortBy {
             _ => None,
         }
     }
-
-    /// By the routing variant of a model slug, without the colon.
-    pub fn from_variant(variant: &str) -> Option<SortBy> {
-        match variant {
-            "nitro" => Some(SortBy::Throughput),
-            "floor" => Some(SortBy::Price),
-            "exacto" => Some(SortBy::Exacto),
-            _ => None,
-        }
-    }
 }
 
 /// What a sort applies to when there are several models.

@@ -29,11 +29,6 @@ impl StopSignals {
     }
 }
 
-/// Completes with the name of the signal when the process is asked to stop.
-pub async fn wait_for_stop() -> io::Result<&'static str> {
-    Ok(StopSignals::install()?.next().await)
-}
-
 /// Reload signals (SIGHUP). Several that arrive before they are looked at count as one.
 #[derive(Debug)]
 pub struct ReloadSignals {

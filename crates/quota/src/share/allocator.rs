@@ -239,11 +239,6 @@ impl Allocator {
         }
     }
 
-    /// The largest sum of shares that may be in use, floors of absent regions included.
-    pub fn may_be_in_use(&self, now: Micros) -> u64 {
-        self.held_by_all_but(None, now)
-    }
-
     /// Whether no cell holds more than its floor. Then this allocator can be dropped, and made again later without a time of silence.
     pub fn is_idle(&self, now: Micros) -> bool {
         self.cells.values().all(|cell| cell.edges.values().all(|edge| edge.is_lost(now)) && cell.sent.iter().all(|sent| sent.until <= now))

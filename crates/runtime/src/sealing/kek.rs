@@ -1,21 +1,18 @@
 //! Key-encryption keys and the files they come in.
 //!
 //! A key file is text, one key a line, the first one current: `kek-v1:<id>:<base64>` for private halves (edges), `kek-pub-v1:…` for public ones (for
-//! sealing). Empty lines and lines that begin with `#` are ignored. It is meant to be one entry of a Kubernetes secret. On a laptop a passphrase does
-//! instead: the key is derived from it once, at start.
+//! sealing). Empty lines and lines that begin with `#` are ignored. It is meant to be one entry of a Kubernetes secret.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use argon2::{Algorithm, Argon2, Params, Version};
 use aws_lc_rs::agreement::{PrivateKey, X25519};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use rustls::crypto::hpke::{HpkePrivateKey, HpkePublicKey};
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::SecretString;
 use zeroize::Zeroizing;
 
 use crate::text_file;
@@ -86,9 +83,6 @@ pub enum KekError {
     /// The id of a key is not usable.
     #[error("a key id has 1 to {MAX_ID} characters of a-z, 0-9, `-`, `_` and `.`")]
     Id,
-    /// The passphrase is too easily guessed.
-    #[error("the passphrase must have at least {MIN_PASSPHRASE} characters")]
-    Passphrase,
     /// The cryptography failed.
     #[error("make a key-encryption key: {0}")]
     Make(String),
@@ -100,27 +94,6 @@ impl Kek {
         let mut seed = Zeroizing::new([0; KEY]);
         getrandom::fill(&mut *seed).map_err(|error| KekError::Make(error.to_string()))?;
         Self::from_seed(id, &seed)
-    }
-
-    /// The key of a passphrase: for development, where a file with a key would be no better protected. Argon2id with 64 MiB and three
-    /// passes (the second recommended option of RFC 9106, section 4); takes about a quarter of a second, so do it once. `cluster` is the
-    /// salt: equal passphrases of two clusters make different keys. The id follows from the key.
-    pub fn from_passphrase(passphrase: &SecretString, cluster: &str) -> Result<Self, KekError> {
-        let made = |error: String| KekError::Make(error);
-        let passphrase = passphrase.expose_secret().trim();
-        if passphrase.chars().count() < MIN_PASSPHRASE {
-            return Err(KekError::Passphrase);
-        }
-        let params = Params::new(ARGON_KIB, ARGON_PASSES, ARGON_LANES, Some(KEY)).map_err(|error| made(error.to_string()))?;
-        let mut seed = Zeroizing::new([0; KEY]);
-        // A hash, because a salt has a least length and a cluster id has not.
-        let salt = blake3::derive_key("tidegate kek passphrase salt 1", cluster.as_bytes());
-        Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-            .hash_password_into(passphrase.as_bytes(), &salt, &mut *seed)
-            .map_err(|error| made(error.to_string()))?;
-        let nameless = Self::from_seed("passphrase", &seed)?;
-        let id = format!("passphrase-{}", &blake3::hash(&nameless.public.key.0).to_hex()[..8]);
-        Self::from_seed(&id, &seed)
     }
 
     fn from_seed(id: &str, seed: &[u8; KEY]) -> Result<Self, KekError> {
@@ -198,13 +171,6 @@ impl Keyring {
     pub(super) fn parse(path: &Path, text: &str) -> Result<Self, KekError> {
         let (keks, current) = parse(path, text, PRIVATE, |id, bytes| Kek::from_seed(id, bytes).ok())?;
         Ok(Self { keks, current })
-    }
-
-    /// Reads a passphrase from a file and derives the key of this cluster from it. Slow on purpose; see [`Kek::from_passphrase`].
-    pub fn read_passphrase(path: &Path, cluster: &str) -> Result<Self, KekError> {
-        // The text is used unchanged, a byte-order mark included, because existing keys were derived from it like this.
-        let text = fs::read_to_string(path).map_err(|source| KekError::Read { path: path.to_owned(), source })?;
-        Kek::from_passphrase(&SecretString::from(text), cluster).map(Self::of)
     }
 
     /// The key that new data keys should be wrapped with.
@@ -316,10 +282,3 @@ const PUBLIC: &str = "kek-pub-v1";
 /// Bytes of each half.
 const KEY: usize = 32;
 const MAX_ID: usize = 64;
-/// Short passphrases can be guessed from a word list, however slow the derivation is.
-const MIN_PASSPHRASE: usize = 12;
-/// 64 MiB.
-const ARGON_KIB: u32 = 64 * 1_024;
-const ARGON_PASSES: u32 = 3;
-/// RFC 9106 asks for four, which changes the result but not the strength where they run one after the other.
-const ARGON_LANES: u32 = 4;

@@ -111,18 +111,6 @@ fn what_is_no_key_file_is_named_without_repeating_it() {
     assert!(matches!(Kek::generate("Upper"), Err(KekError::Id)));
 }
 
-#[test]
-fn a_passphrase_makes_the_same_key_each_time_and_another_in_each_cluster() {
-    let words = SecretString::from("correct horse battery staple\n");
-    let one = Kek::from_passphrase(&words, "c-1").unwrap();
-    let again = Keyring::read_passphrase(file(words.expose_secret()).path(), "c-1").unwrap();
-    assert_eq!(again.current().unwrap().id(), one.id());
-    let sealed = one.public().seal(PLACE, &SecretString::from("v")).unwrap();
-    assert_eq!(again.open(PLACE, &sealed).unwrap().expose_secret(), "v");
-    assert_ne!(Kek::from_passphrase(&words, "c-2").unwrap().id(), one.id());
-    assert!(matches!(Kek::from_passphrase(&SecretString::from("short"), "c-1"), Err(KekError::Passphrase)));
-}
-
 proptest! {
     #[test]
     fn every_value_comes_back(value in "\\PC{0,300}", credential in "\\PC{0,40}", version in any::<u32>()) {
