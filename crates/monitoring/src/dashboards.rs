@@ -13,7 +13,7 @@ pub use panel::{Panel, Query, Unit, View};
 
 /// One dashboard.
 #[derive(Debug, Clone)]
-pub struct Board {
+pub struct Dashboard {
     /// Never changes: links and bookmarks hold it.
     pub uid: &'static str,
     /// Name in Grafana.
@@ -85,11 +85,11 @@ impl Variable {
 
 /// All dashboards, the one to begin with first.
 #[must_use]
-pub fn boards() -> Vec<Board> {
+pub fn boards() -> Vec<Dashboard> {
     vec![overview::board(), providers::board(), edge::board(), control::board(), limits::board()]
 }
 
-impl Board {
+impl Dashboard {
     /// The name of its file.
     #[must_use]
     pub fn file(&self) -> String {

@@ -68,9 +68,9 @@ impl DevCa {
             DevCertificates { ca_cert_path: dir.join("ca.pem"), cert_path: dir.join("localhost.pem"), key_path: dir.join("localhost.key") };
         let ca_key_path = dir.join("ca.key");
         make_private_directory(dir)?;
-        let authority = match Authority::read(&paths.ca_cert_path, &ca_key_path, unix_now) {
+        let authority = match CertificateAuthority::read(&paths.ca_cert_path, &ca_key_path, unix_now) {
             Some(authority) => authority,
-            None => Authority::make(unix_now)?.write(&paths.ca_cert_path, &ca_key_path)?,
+            None => CertificateAuthority::make(unix_now)?.write(&paths.ca_cert_path, &ca_key_path)?,
         };
         if !leaf_is_good(&paths, &authority, unix_now) {
             let (cert, key) = authority.issue(unix_now)?;
@@ -83,12 +83,12 @@ impl DevCa {
 }
 
 /// The authority: a certificate that clients may already trust, and its key.
-struct Authority {
+struct CertificateAuthority {
     cert_pem: String,
     key: KeyPair,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// `None` when it is missing, broken, mismatched or about to expire.
     fn read(cert_path: &Path, key_path: &Path, unix_now: u64) -> Option<Self> {
         let cert_pem = fs::read_to_string(cert_path).ok()?;
@@ -138,7 +138,7 @@ fn authority_params() -> CertificateParams {
 }
 
 /// Whether the leaf is there, matches its key, comes from this authority and lasts.
-fn leaf_is_good(paths: &DevCertificates, authority: &Authority, unix_now: u64) -> bool {
+fn leaf_is_good(paths: &DevCertificates, authority: &CertificateAuthority, unix_now: u64) -> bool {
     let read = || {
         let cert = fs::read(&paths.cert_path).ok()?;
         let key = KeyPair::from_pem(&fs::read_to_string(&paths.key_path).ok()?).ok()?;
@@ -150,7 +150,7 @@ fn leaf_is_good(paths: &DevCertificates, authority: &Authority, unix_now: u64) -
     belongs_and_lasts(&der, &key, unix_now) && authority.signed(&der, unix_now)
 }
 
-impl Authority {
+impl CertificateAuthority {
     fn signed(&self, leaf: &CertificateDer<'_>, unix_now: u64) -> bool {
         let verify = || {
             let mut roots = RootCertStore::empty();

@@ -175,14 +175,14 @@ impl std::error::Error for Unfinished {}
 
 #[derive(Debug, Default)]
 struct TaskSet {
-    members: Mutex<HashMap<u64, Member>>,
+    members: Mutex<HashMap<u64, TaskEntry>>,
     next_id: AtomicU64,
     panics: AtomicU64,
     emptied: Notify,
 }
 
 #[derive(Debug)]
-struct Member {
+struct TaskEntry {
     name: &'static str,
     /// `None` for the moment between joining and the start of the task.
     abort: Option<AbortHandle>,
@@ -192,7 +192,7 @@ impl TaskSet {
     /// Joins before the task starts: it may end before its starter runs on, and must find itself in the set to leave it.
     fn join(set: &Arc<Self>, name: &'static str) -> Membership {
         let id = set.next_id.fetch_add(1, Ordering::Relaxed);
-        set.members.lock().insert(id, Member { name, abort: None });
+        set.members.lock().insert(id, TaskEntry { name, abort: None });
         Membership { set: Arc::clone(set), id, name }
     }
 

@@ -24,7 +24,7 @@ pub struct Caller {
 
 /// A whole answer.
 #[derive(Debug)]
-pub struct Answer {
+pub struct TestResponse {
     /// HTTP status.
     pub status: u16,
     /// Headers.
@@ -98,21 +98,21 @@ impl Caller {
     }
 
     /// Posts JSON and reads the whole answer.
-    pub async fn post(&self, path: &str, body: &Value) -> Answer {
+    pub async fn post(&self, path: &str, body: &Value) -> TestResponse {
         self.send(Method::POST, path, body.to_string().into()).await
     }
 
     /// Gets a path and reads the whole answer.
-    pub async fn get(&self, path: &str) -> Answer {
+    pub async fn get(&self, path: &str) -> TestResponse {
         self.send(Method::GET, path, Bytes::new()).await
     }
 
     /// Sends any request and reads the whole answer.
-    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Answer {
+    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> TestResponse {
         let stream = self.open(method, path, body).await;
         let Stream { status, headers, body, .. } = stream;
         let body = body.collect().await.expect("the answer ends well").to_bytes();
-        Answer { status, headers, body }
+        TestResponse { status, headers, body }
     }
 
     /// Posts JSON and gives the answer as it streams.
@@ -170,7 +170,7 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(task);
 }
 
-impl Answer {
+impl TestResponse {
     /// The body as JSON.
     #[must_use]
     pub fn json(&self) -> Value {

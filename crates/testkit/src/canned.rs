@@ -12,16 +12,16 @@ use crate::topology::ProviderDraft;
 /// A running provider of this kind. It ends with the test's runtime.
 pub struct Canned {
     url: String,
-    answer: Arc<Mutex<Said>>,
+    answer: Arc<Mutex<CannedResponse>>,
     hits: Arc<AtomicU64>,
-    otherwise: Otherwise,
+    otherwise: Fallback,
 }
 
 /// The text of requests that get the answer, and the body that all other requests get.
-type Otherwise = Arc<Mutex<Option<(String, String)>>>;
+type Fallback = Arc<Mutex<Option<(String, String)>>>;
 
 #[derive(Clone)]
-struct Said {
+struct CannedResponse {
     /// Status line without the version, such as `429 Too Many Requests`.
     status: String,
     /// Header lines, each with its line end.
@@ -34,10 +34,10 @@ impl Canned {
     pub async fn start(status: &str, body: &str) -> Self {
         let upstream = RawUpstream::bind().await;
         let url = upstream.url();
-        let said = Said { status: status.to_owned(), headers: String::new(), body: body.to_owned() };
+        let said = CannedResponse { status: status.to_owned(), headers: String::new(), body: body.to_owned() };
         let answer = Arc::new(Mutex::new(said));
         let hits = Arc::new(AtomicU64::new(0));
-        let otherwise = Otherwise::default();
+        let otherwise = Fallback::default();
         spawn(serve(upstream, Arc::clone(&answer), Arc::clone(&hits), Arc::clone(&otherwise)));
         Self { url, answer, hits, otherwise }
     }
@@ -55,7 +55,7 @@ impl Canned {
 
     /// Answers with this from now on. `headers` are whole lines, such as `retry-after: 5\r\n`.
     pub fn set(&self, status: &str, headers: &str, body: &str) {
-        *self.answer.lock() = Said { status: status.to_owned(), headers: headers.to_owned(), body: body.to_owned() };
+        *self.answer.lock() = CannedResponse { status: status.to_owned(), headers: headers.to_owned(), body: body.to_owned() };
     }
 
     /// Requests answered so far.
@@ -74,7 +74,7 @@ impl ProviderDraft {
 }
 
 /// One connection after the other: an answer each, then the connection is closed.
-async fn serve(upstream: RawUpstream, answer: Arc<Mutex<Said>>, hits: Arc<AtomicU64>, otherwise: Otherwise) {
+async fn serve(upstream: RawUpstream, answer: Arc<Mutex<CannedResponse>>, hits: Arc<AtomicU64>, otherwise: Fallback) {
     loop {
         let mut exchange = upstream.accept().await;
         hits.fetch_add(1, Ordering::SeqCst);
@@ -83,7 +83,7 @@ async fn serve(upstream: RawUpstream, answer: Arc<Mutex<Said>>, hits: Arc<Atomic
             && !exchange.head.contains(text)
             && !String::from_utf8_lossy(&exchange.body).contains(text)
         {
-            said = Said { status: "200 OK".to_owned(), headers: String::new(), body: well.clone() };
+            said = CannedResponse { status: "200 OK".to_owned(), headers: String::new(), body: well.clone() };
         }
         let kind = if said.headers.contains("content-type") { "" } else { "content-type: application/json\r\n" };
         let headers = format!("{kind}connection: close\r\n{}", said.headers);

@@ -12,19 +12,19 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion
 use tidegate_edge::config::{CertificateFiles, ListenerTls};
 
 /// Issues certificates into a directory that is removed with it.
-pub struct Authority {
+pub struct TestCa {
     dir: tempfile::TempDir,
     issuer: Issuer<'static, KeyPair>,
     certificate: CertificateDer<'static>,
 }
 
-impl Default for Authority {
+impl Default for TestCa {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Authority {
+impl TestCa {
     /// A new authority that nobody trusts yet.
     #[must_use]
     pub fn new() -> Self {

@@ -30,9 +30,9 @@ mod small_disk;
 mod topology;
 mod wan;
 
-pub use caller::{Answer, Caller, Event, Stream};
+pub use caller::{Caller, Event, Stream, TestResponse};
 pub use canned::Canned;
-pub use certs::{Authority, leaf};
+pub use certs::{TestCa, leaf};
 pub use small_disk::SmallDisk;
 pub use topology::{KEY, Mesh, ProviderDraft, Topology, chat, key, stream};
 pub use wan::{Path, Unavailable, Wan};

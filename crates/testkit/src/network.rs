@@ -75,7 +75,7 @@ impl Network {
     pub fn listen(&self, at: &str) -> Arc<dyn Accept> {
         let (door, connections) = mpsc::channel(BACKLOG);
         self.inner.lock().doors.insert(at.to_owned(), door);
-        Arc::new(Door(tokio::sync::Mutex::new(connections)))
+        Arc::new(Listener(tokio::sync::Mutex::new(connections)))
     }
 
     /// A place dies: it takes no connections, and those it had break.
@@ -197,9 +197,9 @@ impl Dial for Dialer {
     }
 }
 
-struct Door(tokio::sync::Mutex<mpsc::Receiver<(Io, Peer)>>);
+struct Listener(tokio::sync::Mutex<mpsc::Receiver<(Io, Peer)>>);
 
-impl Accept for Door {
+impl Accept for Listener {
     fn accept(&self) -> BoxFuture<'_, Result<(Io, Peer), io::Error>> {
         Box::pin(async move { self.0.lock().await.recv().await.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) })
     }

@@ -66,11 +66,11 @@ impl RawExchange {
         self.stream.write_all(bytes.as_ref()).await.expect("the edge takes it");
     }
 
-    /// As [`RawExchange::send`], until it is done or the edge takes nothing for `patience`. Returns the bytes taken.
-    pub async fn send_until_stuck(&mut self, bytes: &[u8], patience: std::time::Duration) -> usize {
+    /// As [`RawExchange::send`], until it is done or the edge takes nothing for `timeout`. Returns the bytes taken.
+    pub async fn send_until_stuck(&mut self, bytes: &[u8], timeout: std::time::Duration) -> usize {
         let mut taken = 0;
         while taken < bytes.len() {
-            match tokio::time::timeout(patience, self.stream.write(&bytes[taken..])).await {
+            match tokio::time::timeout(timeout, self.stream.write(&bytes[taken..])).await {
                 Ok(Ok(written)) => taken += written,
                 Ok(Err(_)) | Err(_) => break,
             }

@@ -47,7 +47,7 @@ pub struct Topology {
     pub quota: QuotaConfig,
     /// Where the access log goes.
     pub access_log: AccessLogConfig,
-    /// Serves TLS too; see [`crate::Authority::listener`].
+    /// Serves TLS too; see [`crate::TestCa::listener`].
     pub tls: Option<ListenerTls>,
     /// Where plain HTTP is served: a free port unless changed.
     pub address: SocketAddr,
@@ -88,7 +88,7 @@ pub struct Mesh {
 /// Time between two looks at something that does not report its changes.
 const POLL: Duration = Duration::from_millis(2);
 /// Longest wait. What should happen takes far less; after this time a test has failed, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A free port of this machine.
 const FREE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
@@ -285,7 +285,7 @@ impl Mesh {
                 tokio::time::sleep(POLL).await;
             }
         };
-        let in_time = tokio::time::timeout(PATIENCE, reached).await.is_ok();
+        let in_time = tokio::time::timeout(TIMEOUT, reached).await.is_ok();
         assert!(in_time, "{name}{labels:?} stayed at {}", self.metric(name, labels));
     }
 
@@ -300,7 +300,7 @@ impl Mesh {
                 tokio::time::sleep(POLL).await;
             }
         };
-        tokio::time::timeout(PATIENCE, found).await.unwrap_or_else(|_| panic!("no record of {id} turned up"))
+        tokio::time::timeout(TIMEOUT, found).await.unwrap_or_else(|_| panic!("no record of {id} turned up"))
     }
 
     /// Requests that a provider's simulation has seen.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tidegate_edge::config::{AccessLogConfig, ContentConfig, CredentialConfig, KeyConfig, LedgerConfig, MeshConfig, PresetConfig};
 use tidegate_journal::ExportConfig;
 use tidegate_testkit::raw::{RawUpstream, completion};
-use tidegate_testkit::{Answer, Event, Mesh, Topology, chat, key, stream};
+use tidegate_testkit::{Event, Mesh, TestResponse, Topology, chat, key, stream};
 use tidegate_wire::{AuthScheme, Dialect};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
@@ -151,7 +151,7 @@ async fn look_at_generation(mesh: &Mesh, key: &str, id: &str) {
     clean("an explanation", &explained.to_string());
 }
 
-fn look_at_error(what: &str, answer: &Answer) {
+fn look_at_error(what: &str, answer: &TestResponse) {
     assert!(answer.status >= 400, "{what}: {}", answer.text());
     clean(what, &answer.text());
     for (name, value) in &answer.headers {

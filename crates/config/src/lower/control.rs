@@ -97,11 +97,11 @@ impl Lowering<'_> {
         if command.first().is_none_or(String::is_empty) {
             self.error(place, "no program", "write the program and its arguments: `[/opt/unwrap, --key, mesh]`");
         }
-        let patience = raw.kek_patience.map_or(KEK_TIMEOUT, |span| span.0);
-        if patience.is_zero() {
+        let timeout = raw.kek_patience.map_or(KEK_TIMEOUT, |span| span.0);
+        if timeout.is_zero() {
             self.error(place, "`kek_patience` leaves it no time", "some seconds, such as `10s`");
         }
-        Some(KekSource::Command { command: command.clone(), patience })
+        Some(KekSource::Command { command: command.clone(), timeout })
     }
 
     fn edge_name(&self, raw: &Control) -> String {

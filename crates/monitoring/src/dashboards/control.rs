@@ -1,9 +1,9 @@
 //! *Control plane*: can anything be changed, and does it arrive?
 
-use super::{Board, Panel, Row, Unit, Variable, View};
+use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
-pub(super) fn board() -> Board {
-    Board {
+pub(super) fn board() -> Dashboard {
+    Dashboard {
         uid: "tidegate-control",
         title: "Tidegate: Control plane",
         about: "Can changes be made, and do they reach the edges?",

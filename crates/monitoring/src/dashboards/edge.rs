@@ -1,9 +1,9 @@
 //! *Edge*: how much edges carry, and whether they are well.
 
-use super::{Board, Panel, Row, Unit, Variable, View};
+use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
-pub(super) fn board() -> Board {
-    Board {
+pub(super) fn board() -> Dashboard {
+    Dashboard {
         uid: "tidegate-edge",
         title: "Tidegate: Edge",
         about: "How much edges carry, and whether they themselves are well.",

@@ -1,9 +1,9 @@
 //! *Limits and spend*: what is used, what it costs, and who is refused.
 
-use super::{Board, Panel, Row, Unit, Variable, View};
+use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
-pub(super) fn board() -> Board {
-    Board {
+pub(super) fn board() -> Dashboard {
+    Dashboard {
         uid: "tidegate-limits",
         title: "Tidegate: Limits and spend",
         about: "What is used, what it costs, and who is refused. For single keys and teams: `tidegate usage`.",

@@ -1,6 +1,6 @@
 //! *Overview*: is it us or them?
 
-use super::{Board, Panel, Row, Unit, Variable, View};
+use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
 /// What most processes say of an endpoint of a region.
 pub(super) const UP: &str = r#"quantile by (provider, endpoint, region) (0.5, tidegate_provider_up{region=~"$region"})"#;
@@ -10,8 +10,8 @@ const FAILED: &str = r#"rate(tidegate_edge_requests_total{region=~"$region", sta
 /// Those whose model the configuration has lost. There is a value while an edge is there, so a sum with them is 0 when nothing fails.
 const UNROUTABLE: &str = r#"rate(tidegate_edge_unroutable_requests_total{region=~"$region"}[$__rate_interval])"#;
 
-pub(super) fn board() -> Board {
-    Board {
+pub(super) fn board() -> Dashboard {
+    Dashboard {
         uid: "tidegate-overview",
         title: "Tidegate: Overview",
         about: "Is it us or them? Begin here.",

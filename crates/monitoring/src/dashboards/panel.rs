@@ -17,7 +17,7 @@ pub struct Panel {
     pub width: u32,
     /// What answers the question.
     pub queries: Vec<Query>,
-    judged: Judged,
+    judged: Thresholds,
 }
 
 /// An expression and the name of what it gives.
@@ -95,7 +95,7 @@ impl Unit {
 
 /// What is good and what is not.
 #[derive(Debug, Clone, Copy)]
-enum Judged {
+enum Thresholds {
     /// Nothing to be said.
     Not,
     /// Good below the first number, bad from the second on.
@@ -108,7 +108,7 @@ impl Panel {
     /// An empty one of usual width.
     pub(super) fn new(view: View, unit: Unit, question: &'static str) -> Self {
         let width = if matches!(view, View::Figures | View::Names) { 6 } else { 12 };
-        Self { question, about: "", view, unit, width, queries: Vec::new(), judged: Judged::Not }
+        Self { question, about: "", view, unit, width, queries: Vec::new(), judged: Thresholds::Not }
     }
 
     pub(super) fn about(self, about: &'static str) -> Self {
@@ -127,12 +127,12 @@ impl Panel {
 
     /// Orange from the first number on, red from the second.
     pub(super) fn should_be_low(self, orange: f64, red: f64) -> Self {
-        Self { judged: Judged::Low(orange, red), ..self }
+        Self { judged: Thresholds::Low(orange, red), ..self }
     }
 
     /// Green from the first number on, red below the second.
     pub(super) fn should_be_high(self, green: f64, red: f64) -> Self {
-        Self { judged: Judged::High(green, red), ..self }
+        Self { judged: Thresholds::High(green, red), ..self }
     }
 
     /// Columns and rows.
@@ -202,7 +202,7 @@ impl Panel {
             "unit": self.unit.as_str(),
             "noValue": "no data",
             "thresholds": { "mode": "absolute", "steps": self.steps() },
-            "color": { "mode": if matches!(self.judged, Judged::Not) { "palette-classic" } else { "thresholds" } },
+            "color": { "mode": if matches!(self.judged, Thresholds::Not) { "palette-classic" } else { "thresholds" } },
             "mappings": [{ "type": "special", "options": { "match": "null+nan", "result": { "text": "no data", "color": GREY, "index": 0 } } }],
         });
         match self.view {
@@ -218,7 +218,7 @@ impl Panel {
                     // A gap is a gap.
                     "spanNulls": false,
                     "stacking": { "mode": if stacked { "normal" } else { "none" }, "group": "A" },
-                    "thresholdsStyle": { "mode": if matches!(self.judged, Judged::Not) { "off" } else { "dashed" } },
+                    "thresholdsStyle": { "mode": if matches!(self.judged, Thresholds::Not) { "off" } else { "dashed" } },
                 });
             }
             View::States => {
@@ -233,7 +233,7 @@ impl Panel {
                     { "type": "special", "options": { "match": "null+nan", "result": { "text": "unknown", "color": GREY, "index": 3 } } },
                 ]);
             }
-            View::Table if !matches!(self.judged, Judged::Not) => field["custom"] = json!({ "cellOptions": { "type": "color-text" } }),
+            View::Table if !matches!(self.judged, Thresholds::Not) => field["custom"] = json!({ "cellOptions": { "type": "color-text" } }),
             _ => {}
         }
         field
@@ -243,9 +243,13 @@ impl Panel {
     fn steps(&self) -> Value {
         let step = |value: Option<f64>, colour: &str| json!({ "value": value, "color": colour });
         match self.judged {
-            Judged::Not => json!([step(None, GREY)]),
-            Judged::Low(orange, red) => json!([step(None, GREY), step(Some(0.0), GREEN), step(Some(orange), ORANGE), step(Some(red), RED)]),
-            Judged::High(green, red) => json!([step(None, GREY), step(Some(0.0), RED), step(Some(red), ORANGE), step(Some(green), GREEN)]),
+            Thresholds::Not => json!([step(None, GREY)]),
+            Thresholds::Low(orange, red) => {
+                json!([step(None, GREY), step(Some(0.0), GREEN), step(Some(orange), ORANGE), step(Some(red), RED)])
+            }
+            Thresholds::High(green, red) => {
+                json!([step(None, GREY), step(Some(0.0), RED), step(Some(red), ORANGE), step(Some(green), GREEN)])
+            }
         }
     }
 

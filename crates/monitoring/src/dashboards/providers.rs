@@ -1,10 +1,10 @@
 //! *Provider health*: who was up, how fast they were, and what routing made of it.
 
 use super::overview::UP;
-use super::{Board, Panel, Row, Unit, Variable, View};
+use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
-pub(super) fn board() -> Board {
-    Board {
+pub(super) fn board() -> Dashboard {
+    Dashboard {
         uid: "tidegate-providers",
         title: "Tidegate: Provider health",
         about: "State of each provider in each region, speed, and what routing did about it.",

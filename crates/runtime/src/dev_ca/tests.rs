@@ -36,7 +36,7 @@ fn an_expiring_leaf_is_renewed_by_the_same_authority() {
     let second = read_all(&paths);
     assert_eq!(second[0], first[0]);
     assert!(second[1] != first[1] && second[2] != first[2]);
-    let authority = Authority::read(&paths.ca_cert_path, &home.path().join("ca.key"), later).unwrap();
+    let authority = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), later).unwrap();
     assert!(leaf_is_good(&paths, &authority, later));
 }
 
@@ -53,7 +53,7 @@ fn broken_files_are_replaced() {
     DevCa::ensure_at(home.path(), NOW).unwrap();
     let third = read_all(&paths);
     assert_ne!(third[0], first[0]);
-    let authority = Authority::read(&paths.ca_cert_path, &home.path().join("ca.key"), NOW).unwrap();
+    let authority = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), NOW).unwrap();
     assert!(leaf_is_good(&paths, &authority, NOW));
 }
 

@@ -125,12 +125,12 @@ fn alert_text(alert: AlertDescription, ours: &MeshName) -> String {
 pub struct MeshMetrics {
     connections: IntCounterVec,
     refused: IntCounterVec,
-    quiet: Arc<Quiet>,
+    quiet: Arc<LogThrottle>,
 }
 
 /// Lets one line a minute through: a stranger who connects a thousand times must not fill the log.
 #[derive(Debug)]
-struct Quiet {
+struct LogThrottle {
     clock: Clock,
     /// Minute since the start of the last line, plus one; zero for none yet.
     last: AtomicU64,
@@ -166,7 +166,7 @@ impl MeshMetrics {
         )?;
         registry.register(Box::new(connections.clone()))?;
         registry.register(Box::new(refused.clone()))?;
-        let quiet = Quiet { clock: Clock::start(), last: AtomicU64::new(0), suppressed: AtomicU64::new(0) };
+        let quiet = LogThrottle { clock: Clock::start(), last: AtomicU64::new(0), suppressed: AtomicU64::new(0) };
         Ok(Self { connections, refused, quiet: Arc::new(quiet) })
     }
 

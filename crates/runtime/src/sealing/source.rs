@@ -21,13 +21,13 @@ use super::{Binding, KekError, Keyring, SealError, Sealed};
 pub enum KekSource {
     /// A key file.
     File(PathBuf),
-    /// A program and its arguments. What it prints is a key file; it ends with code 0 within `patience`. It is started without a shell and
+    /// A program and its arguments. What it prints is a key file; it ends with code 0 within `timeout`. It is started without a shell and
     /// without input, with this process's environment and standard error.
     Command {
         /// The program, by path or by name, and what it is given.
         command: Vec<String>,
         /// Longest time that it may take.
-        patience: Duration,
+        timeout: Duration,
     },
 }
 
@@ -39,9 +39,9 @@ impl KekSource {
     pub fn read(&self) -> Result<Keyring, KekError> {
         match self {
             KekSource::File(path) => Keyring::read(path),
-            KekSource::Command { command, patience } => {
+            KekSource::Command { command, timeout } => {
                 let name = command.first().cloned().unwrap_or_default();
-                let text = output_of(command, *patience).map_err(|problem| KekError::Command { command: name.clone(), problem })?;
+                let text = output_of(command, *timeout).map_err(|problem| KekError::Command { command: name.clone(), problem })?;
                 Keyring::parse(&PathBuf::from(format!("what `{name}` printed")), &text)
             }
         }
@@ -52,11 +52,11 @@ impl KekSource {
 #[derive(Debug)]
 pub struct KekStore {
     source: KekSource,
-    held: Mutex<Held>,
+    held: Mutex<CachedKeyring>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct CachedKeyring {
     keyring: Arc<Keyring>,
     asked: Instant,
 }
@@ -71,7 +71,7 @@ impl KekStore {
         loop {
             let error = match source.read() {
                 Ok(keyring) => {
-                    let held = Held { keyring: Arc::new(keyring), asked: Instant::now() };
+                    let held = CachedKeyring { keyring: Arc::new(keyring), asked: Instant::now() };
                     return Ok(KekStore { source, held: Mutex::new(held) });
                 }
                 Err(error) => error,
@@ -119,8 +119,8 @@ impl KekStore {
 }
 
 /// What a command prints, if it ends well in time.
-fn output_of(command: &[String], patience: Duration) -> Result<Zeroizing<String>, String> {
-    let deadline = Instant::now() + patience;
+fn output_of(command: &[String], timeout: Duration) -> Result<Zeroizing<String>, String> {
+    let deadline = Instant::now() + timeout;
     let Some((program, arguments)) = command.split_first() else { return Err("the command is empty".to_owned()) };
     let started = Command::new(program).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
     let mut child = started.map_err(|error| format!("it does not start: {error}"))?;
@@ -129,7 +129,7 @@ fn output_of(command: &[String], patience: Duration) -> Result<Zeroizing<String>
         Some(printed) => printed,
         None => {
             end(&mut child);
-            return Err(format!("it did not end within {} s and was stopped", patience.as_secs_f64()));
+            return Err(format!("it did not end within {} s and was stopped", timeout.as_secs_f64()));
         }
     };
     if printed.len() > MOST_BYTES {
@@ -142,7 +142,7 @@ fn output_of(command: &[String], patience: Duration) -> Result<Zeroizing<String>
             Ok(None) if Instant::now() < deadline => std::thread::sleep(LOOK),
             Ok(None) => {
                 end(&mut child);
-                return Err(format!("it did not end within {} s and was stopped", patience.as_secs_f64()));
+                return Err(format!("it did not end within {} s and was stopped", timeout.as_secs_f64()));
             }
             Err(error) => return Err(error.to_string()),
         }
@@ -191,7 +191,7 @@ mod tests {
     const PLACE: Binding<'_> = Binding { cluster: "c", credential: "openai/main", version: 1 };
 
     fn shell(script: &str) -> KekSource {
-        KekSource::Command { command: ["sh", "-c", script].map(str::to_owned).to_vec(), patience: Duration::from_secs(20) }
+        KekSource::Command { command: ["sh", "-c", script].map(str::to_owned).to_vec(), timeout: Duration::from_secs(20) }
     }
 
     fn problem(source: &KekSource) -> String {
@@ -218,21 +218,19 @@ mod tests {
             (shell(&format!("echo {secret}; exit 3")), "exit status: 3"),
             (shell("true"), "holds no key"),
             (shell("head -c 100000 /dev/zero"), "more than 65536 bytes"),
-            (KekSource::Command { command: vec!["/nowhere/unwrap".to_owned()], patience: Duration::from_secs(20) }, "does not start"),
-            (KekSource::Command { command: Vec::new(), patience: Duration::from_secs(20) }, "empty"),
+            (KekSource::Command { command: vec!["/nowhere/unwrap".to_owned()], timeout: Duration::from_secs(20) }, "does not start"),
+            (KekSource::Command { command: Vec::new(), timeout: Duration::from_secs(20) }, "empty"),
         ] {
             let problem = problem(&source);
             assert!(problem.contains(expected), "{expected}: {problem}");
             assert!(!problem.contains("base64-at-all"), "{problem}");
         }
-        let hangs = KekSource::Command {
-            command: ["sh", "-c", "exec sleep 600"].map(str::to_owned).to_vec(),
-            patience: Duration::from_millis(200),
-        };
+        let hangs =
+            KekSource::Command { command: ["sh", "-c", "exec sleep 600"].map(str::to_owned).to_vec(), timeout: Duration::from_millis(200) };
         assert!(problem(&hangs).contains("within 0.2 s"));
         let prints_and_hangs = KekSource::Command {
             command: ["sh", "-c", "echo x; exec 1>&-; exec sleep 600"].map(str::to_owned).to_vec(),
-            patience: Duration::from_millis(200),
+            timeout: Duration::from_millis(200),
         };
         assert!(problem(&prints_and_hangs).contains("was stopped"));
     }

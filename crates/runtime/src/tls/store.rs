@@ -21,7 +21,7 @@ use super::{CertificateFiles, TlsError, provider};
 pub struct CertificateStore {
     files: Vec<CertificateFiles>,
     provider: Arc<CryptoProvider>,
-    shown: ArcSwap<Shown>,
+    shown: ArcSwap<StoreSnapshot>,
     /// Held while reloading, so that two reloads do not overwrite each other.
     reloading: Mutex<()>,
 }
@@ -49,7 +49,7 @@ impl CertificateStore {
             let chain = material::read_certificates(&pair.cert)?;
             entries.push(Arc::new(Entry::build(pair, chain, &provider, unix_now)?));
         }
-        Ok(Arc::new(Self { files, provider, shown: ArcSwap::from_pointee(Shown::new(entries)), reloading: Mutex::new(()) }))
+        Ok(Arc::new(Self { files, provider, shown: ArcSwap::from_pointee(StoreSnapshot::new(entries)), reloading: Mutex::new(()) }))
     }
 
     /// Reads the files again and takes over every pair that changed and is good. A bad pair is reported and its predecessor kept.
@@ -72,7 +72,7 @@ impl CertificateStore {
             }
         }
         if !report.replaced.is_empty() {
-            self.shown.store(Arc::new(Shown::new(entries)));
+            self.shown.store(Arc::new(StoreSnapshot::new(entries)));
         }
         report
     }
@@ -140,7 +140,7 @@ impl Entry {
 
 /// One immutable state of the store.
 #[derive(Debug)]
-struct Shown {
+struct StoreSnapshot {
     entries: Vec<Arc<Entry>>,
     /// Positions in `entries` by exact name.
     exact: HashMap<String, Vec<usize>>,
@@ -148,7 +148,7 @@ struct Shown {
     wildcard: HashMap<String, Vec<usize>>,
 }
 
-impl Shown {
+impl StoreSnapshot {
     fn new(entries: Vec<Arc<Entry>>) -> Self {
         let mut exact: HashMap<String, Vec<usize>> = HashMap::new();
         let mut wildcard: HashMap<String, Vec<usize>> = HashMap::new();

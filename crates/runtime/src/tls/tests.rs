@@ -16,12 +16,12 @@ use crate::clock::Clock;
 const NOW: u64 = 1_790_000_000;
 const YEAR: u64 = 365 * 24 * 3_600;
 
-struct Authority {
+struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     pem: PathBuf,
 }
 
-impl Authority {
+impl CertificateAuthority {
     fn new(dir: &Path) -> Self {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
@@ -44,13 +44,13 @@ impl Authority {
 
 struct Setup {
     dir: tempfile::TempDir,
-    authority: Authority,
+    authority: CertificateAuthority,
 }
 
 impl Setup {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::new(dir.path());
+        let authority = CertificateAuthority::new(dir.path());
         Self { dir, authority }
     }
 
@@ -73,7 +73,7 @@ impl Setup {
 }
 
 /// What the client sees of a connection.
-struct Seen {
+struct ConnectionFacts {
     leaf: Vec<u8>,
     alpn: Option<Vec<u8>>,
     version: Option<ProtocolVersion>,
@@ -81,7 +81,7 @@ struct Seen {
     kind: Option<HandshakeKind>,
 }
 
-async fn connect(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &str) -> std::io::Result<Seen> {
+async fn connect(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &str) -> std::io::Result<ConnectionFacts> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     let serving = async {
@@ -98,7 +98,7 @@ async fn connect(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &
         let mut all = Vec::new();
         stream.read_to_end(&mut all).await?;
         let connection = stream.get_ref().1;
-        Ok(Seen {
+        Ok(ConnectionFacts {
             leaf: connection.peer_certificates().unwrap()[0].to_vec(),
             alpn: connection.alpn_protocol().map(<[u8]>::to_vec),
             version: connection.protocol_version(),

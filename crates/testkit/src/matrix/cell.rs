@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::ask::{Ask, Kept};
-use super::fleet::{Fleet, Served};
+use super::feature::{Expectation, Feature};
+use super::fleet::{CatalogEndpoint, Fleet};
 use super::reply::Reply;
 use crate::caller::Caller;
 
@@ -11,7 +11,7 @@ use crate::caller::Caller;
 #[derive(Debug, Clone)]
 pub struct Cell {
     /// Who was asked.
-    pub served: Served,
+    pub served: CatalogEndpoint,
     /// What was asked for.
     pub ask: &'static str,
     /// Whether a stream was asked for.
@@ -24,7 +24,7 @@ pub struct Cell {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Served as asked.
-    Served,
+    CatalogEndpoint,
     /// Served by the nearest possible request: these members were changed, and the caller was told.
     Nearest(String),
     /// Refused by the edge, which named the field.
@@ -45,13 +45,13 @@ impl Outcome {
     /// Whether this outcome is allowed.
     #[must_use]
     pub fn is_good(&self) -> bool {
-        matches!(self, Self::Served | Self::Nearest(_) | Self::Refused | Self::Unknown)
+        matches!(self, Self::CatalogEndpoint | Self::Nearest(_) | Self::Refused | Self::Unknown)
     }
 }
 
 impl Cell {
     /// Asks, and looks at the answer and at what the provider got.
-    pub async fn fill(edge: &Caller, fleet: &Fleet, served: &Served, ask: &Ask, stream: bool) -> Self {
+    pub async fn fill(edge: &Caller, fleet: &Fleet, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Self {
         let sim = fleet.sim(&served.provider);
         let before = sim.stats().requests;
         let mut body = ask.body.clone();
@@ -77,7 +77,7 @@ fn is_strict(provider: &str) -> bool {
     tidegate_provider_sim::Vendor::named(provider).is_some()
 }
 
-fn judge(ask: &Ask, reply: &Reply, sent: &Value, strict: bool) -> Outcome {
+fn judge(ask: &Feature, reply: &Reply, sent: &Value, strict: bool) -> Outcome {
     if let Some(error) = &reply.error {
         let text = error.to_string();
         return match reply.status {
@@ -94,27 +94,27 @@ fn judge(ask: &Ask, reply: &Reply, sent: &Value, strict: bool) -> Outcome {
     }
     match missing(&ask.kept, reply, sent) {
         Some(missing) => Outcome::Silent(missing),
-        None if strict => Outcome::Served,
+        None if strict => Outcome::CatalogEndpoint,
         None => Outcome::Unknown,
     }
 }
 
 /// What was asked for and did not happen.
-fn missing(kept: &Kept, reply: &Reply, sent: &Value) -> Option<String> {
+fn missing(kept: &Expectation, reply: &Reply, sent: &Value) -> Option<String> {
     match kept {
-        Kept::Answered => None,
-        Kept::Sent(value) => (!holds(sent, value)).then(|| format!("{value} did not reach the provider")),
-        Kept::Calls(least, most) => {
+        Expectation::Answered => None,
+        Expectation::Sent(value) => (!holds(sent, value)).then(|| format!("{value} did not reach the provider")),
+        Expectation::Calls(least, most) => {
             let calls = reply.calls().len();
             (!(*least..=*most).contains(&calls)).then(|| format!("{calls} calls instead of {least} to {most}"))
         }
-        Kept::Members(names) => {
+        Expectation::Members(names) => {
             let text = reply.message["content"].as_str().unwrap_or_default();
             let answer: Value = serde_json::from_str(text).unwrap_or_default();
             let fits = answer.is_object() && names.iter().all(|name| answer.get(name).is_some());
             (!fits).then(|| format!("not the JSON that was asked for: {}", text.chars().take(60).collect::<String>()))
         }
-        Kept::Thought(wanted) => {
+        Expectation::Thought(wanted) => {
             let thought = reply.reasoning_tokens > 0;
             (thought != *wanted).then(|| if *wanted { "it did not think".to_owned() } else { "it thought".to_owned() })
         }

@@ -1,4 +1,4 @@
-//! A strict provider for each one in the catalogue, and the configuration of an edge over them.
+//! A strict provider for each one in the catalog, and the configuration of an edge over them.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ pub struct Fleet {
 
 /// One provider's offer of one model.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Served {
+pub struct CatalogEndpoint {
     /// Slug of the provider.
     pub provider: String,
     /// Slug of the model.
     pub model: String,
 }
 
-impl Served {
+impl CatalogEndpoint {
     /// As it stands in a line of the table.
     #[must_use]
     pub fn new(provider: &str, model: &str) -> Self {
@@ -41,7 +41,7 @@ impl Fleet {
         Self { sims: providers.into_iter().map(start).collect() }
     }
 
-    /// The configuration of an edge that has the shipped catalogue and these providers, whose key is in this variable.
+    /// The configuration of an edge that has the shipped catalog and these providers, whose key is in this variable.
     #[must_use]
     pub fn configuration(&self, key_variable: &str) -> String {
         let mut text = String::from(
@@ -65,14 +65,14 @@ impl Fleet {
     }
 
     /// Every model that an edge over this fleet offers for one kind of output, such as `text`.
-    pub async fn served(&self, edge: &Caller, output: &str) -> Vec<Served> {
+    pub async fn served(&self, edge: &Caller, output: &str) -> Vec<CatalogEndpoint> {
         let models = edge.get(&format!("/v1/models?output_modalities={output}")).await.json();
         let mut served = Vec::new();
         for model in models["data"].as_array().expect("a list of models") {
             let slug = model["id"].as_str().expect("a slug");
             let endpoints = edge.get(&format!("/v1/models/{slug}/endpoints")).await.json();
             let tags = endpoints["data"]["endpoints"].as_array().into_iter().flatten().filter_map(|one: &Value| one["tag"].as_str());
-            served.extend(tags.filter(|tag| self.sims.contains_key(*tag)).map(|tag| Served::new(tag, slug)));
+            served.extend(tags.filter(|tag| self.sims.contains_key(*tag)).map(|tag| CatalogEndpoint::new(tag, slug)));
         }
         served.sort();
         served

@@ -53,7 +53,7 @@ impl Table {
                 Outcome::Silent(text) => ("in silence", text),
                 Outcome::Unnamed(text) => ("no field named", text),
                 Outcome::Broken(text) => ("broken", text),
-                Outcome::Served | Outcome::Nearest(_) | Outcome::Refused | Outcome::Unknown => continue,
+                Outcome::CatalogEndpoint | Outcome::Nearest(_) | Outcome::Refused | Outcome::Unknown => continue,
             };
             // The vendor knows the model by the last part of its slug.
             let upstream = cell.served.model.rsplit('/').next().unwrap_or_default();
@@ -66,7 +66,7 @@ impl Table {
 
 fn column(outcome: &Outcome) -> usize {
     match outcome {
-        Outcome::Served => 0,
+        Outcome::CatalogEndpoint => 0,
         Outcome::Nearest(_) => 1,
         Outcome::Refused => 2,
         Outcome::Unknown => 3,

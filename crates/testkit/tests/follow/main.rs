@@ -2,9 +2,9 @@
 //!
 //! Every run of a seed is the same. A seed that fails prints the command that runs it alone; `TIDEGATE_SEEDS=N` runs N times as many.
 
+mod faults;
 mod hour;
 mod poison;
 mod revocation;
 mod seeds;
-mod trouble;
 mod world;

@@ -26,7 +26,7 @@ pub(crate) struct World {
     pub(crate) newest: State,
     pub(crate) nodes: Vec<SimulatedNode>,
     pub(crate) edges: Vec<Slot>,
-    truth: Arc<Mutex<Truth>>,
+    truth: Arc<Mutex<History>>,
     directory: tempfile::TempDir,
 }
 
@@ -45,17 +45,17 @@ struct Running {
     task: JoinHandle<()>,
 }
 
-type Look = Box<dyn FnOnce(&mut SimulatedEdge) + Send>;
+type Inspection = Box<dyn FnOnce(&mut SimulatedEdge) + Send>;
 
 enum Order {
-    Look(Look),
+    Inspection(Inspection),
     Stop,
     Kill,
 }
 
 /// What was agreed, and what edges were seen to hold.
 #[derive(Default)]
-struct Truth {
+struct History {
     /// Digest of the edge's side of the state, by edge and index.
     digests: BTreeMap<(String, u64), Digest>,
     seen: BTreeMap<String, Seen>,
@@ -70,7 +70,7 @@ struct Seen {
     ever: bool,
 }
 
-impl Truth {
+impl History {
     /// The state at a revision is what was agreed at that revision, and the revision never goes back.
     fn check(&mut self, name: &str, edge: &SimulatedEdge, now_ms: u64) {
         let seen = self.seen.entry(name.to_owned()).or_default();
@@ -194,7 +194,7 @@ impl World {
         let look = Box::new(move |edge: &mut SimulatedEdge| {
             let _ = answer.send(look(edge));
         });
-        let _ = running.orders.send(Order::Look(look)).await;
+        let _ = running.orders.send(Order::Inspection(look)).await;
         match seen.await {
             Ok(seen) => seen,
             Err(_) => {
@@ -326,13 +326,13 @@ impl World {
     }
 }
 
-async fn follow(mut edge: SimulatedEdge, mut orders: mpsc::Receiver<Order>, truth: Arc<Mutex<Truth>>, name: String, clock: Clock) {
+async fn follow(mut edge: SimulatedEdge, mut orders: mpsc::Receiver<Order>, truth: Arc<Mutex<History>>, name: String, clock: Clock) {
     loop {
         // Losing either is safe: a turn changes nothing before it is done waiting, and `recv` loses nothing.
         tokio::select! {
             biased;
             order = orders.recv() => match order {
-                Some(Order::Look(look)) => look(&mut edge),
+                Some(Order::Inspection(look)) => look(&mut edge),
                 Some(Order::Stop) => return edge.stop().await,
                 Some(Order::Kill) | None => return edge.kill(),
             },

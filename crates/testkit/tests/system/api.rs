@@ -1,4 +1,4 @@
-//! The API as callers meet it (reference, checklist 7.1): requests in, answers out, and the catalogue around them.
+//! The API as callers meet it (reference, checklist 7.1): requests in, answers out, and the catalog around them.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidegate_edge::config::PresetConfig;
 use tidegate_ledger::Rate;
 use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet};
-use tidegate_testkit::{Answer, Canned, Event, KEY, Mesh, Topology, chat, key, raw, stream};
+use tidegate_testkit::{Canned, Event, KEY, Mesh, TestResponse, Topology, chat, key, raw, stream};
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -20,7 +20,7 @@ fn upstream_body(mesh: &Mesh, slug: &str) -> Value {
     mesh.sim(slug).last_request().expect("the provider was asked").json()
 }
 
-fn ids(answer: &Answer) -> Vec<String> {
+fn ids(answer: &TestResponse) -> Vec<String> {
     let body = answer.json();
     body["data"].as_array().expect("a list").iter().map(|model| model["id"].as_str().expect("an id").to_owned()).collect()
 }

@@ -9,7 +9,7 @@ mod responses;
 mod texts;
 
 use serde_json::Value;
-use tidegate_testkit::{Answer, Event, Mesh, ProviderDraft, Topology};
+use tidegate_testkit::{Event, Mesh, ProviderDraft, TestResponse, Topology};
 use tidegate_wire::Dialect;
 
 /// Every dialect, with what its provider calls a model.
@@ -34,7 +34,7 @@ async fn mesh_of(dialect: Dialect, upstream_model: &'static str) -> Mesh {
     Topology::new().with(|t| t.settings.retry_reserve = 1e6).provider("a", speaking(dialect, upstream_model)).start().await
 }
 
-fn ok(answer: &Answer) -> Value {
+fn ok(answer: &TestResponse) -> Value {
     assert_eq!(answer.status, 200, "{}", answer.text());
     answer.json()
 }

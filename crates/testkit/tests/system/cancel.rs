@@ -9,7 +9,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tidegate_edge::config::UpstreamHttp;
 use tidegate_provider_sim::{Disconnect, Script};
 use tidegate_testkit::raw::{RawUpstream, chunk};
-use tidegate_testkit::{Authority, Caller, Event, KEY, Mesh, Topology, chat, stream};
+use tidegate_testkit::{Caller, Event, KEY, Mesh, TestCa, Topology, chat, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -57,7 +57,7 @@ fn request(body: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
     for (what, http2, secure) in [("HTTP/1.1", false, false), ("HTTP/2", true, false), ("HTTP/1.1 over TLS", false, true)] {
         let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.tls = Some(tls.clone())).start().await;

@@ -120,7 +120,7 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
         let caller = edge.caller().with_key(key);
         async move { caller.post("/v1/chat/completions", &chat("m", "hello")).await }
     };
-    let charged = |answer: &tidegate_testkit::Answer| {
+    let charged = |answer: &tidegate_testkit::TestResponse| {
         let usage = answer.json()["usage"].clone();
         let tokens = usage["prompt_tokens"].as_u64().zip(usage["completion_tokens"].as_u64()).map(|(a, b)| a + b).expect("tokens");
         let cost = Money::parse_usd(&usage["cost"].to_string()).expect("a cost");

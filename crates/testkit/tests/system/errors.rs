@@ -3,12 +3,12 @@
 use http::Method;
 use serde_json::{Value, json};
 use tidegate_routing::{DataPolicy, ParameterSet, Quantization};
-use tidegate_testkit::{Answer, Canned, KEY, Mesh, Topology, chat, key, raw};
+use tidegate_testkit::{Canned, KEY, Mesh, TestResponse, Topology, chat, key, raw};
 
 const CHAT: &str = "/v1/chat/completions";
 
 /// `error` of an answer that must be one, after a look at what holds for every error.
-fn error_of(answer: &Answer) -> Value {
+fn error_of(answer: &TestResponse) -> Value {
     assert!(answer.status >= 400, "not an error: {}", answer.text());
     let error = answer.json()["error"].clone();
     assert_eq!(error["code"], answer.status, "{error}");
@@ -18,7 +18,7 @@ fn error_of(answer: &Answer) -> Value {
     error
 }
 
-fn availability(answer: &Answer) -> Value {
+fn availability(answer: &TestResponse) -> Value {
     let availability = error_of(answer)["availability"].clone();
     assert!(availability["retryable"].is_boolean() && availability["requested_models"].is_array(), "{availability}");
     assert!(availability["docs_url"].is_string(), "{availability}");
@@ -33,7 +33,7 @@ fn patient(topology: Topology) -> Topology {
     topology.with(|t| t.settings.retry_reserve = 1e6)
 }
 
-async fn with_provider(body: &Value, mesh: &Mesh) -> Answer {
+async fn with_provider(body: &Value, mesh: &Mesh) -> TestResponse {
     let mut request = chat("m", "hello");
     request["provider"] = body.clone();
     mesh.post(CHAT, &request).await
@@ -305,7 +305,7 @@ async fn the_shortest_wait_is_told_in_body_and_headers() {
     assert_eq!((mesh.hits("a"), mesh.hits("b")), (1, 1));
 }
 
-fn availability_of_blocked(answer: &Answer) -> Value {
+fn availability_of_blocked(answer: &TestResponse) -> Value {
     let wait = answer.header("retry-after").parse::<u64>().expect("a wait in seconds");
     let availability = availability(answer);
     assert_eq!(availability["retry_after"], wait);

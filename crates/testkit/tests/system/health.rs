@@ -94,14 +94,14 @@ async fn considered(edge: &FollowingEdge, endpoint: &str, elsewhere: &str) -> Va
 }
 
 /// Callers that never stop, and how their requests ended.
-struct Steady {
+struct SteadyLoad {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
     failed: Arc<AtomicU64>,
     callers: tokio::task::JoinSet<()>,
 }
 
-impl Steady {
+impl SteadyLoad {
     fn at(edges: &[FollowingEdge]) -> Self {
         let mut steady =
             Self { stop: Arc::default(), served: Arc::default(), failed: Arc::default(), callers: tokio::task::JoinSet::new() };
@@ -151,7 +151,7 @@ async fn a_fault_in_one_region_is_known_everywhere_and_its_end_is_proven_gently(
     let elsewhere = edges.split_off(4);
     let near = |request: fn(&Following) -> u64| [&regions[0], &regions[2]].map(request).iter().sum::<u64>();
     let hits = || near(|following| following.sim("near").stats().requests);
-    let steady = Steady::at(&edges);
+    let steady = SteadyLoad::at(&edges);
     steady.until_served(400).await;
     assert_eq!(verdict(&regions[0], "near/m", "eu"), Some(RegionVerdict::Healthy));
     assert!(success(&elsewhere[0], "near/m", "spare").await > 0.9);
@@ -229,7 +229,7 @@ async fn two_edges_of_a_region_degrade_what_fails_for_both() {
     let regions = Topology::in_regions(&["eu", "us"], || topology(&["near", "spare"]));
     let mut edges = edges(&regions, &[(0, "e1"), (0, "e2"), (1, "u1")]).await;
     let elsewhere = edges.split_off(2);
-    let steady = Steady::at(&edges);
+    let steady = SteadyLoad::at(&edges);
     steady.until_served(200).await;
     let began = Instant::now();
     regions[0].sim("near").set_fault(Some(DOWN));
@@ -275,7 +275,7 @@ async fn edges_that_follow_another_regions_node_count_in_their_own() {
     regions[0].forward.pass(Duration::from_secs(601));
     until(|| (regions[1].node.health().active_edges == 4).then_some(())).await;
     until(|| (regions[0].node.health().active_edges == 1).then_some(())).await;
-    let steady = Steady::at(&all);
+    let steady = SteadyLoad::at(&all);
     steady.until_served(400).await;
     regions[1].sim("near").set_fault(Some(DOWN));
     let began = Instant::now();
@@ -313,10 +313,10 @@ async fn a_sick_edge_says_so_and_leaves() {
     let regions = Topology::in_regions(&["eu", "eu"], || topology(&providers));
     let mut edges = edges(&regions, &[(0, "e1"), (0, "e2"), (0, "e3"), (0, "e4"), (1, "sick")]).await;
     let sick = edges.split_off(4);
-    let steady = Steady::at(&edges);
+    let steady = SteadyLoad::at(&edges);
     steady.until_served(400).await;
     providers.iter().for_each(|slug| regions[1].sim(slug).set_fault(Some(Fault::Refuse)));
-    let unlucky = Steady::at(&sick);
+    let unlucky = SteadyLoad::at(&sick);
     until(|| (regions[0].node.health().suspect_edges == 1).then_some(())).await;
     let mut waited = Duration::ZERO;
     while sick[0].edge.readiness().is_ok() {
@@ -346,7 +346,7 @@ async fn a_region_whose_egress_is_broken_ejects_nobody_elsewhere() {
     let regions = Topology::in_regions(&["eu", "us"], || topology(&providers));
     let mut edges = edges(&regions, &[(0, "e1"), (0, "e2"), (0, "e3"), (0, "e4"), (1, "u1"), (1, "u2")]).await;
     let elsewhere = edges.split_off(4);
-    let (there, here) = (Steady::at(&edges), Steady::at(&elsewhere));
+    let (there, here) = (SteadyLoad::at(&edges), SteadyLoad::at(&elsewhere));
     there.until_served(400).await;
     here.until_served(100).await;
     providers.iter().for_each(|slug| regions[0].sim(slug).set_fault(Some(Fault::Refuse)));

@@ -3,7 +3,6 @@
 
 mod api;
 mod apis;
-mod asked;
 mod cancel;
 mod clients;
 mod control_link;
@@ -24,6 +23,7 @@ mod quota_provider;
 mod reconcile;
 mod region;
 mod reload;
+mod request_features;
 mod responses;
 mod rollout;
 mod routing;

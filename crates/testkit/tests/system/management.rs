@@ -6,7 +6,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{CreateKey, KeyRole, ManageOperation, ManageRequest, command};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, key_of};
-use tidegate_testkit::{Answer, Caller, Topology, chat};
+use tidegate_testkit::{Caller, TestResponse, Topology, chat};
 
 const MANAGER: &str = "a-management-key-of-this-test";
 const KEYS: &str = "/api/v1/keys";
@@ -25,7 +25,7 @@ async fn manager(following: &Following, edge: &FollowingEdge, id: &str, text: &s
     edge.caller().with_key(text)
 }
 
-async fn change(caller: &Caller, method: Method, hash: &str, body: &Value) -> Answer {
+async fn change(caller: &Caller, method: Method, hash: &str, body: &Value) -> TestResponse {
     caller.send(method, &format!("{KEYS}/{hash}"), body.to_string().into()).await
 }
 

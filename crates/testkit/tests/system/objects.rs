@@ -20,7 +20,7 @@ const SECRET: &str = "objects-secret-key";
 
 /// What the store does with a put.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mood {
+enum PutBehavior {
     Takes,
     /// Stores it, and closes the connection without an answer.
     TakesInSilence,
@@ -39,7 +39,7 @@ struct Store {
 }
 
 struct State {
-    mood: Mood,
+    behavior: PutBehavior,
     objects: BTreeMap<String, Vec<u8>>,
     puts: u64,
     /// Everything that was sent, heads and all.
@@ -47,10 +47,10 @@ struct State {
 }
 
 impl Store {
-    async fn start(mood: Mood) -> Self {
+    async fn start(behavior: PutBehavior) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(Mutex::new(State { mood, objects: BTreeMap::new(), puts: 0, heard: Vec::new() }));
+        let state = Arc::new(Mutex::new(State { behavior, objects: BTreeMap::new(), puts: 0, heard: Vec::new() }));
         let shared = Arc::clone(&state);
         beside(async move {
             while let Ok((socket, _)) = listener.accept().await {
@@ -60,8 +60,8 @@ impl Store {
         Self { address, state }
     }
 
-    fn set(&self, mood: Mood) {
-        self.state.lock().mood = mood;
+    fn set(&self, behavior: PutBehavior) {
+        self.state.lock().behavior = behavior;
     }
 
     fn puts(&self) -> u64 {
@@ -121,24 +121,24 @@ async fn serve(mut socket: TcpStream, state: Arc<Mutex<State>>) {
     for part in [&format!("Credential={ID}/"), "/eu-test-1/s3/aws4_request", "Signature=", "x-amz-content-sha256"] {
         assert!(text.contains(part), "{part} is missing: {text}");
     }
-    let mood = {
+    let behavior = {
         let mut state = state.lock();
         state.puts += 1;
         state.heard.extend_from_slice(&heard);
-        if matches!(state.mood, Mood::Takes | Mood::TakesInSilence) {
+        if matches!(state.behavior, PutBehavior::Takes | PutBehavior::TakesInSilence) {
             let body = heard[head..].to_vec();
             if let Some(before) = state.objects.insert(name, body.clone()) {
                 assert_eq!(before, body, "an object that is sent again is the same");
             }
         }
-        state.mood
+        state.behavior
     };
-    let answer = match mood {
-        Mood::Takes => "HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n",
-        Mood::TakesInSilence => return,
-        Mood::Refuses => "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n",
-        Mood::Forbids => "HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n",
-        Mood::Hangs => {
+    let answer = match behavior {
+        PutBehavior::Takes => "HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n",
+        PutBehavior::TakesInSilence => return,
+        PutBehavior::Refuses => "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n",
+        PutBehavior::Forbids => "HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n",
+        PutBehavior::Hangs => {
             let _ = socket.read(&mut [0; 1]).await;
             return;
         }
@@ -193,11 +193,11 @@ const MUCH: u64 = 1 << 30;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_record_is_in_one_object_whatever_the_store_does() {
-    let (store, directory) = (Store::start(Mood::Takes).await, tempfile::tempdir().expect("a directory"));
+    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
     let mut ids = Vec::new();
     let first = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
-    for mood in [Mood::Takes, Mood::Refuses, Mood::Takes, Mood::TakesInSilence, Mood::Forbids] {
-        store.set(mood);
+    for behavior in [PutBehavior::Takes, PutBehavior::Refuses, PutBehavior::Takes, PutBehavior::TakesInSilence, PutBehavior::Forbids] {
+        store.set(behavior);
         let before = store.puts();
         ask(&first, 8, &mut ids).await;
         until("an object to be sent", || store.puts() > before).await;
@@ -205,7 +205,7 @@ async fn every_record_is_in_one_object_whatever_the_store_does() {
     // Stopped while nothing goes: the end is not held up for long, and the next start sends what is left.
     first.edge.shutdown().await;
     assert!(store.ids().len() < ids.len(), "{} of {} are there", store.ids().len(), ids.len());
-    store.set(Mood::Takes);
+    store.set(PutBehavior::Takes);
     let second = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
     ask(&second, 3, &mut ids).await;
     // Too few for an object: the end of the process makes it.
@@ -218,7 +218,7 @@ async fn every_record_is_in_one_object_whatever_the_store_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
-    let (store, directory) = (Store::start(Mood::Hangs).await, tempfile::tempdir().expect("a directory"));
+    let (store, directory) = (Store::start(PutBehavior::Hangs).await, tempfile::tempdir().expect("a directory"));
     let mut ids = Vec::new();
     // Three finished files are more than may wait: what comes then stays in the journal.
     let first = mesh(config(directory.path(), &store, SMALL, 1_500)).await;
@@ -229,7 +229,7 @@ async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
     until("a few files", || waiting() >= 2).await;
     first.edge.shutdown().await;
     assert!(waiting() <= 6, "{} files of some 600 bytes wait", waiting());
-    store.set(Mood::Takes);
+    store.set(PutBehavior::Takes);
     let second = mesh(config(directory.path(), &store, SMALL, MUCH)).await;
     until("what waited in the journal to be sent", || store.ids().len() >= 56).await;
     second.edge.shutdown().await;
@@ -238,7 +238,7 @@ async fn a_store_that_hangs_holds_up_no_request_and_fills_no_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_edges_may_share_a_bucket() {
-    let (store, directory) = (Store::start(Mood::Takes).await, tempfile::tempdir().expect("a directory"));
+    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
     let mut ids = Vec::new();
     for name in ["1", "2", "1"] {
         let mesh = mesh(config(&directory.path().join(name), &store, SMALL, MUCH)).await;
@@ -253,7 +253,7 @@ const CANARY: &str = "canary-5d1f7c";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn objects_hold_no_secret_and_no_text() {
-    let (store, directory) = (Store::start(Mood::Takes).await, tempfile::tempdir().expect("a directory"));
+    let (store, directory) = (Store::start(PutBehavior::Takes).await, tempfile::tempdir().expect("a directory"));
     let (caller_key, credential) = (format!("{CANARY}-caller-key"), format!("{CANARY}-credential"));
     let ledger = config(directory.path(), &store, SMALL, MUCH);
     let mesh = Topology::new()

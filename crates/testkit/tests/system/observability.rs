@@ -16,7 +16,7 @@ use tidegate_edge::config::AccessLogConfig;
 use tidegate_provider_sim::{Fault, Script};
 use tidegate_runtime::Tasks;
 use tidegate_runtime::telemetry::{Telemetry, TelemetryConfig};
-use tidegate_testkit::{Authority, Event, Mesh, Topology, chat, stream};
+use tidegate_testkit::{Event, Mesh, TestCa, Topology, chat, stream};
 use tokio::net::TcpListener;
 
 fn script(text: &str) -> Script {
@@ -24,8 +24,8 @@ fn script(text: &str) -> Script {
 }
 
 /// Two providers, TLS, and one of everything that can happen.
-async fn lively(change: impl FnOnce(&mut Topology)) -> (Mesh, Authority) {
-    let authority = Authority::new();
+async fn lively(change: impl FnOnce(&mut Topology)) -> (Mesh, TestCa) {
+    let authority = TestCa::new();
     let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
     let mesh = Topology::new()
         .provider("a", |_| {})
@@ -303,7 +303,7 @@ async fn every_request_leaves_one_line() {
     let log = AccessLogConfig::File(path.clone());
     let (mesh, _authority) = lively(|topology| topology.access_log = log).await;
     let mut statuses = vec![200; 4];
-    let mut note = |answer: tidegate_testkit::Answer| statuses.push(answer.status);
+    let mut note = |answer: tidegate_testkit::TestResponse| statuses.push(answer.status);
     mesh.sim("a").push_script(script("status=400"));
     note(mesh.post("/v1/chat/completions", &chat("unknown", "x")).await);
     note(mesh.caller().without_key().post("/v1/chat/completions", &chat("m", "x")).await);

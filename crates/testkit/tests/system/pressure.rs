@@ -56,11 +56,11 @@ impl Disk {
 }
 
 /// A file system in a file, which can be made to fail as disks do: read-only from one moment on, also for files that are open.
-struct Fragile {
+struct FaultyDisk {
     folder: tempfile::TempDir,
 }
 
-impl Fragile {
+impl FaultyDisk {
     /// `None`, with a word about it, where this process may not mount.
     #[expect(clippy::print_stderr, reason = "a skipped proof says so")]
     fn new() -> Option<Self> {
@@ -111,7 +111,7 @@ impl Fragile {
     }
 }
 
-impl Drop for Fragile {
+impl Drop for FaultyDisk {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("-l").arg(self.path()).output();
     }
@@ -241,7 +241,7 @@ async fn a_full_queue_loses_records_and_counts_them_while_quotas_stay_right() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_turns_read_only_keeps_nobody_waiting_and_is_used_again_when_it_is_repaired() {
-    let Some(disk) = Fragile::new() else { return };
+    let Some(disk) = FaultyDisk::new() else { return };
     let first = mesh(&disk.path()).await;
     let mut ids = Vec::new();
     for _ in 0..10 {

@@ -7,7 +7,7 @@ use tidegate_edge::config::{KeyConfig, OrganisationConfig, WorkspaceConfig};
 use tidegate_ledger::{Fee, Money, Rate};
 use tidegate_provider_sim::Script;
 use tidegate_quota::{Dimension, Funding, Limit, Scope, TokenKind, Window};
-use tidegate_testkit::{Answer, KEY, Mesh, Topology, chat, key, stream};
+use tidegate_testkit::{KEY, Mesh, TestResponse, Topology, chat, key, stream};
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -24,7 +24,7 @@ fn words(count: usize) -> Script {
     Script { text: Some("aaa ".repeat(count).trim_end().to_owned()), ..Script::default() }
 }
 
-fn metadata(answer: &Answer) -> Value {
+fn metadata(answer: &TestResponse) -> Value {
     answer.json()["error"]["metadata"].clone()
 }
 
@@ -32,7 +32,7 @@ fn money(value: &Value) -> Money {
     Money::parse_usd(&value.to_string()).unwrap_or_else(|error| panic!("{value}: {error}"))
 }
 
-fn number(answer: &Answer, header: &str) -> u64 {
+fn number(answer: &TestResponse, header: &str) -> u64 {
     answer.header(header).parse().unwrap_or_else(|_| panic!("{header}: `{}`", answer.header(header)))
 }
 
@@ -109,8 +109,8 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
         calls.spawn(async move { caller.post(CHAT, &request).await });
     }
     let answers = calls.join_all().await;
-    let served: Vec<&Answer> = answers.iter().filter(|answer| answer.status == 200).collect();
-    let refused: Vec<&Answer> = answers.iter().filter(|answer| answer.status == 402).collect();
+    let served: Vec<&TestResponse> = answers.iter().filter(|answer| answer.status == 200).collect();
+    let refused: Vec<&TestResponse> = answers.iter().filter(|answer| answer.status == 402).collect();
     assert_eq!(served.len() + refused.len(), 1_000, "every answer is one of the two");
     // What is held is an estimate from above: fewer may be served while others still run, never more.
     assert!((1..=10).contains(&served.len()), "{} were served", served.len());

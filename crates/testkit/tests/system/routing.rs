@@ -15,7 +15,7 @@ mod tools;
 use serde_json::{Value, json};
 use tidegate_provider_sim::Fault;
 use tidegate_routing::{Mode, ParameterSet};
-use tidegate_testkit::{Answer, Mesh, ProviderDraft, Topology, chat, stream};
+use tidegate_testkit::{Mesh, ProviderDraft, TestResponse, Topology, chat, stream};
 
 const CHAT: &str = "/v1/chat/completions";
 
@@ -82,7 +82,7 @@ fn plain() -> Value {
 }
 
 /// The decision behind an answer, as the operations port explains it.
-async fn explained(mesh: &Mesh, answer: &Answer) -> Value {
+async fn explained(mesh: &Mesh, answer: &TestResponse) -> Value {
     let id = answer.header("x-generation-id");
     mesh.generation(id).await;
     let explained = mesh.operations().get(&format!("/explain/{id}")).await;

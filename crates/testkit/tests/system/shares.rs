@@ -77,13 +77,13 @@ impl Drop for Redis {
 }
 
 /// The way of a region to the control node.
-struct Way {
+struct ControlRoute {
     address: SocketAddr,
     open: watch::Sender<bool>,
     _carrying: JoinSet<()>,
 }
 
-impl Way {
+impl ControlRoute {
     async fn to(target: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("it is bound");
@@ -122,7 +122,7 @@ impl Way {
 struct World {
     following: Following,
     edges: Vec<(&'static str, FollowingEdge)>,
-    ways: [Way; 2],
+    ways: [ControlRoute; 2],
     redis: [Redis; 2],
 }
 
@@ -137,7 +137,10 @@ impl World {
         node.put(&[(Kind::Defaults, "mesh", Body { quota_regions: REGIONS.map(str::to_owned).to_vec(), ..Body::default() })]);
         node.put(&[(Kind::Organisation, "acme", acme)]);
         node.create_member("member", MEMBER, "acme");
-        let (redis, ways) = ([Redis::start().await, Redis::start().await], [Way::to(node.address()).await, Way::to(node.address()).await]);
+        let (redis, ways) = (
+            [Redis::start().await, Redis::start().await],
+            [ControlRoute::to(node.address()).await, ControlRoute::to(node.address()).await],
+        );
         let mut edges = Vec::new();
         for (index, region) in REGIONS.into_iter().enumerate() {
             following.edge_config.region = region.to_owned();

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidegate_ledger::Rate;
 use tidegate_provider_sim::Fault;
-use tidegate_testkit::{Answer, Event, Mesh, ProviderDraft, Topology, chat};
+use tidegate_testkit::{Event, Mesh, ProviderDraft, TestResponse, Topology, chat};
 use tidegate_wire::Dialect;
 
 const CHAT: &str = "/v1/chat/completions";
@@ -29,7 +29,7 @@ fn upstream_body(mesh: &Mesh) -> Value {
     mesh.sim("a").last_request().expect("the provider was asked").json()
 }
 
-fn ok(answer: &Answer) -> Value {
+fn ok(answer: &TestResponse) -> Value {
     assert_eq!(answer.status, 200, "{}", answer.text());
     answer.json()
 }

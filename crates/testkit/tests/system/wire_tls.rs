@@ -9,7 +9,7 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, NamedGroup, ProtocolVersion, ServerConfig};
 use tidegate_edge::config::{ListenerTls, UpstreamHttp};
 use tidegate_testkit::raw::{RawUpstream, stream_end};
-use tidegate_testkit::{Authority, Event, Mesh, Topology, chat, leaf, stream};
+use tidegate_testkit::{Event, Mesh, TestCa, Topology, chat, leaf, stream};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
@@ -27,7 +27,7 @@ async fn handshake(mesh: &Mesh, config: &Arc<ClientConfig>, name: &str) -> std::
 
 #[tokio::test]
 async fn both_versions_and_both_protocols_are_spoken() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let mesh = mesh_with(authority.listener(vec![authority.issue("edge", &["localhost"])])).await;
     let versions = [(&rustls::version::TLS13, ProtocolVersion::TLSv1_3), (&rustls::version::TLS12, ProtocolVersion::TLSv1_2)];
     for (version, expected) in versions {
@@ -49,7 +49,7 @@ async fn both_versions_and_both_protocols_are_spoken() {
 
 #[tokio::test]
 async fn the_old_version_can_be_switched_off() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let files = authority.issue("edge", &["localhost"]);
     let mesh = mesh_with(ListenerTls { tls12: false, ..authority.listener(vec![files]) }).await;
     assert!(handshake(&mesh, &authority.client(&[&rustls::version::TLS12], &[], None), "localhost").await.is_err());
@@ -60,7 +60,7 @@ async fn the_old_version_can_be_switched_off() {
 
 #[tokio::test]
 async fn the_certificate_follows_the_name_and_the_keys_are_post_quantum() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let first = authority.issue("first", &["api.example.org"]);
     let second = authority.issue("second", &["*.tenant.example.org"]);
     let mesh = mesh_with(authority.listener(vec![first.clone(), second.clone()])).await;
@@ -76,7 +76,7 @@ async fn the_certificate_follows_the_name_and_the_keys_are_post_quantum() {
 
 #[tokio::test]
 async fn sessions_are_resumed() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let mesh = mesh_with(authority.listener(vec![authority.issue("edge", &["localhost"])])).await;
     for version in [&rustls::version::TLS13, &rustls::version::TLS12] {
         let before = mesh.metric("tidegate_edge_tls_handshakes_total", &[("result", "resumed")]);
@@ -91,7 +91,7 @@ async fn sessions_are_resumed() {
 
 #[tokio::test]
 async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let files = authority.issue("edge", &["localhost"]);
     let upstream = RawUpstream::bind().await;
     let mesh =
@@ -129,7 +129,7 @@ async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
 
 #[tokio::test]
 async fn a_renewal_is_found_without_being_told() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let files = authority.issue("edge", &["localhost"]);
     let tls = ListenerTls { reload_every: Duration::from_millis(5), ..authority.listener(vec![files]) };
     let mesh = mesh_with(tls).await;
@@ -142,7 +142,7 @@ async fn a_renewal_is_found_without_being_told() {
 
 #[tokio::test]
 async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
-    let (authority, callers) = (Authority::new(), Authority::new());
+    let (authority, callers) = (TestCa::new(), TestCa::new());
     let files = authority.issue("edge", &["localhost"]);
     let mesh = mesh_with(ListenerTls { client_ca: Some(callers.pem()), ..authority.listener(vec![files]) }).await;
     let known = callers.issue("caller", &["caller.example.org"]);
@@ -163,7 +163,7 @@ async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
 
 #[tokio::test]
 async fn a_handshake_that_does_not_come_is_given_up() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
     let mesh = Topology::new()
         .provider("a", |_| {})
@@ -225,7 +225,7 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) {
 
 #[tokio::test]
 async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let files = authority.issue("provider", &["localhost"]);
     let cases = [
         (&["h2", "http/1.1"][..], UpstreamHttp::Auto, Some("h2")),
@@ -265,7 +265,7 @@ async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
 
 #[tokio::test]
 async fn a_provider_with_an_unknown_authority_or_name_gets_nothing() {
-    let (authority, other) = (Authority::new(), Authority::new());
+    let (authority, other) = (TestCa::new(), TestCa::new());
     let wrong_name = authority.issue("wrong", &["elsewhere.example.org"]);
     let unknown = other.issue("unknown", &["localhost"]);
     for (server, files) in [(&authority, &wrong_name), (&other, &unknown)] {

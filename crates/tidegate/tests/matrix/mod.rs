@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::json;
 use tidegate_testkit::Caller;
-use tidegate_testkit::matrix::{Ask, Cell, Fleet, Outcome, Served, Table, asks};
+use tidegate_testkit::matrix::{CatalogEndpoint, Cell, Feature, Fleet, Outcome, Table, asks};
 
 use super::{Edge, KEY_VARIABLE};
 
@@ -32,7 +32,7 @@ impl Stage {
         Self { caller: Caller::new(edge.listener), _directory: directory, _edge: edge, fleet }
     }
 
-    async fn cell(&self, served: &Served, ask: &Ask, stream: bool) -> Cell {
+    async fn cell(&self, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Cell {
         Cell::fill(&self.caller, &self.fleet, served, ask, stream).await
     }
 }
@@ -42,15 +42,15 @@ async fn one_case_of_each_kind() {
     let stage = Stage::set();
     let asks = asks();
     for (provider, model, name, wanted) in [
-        ("openai", "openai/gpt-4.1", "tools", Outcome::Served),
-        ("anthropic", "anthropic/claude-haiku-4.5", "tools", Outcome::Served),
-        ("google-ai-studio", "google/gemini-3.8-flash", "text", Outcome::Served),
+        ("openai", "openai/gpt-4.1", "tools", Outcome::CatalogEndpoint),
+        ("anthropic", "anthropic/claude-haiku-4.5", "tools", Outcome::CatalogEndpoint),
+        ("google-ai-studio", "google/gemini-3.8-flash", "text", Outcome::CatalogEndpoint),
         ("anthropic", "anthropic/claude-haiku-4.5", "audio", Outcome::Refused),
         ("nebius", "z-ai/glm-5.3", "text", Outcome::Unknown),
     ] {
         let ask = asks.iter().find(|ask| ask.name == name).unwrap();
         for stream in [false, true] {
-            let cell = stage.cell(&Served::new(provider, model), ask, stream).await;
+            let cell = stage.cell(&CatalogEndpoint::new(provider, model), ask, stream).await;
             assert_eq!(cell.outcome, wanted, "{cell:?}");
         }
     }
@@ -69,7 +69,7 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
     ] {
         let served = stage.fleet.served(&stage.caller, output).await;
         assert!(served.len() > 5, "{served:?}");
-        for Served { provider, model } in served {
+        for CatalogEndpoint { provider, model } in served {
             let mut request = request.clone();
             request["model"] = json!(model);
             request["provider"] = json!({ "only": [provider], "allow_fallbacks": false });

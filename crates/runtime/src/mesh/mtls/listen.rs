@@ -39,15 +39,15 @@ impl MtlsListener {
     ) -> io::Result<Self> {
         let address = listener.local_addr()?;
         let (sender, ready) = mpsc::channel(READY);
-        let door = Arc::new(Door { identity, admit, metrics, options, sender });
+        let handshaker = Arc::new(Handshaker { identity, admit, metrics, options, sender });
         let shutdown = tasks.shutdown().clone();
         let owner = tasks.clone();
         tasks.spawn("mesh-accept", async move {
             // The loop is cancel-safe: a connection that it still holds has not been handed to the server yet.
             tokio::select! {
                 () = shutdown.requested() => {}
-                () = door.sender.closed() => {}
-                () = accept_all(&listener, &door, &owner) => {}
+                () = handshaker.sender.closed() => {}
+                () = accept_all(&listener, &handshaker, &owner) => {}
             }
         });
         Ok(Self { ready: Mutex::new(ready), address })
@@ -68,7 +68,7 @@ impl Accept for MtlsListener {
     }
 }
 
-async fn accept_all(listener: &TcpListener, door: &Arc<Door>, tasks: &Tasks) {
+async fn accept_all(listener: &TcpListener, handshaker: &Arc<Handshaker>, tasks: &Tasks) {
     let handshakes = Arc::new(Semaphore::new(HANDSHAKES));
     loop {
         let Ok(permit) = Arc::clone(&handshakes).acquire_owned().await else {
@@ -76,7 +76,7 @@ async fn accept_all(listener: &TcpListener, door: &Arc<Door>, tasks: &Tasks) {
         };
         match listener.accept().await {
             Ok((stream, address)) => {
-                let door = Arc::clone(door);
+                let handshaker = Arc::clone(handshaker);
                 let shutdown = tasks.shutdown().clone();
                 // Ends with the handshake, its timeout, or the stop of the process.
                 tasks.spawn("mesh-handshake", async move {
@@ -84,7 +84,7 @@ async fn accept_all(listener: &TcpListener, door: &Arc<Door>, tasks: &Tasks) {
                     // Dropping the handshake is safe: the connection closes with it.
                     tokio::select! {
                         () = shutdown.requested() => {}
-                        () = door.welcome(stream, address) => {}
+                        () = handshaker.welcome(stream, address) => {}
                     }
                 });
             }
@@ -98,7 +98,7 @@ async fn accept_all(listener: &TcpListener, door: &Arc<Door>, tasks: &Tasks) {
 
 /// What every handshake needs.
 #[derive(Debug)]
-struct Door {
+struct Handshaker {
     identity: Arc<Identity>,
     admit: Admit,
     metrics: MeshMetrics,
@@ -106,7 +106,7 @@ struct Door {
     sender: mpsc::Sender<(Io, Peer)>,
 }
 
-impl Door {
+impl Handshaker {
     async fn welcome(&self, stream: TcpStream, address: SocketAddr) {
         let outcome = tokio::time::timeout(self.options.timeout, self.receive(stream)).await;
         let refusal = match outcome {

@@ -23,12 +23,12 @@ fn now() -> u64 {
     Clock::start().unix_seconds()
 }
 
-struct Authority {
+struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
-impl Authority {
+impl CertificateAuthority {
     fn new(name: &str) -> Self {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
@@ -50,19 +50,19 @@ impl Authority {
 }
 
 /// The files of one member.
-struct Member {
+struct PeerFiles {
     dir: tempfile::TempDir,
 }
 
-impl Member {
-    fn new(leaf_of: &Authority, uris: &[&str], trusts: &[&Authority]) -> Self {
+impl PeerFiles {
+    fn new(leaf_of: &CertificateAuthority, uris: &[&str], trusts: &[&CertificateAuthority]) -> Self {
         let member = Self { dir: tempfile::tempdir().unwrap() };
         leaf_of.issue(member.dir.path(), uris, now() + DAY);
         member.trust(trusts);
         member
     }
 
-    fn trust(&self, authorities: &[&Authority]) {
+    fn trust(&self, authorities: &[&CertificateAuthority]) {
         let bundle: String = authorities.iter().map(|authority| authority.pem.as_str()).collect();
         fs::write(self.dir.path().join("ca.crt"), bundle).unwrap();
     }
@@ -154,8 +154,9 @@ fn edges() -> Admit {
 
 #[tokio::test]
 async fn two_members_of_one_mesh_talk_and_know_each_other() {
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
     let (mut ours, (mut theirs, peer)) = (dialled.unwrap(), accepted.unwrap());
@@ -173,15 +174,15 @@ async fn two_members_of_one_mesh_talk_and_know_each_other() {
 
 #[tokio::test]
 async fn what_a_caller_may_not_do_is_said_on_both_sides() {
-    let authority = Authority::new("one");
-    let server = Member::new(&authority, &[EU_CONTROL], &[&authority]).load();
+    let authority = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]).load();
     let table = [
         ("spiffe://other.test/region/eu/edge/e1", "trust_domain", "is of trust domain other.test, another mesh; ours is mesh.test"),
         ("spiffe://mesh.test/region/eu/admin/a", "role", "has role admin; this listener admits edge"),
         (US_EDGE, "region", "is in region us; this listener admits eu only"),
     ];
     for (name, class, words) in table {
-        let client = Member::new(&authority, &[name], &[&authority]);
+        let client = PeerFiles::new(&authority, &[name], &[&authority]);
         let pair = Pair::new(Arc::clone(&server), edges(), client.load()).await;
         // The dialling side finds another trust domain by itself too, and says so first.
         let (dial_class, theirs) = if class == "trust_domain" { ("trust_domain", "it refused us too: ") } else { ("peer", "refused us: ") };
@@ -193,14 +194,14 @@ async fn what_a_caller_may_not_do_is_said_on_both_sides() {
 
 #[tokio::test]
 async fn what_a_server_is_not_is_said_on_both_sides() {
-    let authority = Authority::new("one");
-    let client = Member::new(&authority, &[EU_EDGE], &[&authority]).load();
+    let authority = CertificateAuthority::new("one");
+    let client = PeerFiles::new(&authority, &[EU_EDGE], &[&authority]).load();
     let table = [
         ("spiffe://mesh.test/region/eu/edge/e9", "role", "has role edge; the caller wants control"),
         ("spiffe://mesh.test/region/us/control/c9", "region", "is in region us; the caller wants eu only"),
     ];
     for (name, class, words) in table {
-        let server = Member::new(&authority, &[name], &[&authority]);
+        let server = PeerFiles::new(&authority, &[name], &[&authority]);
         let pair = Pair::new(server.load(), edges(), Arc::clone(&client)).await;
         let error = pair.refused(control(), "peer", class).await;
         let text = error.to_string();
@@ -212,14 +213,14 @@ async fn what_a_server_is_not_is_said_on_both_sides() {
 
 #[tokio::test]
 async fn a_certificate_must_have_exactly_one_name() {
-    let authority = Authority::new("one");
+    let authority = CertificateAuthority::new("one");
     for (uris, words) in [(&[EU_EDGE, US_EDGE][..], "has 2 URI names"), (&["https://example.org/"][..], "is not of the form spiffe://")] {
-        let broken = Member::new(&authority, uris, &[&authority]);
+        let broken = PeerFiles::new(&authority, uris, &[&authority]);
         // Such an identity does not even load, so the connection is made with the pieces of a good one.
         let error = broken.load_at(now()).unwrap_err().to_string();
         assert!(error.contains(words) && error.contains("tls.crt"), "{error}");
 
-        let server = Member::new(&authority, &[EU_CONTROL], &[&authority]);
+        let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
         let pair = Pair::new(server.load(), edges(), server.load()).await;
         let files = IdentityFiles::in_dir(broken.dir.path()).pair;
         let stranger = crate::tls::ClientTlsOptions {
@@ -243,10 +244,10 @@ async fn a_certificate_must_have_exactly_one_name() {
 
 #[tokio::test]
 async fn another_authority_is_not_believed_by_either_side() {
-    let (ours, other) = (Authority::new("ours"), Authority::new("other"));
+    let (ours, other) = (CertificateAuthority::new("ours"), CertificateAuthority::new("other"));
     // The server does not trust the client.
-    let server = Member::new(&ours, &[EU_CONTROL], &[&ours]);
-    let client = Member::new(&other, &[EU_EDGE], &[&ours, &other]);
+    let server = PeerFiles::new(&ours, &[EU_CONTROL], &[&ours]);
+    let client = PeerFiles::new(&other, &[EU_EDGE], &[&ours, &other]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let error = pair.refused(control(), "authority", "peer").await;
     assert!(matches!(error, DialError::Refused { .. }), "{error}");
@@ -257,7 +258,7 @@ async fn another_authority_is_not_believed_by_either_side() {
     pair.tasks.close(LONG).await.unwrap();
 
     // The client does not trust the server.
-    let client = Member::new(&other, &[EU_EDGE], &[&other]);
+    let client = PeerFiles::new(&other, &[EU_EDGE], &[&other]);
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let error = pair.refused(control(), "peer", "authority").await;
     assert!(matches!(error, DialError::Tls { .. }), "{error}");
@@ -270,8 +271,9 @@ async fn another_authority_is_not_believed_by_either_side() {
 
 #[tokio::test]
 async fn an_expired_certificate_is_refused_and_named() {
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     authority.issue(client.dir.path(), &[EU_EDGE], now() - DAY);
     assert!(matches!(client.load_at(now()), Err(TlsError::Expired { .. })));
     // It was good when this process started, and was never renewed.
@@ -284,8 +286,9 @@ async fn an_expired_certificate_is_refused_and_named() {
 /// Two leaves that end within seconds: what is open goes on for as long as it would, and nothing new is opened with them.
 #[tokio::test]
 async fn a_certificate_that_expires_ends_nothing_that_is_open() {
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     let ends = now() + 3;
     for (member, uri) in [(&server, EU_CONTROL), (&client, EU_EDGE)] {
         authority.issue(member.dir.path(), &[uri], ends);
@@ -316,8 +319,8 @@ async fn a_certificate_that_expires_ends_nothing_that_is_open() {
 
 #[tokio::test]
 async fn who_does_not_speak_tls_is_told_apart() {
-    let authority = Authority::new("one");
-    let member = Member::new(&authority, &[EU_CONTROL], &[&authority]);
+    let authority = CertificateAuthority::new("one");
+    let member = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
     let pair = Pair::new(member.load(), edges(), member.load()).await;
     let mut plain = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
@@ -342,10 +345,10 @@ async fn who_does_not_speak_tls_is_told_apart() {
 /// `curl` and its like offer `http/1.1` and know nothing of verdicts.
 #[tokio::test]
 async fn an_ordinary_tool_is_judged_the_same_way() {
-    let authority = Authority::new("one");
-    let server = Member::new(&authority, &[EU_CONTROL], &[&authority]);
+    let authority = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
     for (name, may) in [(EU_EDGE, true), (US_EDGE, false)] {
-        let tool = Member::new(&authority, &[name], &[&authority]);
+        let tool = PeerFiles::new(&authority, &[name], &[&authority]);
         let pair = Pair::new(server.load(), edges(), tool.load()).await;
         let state = tool.load().state();
         let mut config = client_config(&state, PeerVerifier::new(Arc::clone(&state))).unwrap();
@@ -374,8 +377,8 @@ async fn an_ordinary_tool_is_judged_the_same_way() {
 
 #[tokio::test]
 async fn who_shows_no_certificate_is_refused() {
-    let authority = Authority::new("one");
-    let server = Member::new(&authority, &[EU_CONTROL], &[&authority]);
+    let authority = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
     let pair = Pair::new(server.load(), edges(), server.load()).await;
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -396,8 +399,9 @@ async fn who_shows_no_certificate_is_refused() {
 #[tokio::test]
 async fn grpc_knows_its_peer_and_why_it_was_refused() {
     use crate::mesh::grpc::tests::{call, serve};
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     serve(Arc::clone(&pair.listener) as _, &pair.tasks);
     let address = pair.listener.local_addr().to_string();
@@ -405,7 +409,7 @@ async fn grpc_knows_its_peer_and_why_it_was_refused() {
     let answer = call(&channel, "hello").await.unwrap();
     assert!(answer.starts_with(EU_EDGE) && answer.ends_with("said hello"), "{answer}");
 
-    let foreign = Member::new(&authority, &[US_EDGE], &[&authority]);
+    let foreign = PeerFiles::new(&authority, &[US_EDGE], &[&authority]);
     let dialer = MtlsDialer::new(foreign.load(), Metrics::new().metrics, MtlsOptions { timeout: LONG, ..MtlsOptions::default() });
     let channel = crate::mesh::channel(Arc::new(dialer), &*address, control(), Default::default());
     let status = call(&channel, "hello").await.unwrap_err();
@@ -417,8 +421,9 @@ async fn grpc_knows_its_peer_and_why_it_was_refused() {
 
 #[tokio::test]
 async fn a_silent_caller_delays_nobody() {
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let silent = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -430,8 +435,9 @@ async fn a_silent_caller_delays_nobody() {
 
 #[tokio::test]
 async fn a_connection_ends_at_its_age() {
-    let authority = Authority::new("one");
-    let (server, client) = (Member::new(&authority, &[EU_CONTROL], &[&authority]), Member::new(&authority, &[EU_EDGE], &[&authority]));
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
     let options = MtlsOptions { timeout: LONG, max_age: Duration::from_millis(20) };
     let pair = Pair::with_options(server.load(), edges(), client.load(), options).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -443,8 +449,8 @@ async fn a_connection_ends_at_its_age() {
 
 #[test]
 fn a_renewal_is_checked_like_a_stranger() {
-    let (authority, other) = (Authority::new("one"), Authority::new("other"));
-    let member = Member::new(&authority, &[EU_EDGE], &[&authority]);
+    let (authority, other) = (CertificateAuthority::new("one"), CertificateAuthority::new("other"));
+    let member = PeerFiles::new(&authority, &[EU_EDGE], &[&authority]);
     let identity = member.load();
     let before = identity.certificate();
     let refused = |words: &str| {
@@ -479,10 +485,10 @@ fn a_renewal_is_checked_like_a_stranger() {
 
 #[test]
 fn an_authority_that_left_the_files_counts_for_a_while() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
-    let member = Member::new(&old, &[EU_EDGE], &[&old]);
+    let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
+    let member = PeerFiles::new(&old, &[EU_EDGE], &[&old]);
     let identity = member.load();
-    let peer_of_old = Member::new(&old, &[EU_CONTROL], &[&old]).load().state();
+    let peer_of_old = PeerFiles::new(&old, &[EU_CONTROL], &[&old]).load().state();
     let believes = || {
         let (leaf, rest) = peer_of_old.leaf.key.cert.split_first().unwrap();
         identity.state().trust.verify_server(leaf, rest, rustls_pki_types::UnixTime::now()).is_ok()
@@ -505,7 +511,7 @@ fn an_authority_that_left_the_files_counts_for_a_while() {
 /// Kubernetes mounts a secret as links through `..data`, which it swaps as a whole.
 #[test]
 fn a_secret_is_renewed_behind_its_symlinks() {
-    let authority = Authority::new("one");
+    let authority = CertificateAuthority::new("one");
     let dir = tempfile::tempdir().unwrap();
     let version = |name: &str, not_after: u64| {
         let version = dir.path().join(name);
@@ -530,8 +536,8 @@ fn a_secret_is_renewed_behind_its_symlinks() {
 /// old authority goes. Nothing that is open breaks, and no dial fails in between.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaf_and_authority_rotate_under_traffic() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
-    let (server, client) = (Member::new(&old, &[EU_CONTROL], &[&old]), Member::new(&old, &[EU_EDGE], &[&old]));
+    let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
+    let (server, client) = (PeerFiles::new(&old, &[EU_CONTROL], &[&old]), PeerFiles::new(&old, &[EU_EDGE], &[&old]));
     let (server_identity, client_identity) = (server.load(), client.load());
     let pair = Arc::new(Pair::new(Arc::clone(&server_identity), edges(), Arc::clone(&client_identity)).await);
     let tasks = Tasks::new();
@@ -614,7 +620,7 @@ async fn leaf_and_authority_rotate_under_traffic() {
     assert!(late.errors.is_empty());
     stop.store(true, Ordering::Relaxed);
     assert_eq!(failed.await.unwrap(), None);
-    let straggler = Member::new(&old, &[EU_EDGE], &[&old, &new]);
+    let straggler = PeerFiles::new(&old, &[EU_EDGE], &[&old, &new]);
     let dialer = MtlsDialer::new(straggler.load(), Metrics::new().metrics, MtlsOptions { timeout: LONG, ..MtlsOptions::default() });
     let error = dialer.dial(&pair.listener.local_addr().to_string(), control()).await.err().unwrap();
     assert!(error.to_string().contains("it does not trust the authority of our certificate"), "{error}");

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use http::Method;
 use serde_json::Value;
-use tidegate_testkit::{Answer, Caller, Mesh, Topology};
+use tidegate_testkit::{Caller, Mesh, TestResponse, Topology};
 
 const FOLDER: &str = "TIDEGATE_RECORDED_REQUESTS";
 /// What the recordings call their model.
@@ -100,7 +100,7 @@ impl Recording {
     }
 
     /// Sends it as its client did, with the mesh's key.
-    async fn send(&self, mesh: &Mesh) -> Answer {
+    async fn send(&self, mesh: &Mesh) -> TestResponse {
         let own = self.headers.iter().filter(|(name, value)| !value.contains("{key}") && name != "content-length");
         let caller = own.fold(mesh.caller(), |caller: Caller, (name, value)| {
             // A handful of names live as long as the test program.

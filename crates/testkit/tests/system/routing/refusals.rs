@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tidegate_testkit::raw::completion;
-use tidegate_testkit::{Answer, Canned, Mesh, Topology, key};
+use tidegate_testkit::{Canned, Mesh, TestResponse, Topology, key};
 
 use super::{CHAT, costs, plain, topology};
 
@@ -26,7 +26,7 @@ fn with(field: &str, value: Value) -> Value {
     request
 }
 
-async fn ask(mesh: &Mesh, caller: &str, request: &Value) -> Answer {
+async fn ask(mesh: &Mesh, caller: &str, request: &Value) -> TestResponse {
     mesh.caller().with_key(caller).post(CHAT, request).await
 }
 

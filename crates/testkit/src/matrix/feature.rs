@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 /// One thing to ask for.
-pub struct Ask {
+pub struct Feature {
     /// A few words for the table.
     pub name: &'static str,
     /// The member of the request that a refusal has to name.
@@ -11,14 +11,14 @@ pub struct Ask {
     /// The request without model and provider.
     pub body: Value,
     /// How to see that it was done.
-    pub kept: Kept,
+    pub kept: Expectation,
     /// What follows in a second request. Before it, the answer is sent back with its thoughts, and with a result for each call.
     pub then: Option<Value>,
 }
 
 /// How to see that a wish was carried out.
 #[derive(Debug, Clone)]
-pub enum Kept {
+pub enum Expectation {
     /// An answer is enough.
     Answered,
     /// The provider got this text or this number somewhere in the request.
@@ -31,16 +31,16 @@ pub enum Kept {
     Thought(bool),
 }
 
-impl Ask {
+impl Feature {
     fn new(name: &'static str, member: &'static str, more: Value) -> Self {
         let mut body = json!({ "messages": [{ "role": "user", "content": format!("hello, this is {name}") }] });
         if let (Value::Object(body), Value::Object(more)) = (&mut body, more) {
             body.extend(more);
         }
-        Self { name, member, body, kept: Kept::Answered, then: None }
+        Self { name, member, body, kept: Expectation::Answered, then: None }
     }
 
-    fn kept(mut self, kept: Kept) -> Self {
+    fn kept(mut self, kept: Expectation) -> Self {
         self.kept = kept;
         self
     }
@@ -83,7 +83,7 @@ fn conversation(turns: &[&[Value]]) -> Value {
 
 /// Everything that is tried.
 #[must_use]
-pub fn asks() -> Vec<Ask> {
+pub fn asks() -> Vec<Feature> {
     let part = |part: Value| json!([{ "role": "user", "content": [{ "type": "text", "text": "what is this?" }, part] }]);
     let picture = json!({ "type": "image_url", "image_url": { "url": format!("data:image/png;base64,{PNG}") } });
     let pdf = json!({ "type": "file", "file": { "filename": "tides.pdf", "file_data": format!("data:application/pdf;base64,{PDF}") } });
@@ -102,76 +102,76 @@ pub fn asks() -> Vec<Ask> {
             "properties": { "since": { "type": "string", "format": "date" } } } } });
     let open = json!({ "type": "object", "properties": { "years": { "type": "integer" } }, "required": ["years"] });
     let effort = |name, effort: &str| {
-        Ask::new(name, "reasoning", json!({ "reasoning": { "effort": effort } })).kept(Kept::Thought(effort != "none"))
+        Feature::new(name, "reasoning", json!({ "reasoning": { "effort": effort } })).kept(Expectation::Thought(effort != "none"))
     };
     let with_tools = |name, member, more: Value| {
-        let ask = Ask::new(name, member, json!({ "messages": user("look up the tide"), "tools": tools(&harbour()) }));
+        let ask = Feature::new(name, member, json!({ "messages": user("look up the tide"), "tools": tools(&harbour()) }));
         let mut body = ask.body.clone();
         if let (Value::Object(body), Value::Object(more)) = (&mut body, more) {
             body.extend(more);
         }
-        Ask { body, ..ask }
+        Feature { body, ..ask }
     };
     vec![
-        Ask::new("text", "messages", json!({})),
-        Ask::new(
+        Feature::new("text", "messages", json!({})),
+        Feature::new(
             "system message",
             "messages",
             json!({ "messages": [{ "role": "system", "content": "Be brief, sailor." },
             { "role": "user", "content": "hello" }] }),
         )
-        .kept(Kept::Sent(json!("Be brief, sailor."))),
-        Ask::new(
+        .kept(Expectation::Sent(json!("Be brief, sailor."))),
+        Feature::new(
             "developer message",
             "messages",
             json!({ "messages": [{ "role": "developer", "content": "Be brief, sailor." },
             { "role": "user", "content": "hello" }] }),
         )
-        .kept(Kept::Sent(json!("Be brief, sailor."))),
-        with_tools("tools", "tools", json!({})).kept(Kept::Calls(1, 1)),
-        Ask::new("tools with a choice at the top", "tools", json!({ "messages": user("look up the tide"), "tools": tools(&choice) }))
-            .kept(Kept::Calls(1, 1)),
-        with_tools("parallel calls", "tools", json!({ "messages": user("look up the tide in two places") })).kept(Kept::Calls(2, 2)),
+        .kept(Expectation::Sent(json!("Be brief, sailor."))),
+        with_tools("tools", "tools", json!({})).kept(Expectation::Calls(1, 1)),
+        Feature::new("tools with a choice at the top", "tools", json!({ "messages": user("look up the tide"), "tools": tools(&choice) }))
+            .kept(Expectation::Calls(1, 1)),
+        with_tools("parallel calls", "tools", json!({ "messages": user("look up the tide in two places") })).kept(Expectation::Calls(2, 2)),
         with_tools(
             "one call at a time",
             "parallel_tool_calls",
             json!({ "messages": user("look up the tide in two places"),
             "parallel_tool_calls": false }),
         )
-        .kept(Kept::Calls(1, 1)),
+        .kept(Expectation::Calls(1, 1)),
         with_tools("some call forced", "tool_choice", json!({ "messages": user("hello"), "tool_choice": "required" }))
-            .kept(Kept::Calls(1, 1)),
+            .kept(Expectation::Calls(1, 1)),
         with_tools(
             "one call forced",
             "tool_choice",
             json!({ "messages": user("hello"),
             "tool_choice": { "type": "function", "function": { "name": "find_tide" } } }),
         )
-        .kept(Kept::Calls(1, 1)),
-        Ask::new(
+        .kept(Expectation::Calls(1, 1)),
+        Feature::new(
             "a tool that takes a text",
             "tools",
             json!({ "messages": user("use the tool"), "tools": [{ "type": "custom", "custom": { "name": "run", "description": "Runs it.",
                 "format": { "type": "grammar", "grammar": { "syntax": "regex", "definition": "[a-z]+" } } } }] }),
         )
-        .kept(Kept::Calls(1, 1)),
-        with_tools("calls forbidden", "tool_choice", json!({ "tool_choice": "none" })).kept(Kept::Calls(0, 0)),
+        .kept(Expectation::Calls(1, 1)),
+        with_tools("calls forbidden", "tool_choice", json!({ "tool_choice": "none" })).kept(Expectation::Calls(0, 0)),
         with_tools("a call's result", "messages", json!({ "messages": conversation(&[&called("call_a", &json!("at noon"))]) }))
-            .kept(Kept::Sent(json!("at noon"))),
+            .kept(Expectation::Sent(json!("at noon"))),
         with_tools(
             "the same id for two calls",
             "messages",
             json!({ "messages": conversation(&[
             &called("call_0", &json!("at noon")), &called("call_0", &json!("at night"))]) }),
         )
-        .kept(Kept::Sent(json!("at night"))),
+        .kept(Expectation::Sent(json!("at night"))),
         with_tools(
             "a picture as result",
             "messages",
             json!({ "messages": conversation(&[&called("call_a",
             &json!([{ "type": "text", "text": "a photo:" }, picture]))]) }),
         )
-        .kept(Kept::Sent(json!(PNG))),
+        .kept(Expectation::Sent(json!(PNG))),
         with_tools(
             "an empty text beside a call",
             "messages",
@@ -181,30 +181,30 @@ pub fn asks() -> Vec<Ask> {
             [call, result]
         }]) }),
         ),
-        Ask::new(
+        Feature::new(
             "an empty list of calls",
             "messages",
             json!({ "messages": conversation(&[&[
             json!({ "role": "assistant", "content": "at noon", "tool_calls": [] }), json!({ "role": "user", "content": "thanks" })]]) }),
         ),
-        Ask::new(
+        Feature::new(
             "any JSON",
             "response_format",
             json!({ "messages": user("answer in JSON"), "response_format": { "type": "json_object" } }),
         )
-        .kept(Kept::Members(vec![])),
-        Ask::new("an open schema", "response_format", json!({ "response_format": schema(false, &open) }))
-            .kept(Kept::Members(vec!["years"])),
-        Ask::new("a strict schema with many words", "response_format", json!({ "response_format": schema(true, &words) }))
-            .kept(Kept::Members(vec!["years", "kind", "marks", "next"])),
+        .kept(Expectation::Members(vec![])),
+        Feature::new("an open schema", "response_format", json!({ "response_format": schema(false, &open) }))
+            .kept(Expectation::Members(vec!["years"])),
+        Feature::new("a strict schema with many words", "response_format", json!({ "response_format": schema(true, &words) }))
+            .kept(Expectation::Members(vec!["years", "kind", "marks", "next"])),
         with_tools(
             "a schema beside tools",
             "response_format",
             json!({ "messages": user("how old is the oak?"),
             "response_format": schema(false, &open) }),
         )
-        .kept(Kept::Members(vec!["years"])),
-        Ask::new("reasoning on", "reasoning", json!({ "reasoning": { "enabled": true } })).kept(Kept::Thought(true)),
+        .kept(Expectation::Members(vec!["years"])),
+        Feature::new("reasoning on", "reasoning", json!({ "reasoning": { "enabled": true } })).kept(Expectation::Thought(true)),
         effort("reasoning off", "none"),
         effort("effort minimal", "minimal"),
         effort("effort low", "low"),
@@ -212,46 +212,46 @@ pub fn asks() -> Vec<Ask> {
         effort("effort high", "high"),
         effort("effort xhigh", "xhigh"),
         effort("effort max", "max"),
-        Ask::new("reasoning by a budget", "reasoning", json!({ "reasoning": { "max_tokens": 2_000 }, "max_tokens": 4_000 }))
-            .kept(Kept::Thought(true)),
-        with_tools("tools with reasoning", "tools", json!({ "reasoning": { "effort": "high" } })).kept(Kept::Calls(1, 1)),
+        Feature::new("reasoning by a budget", "reasoning", json!({ "reasoning": { "max_tokens": 2_000 }, "max_tokens": 4_000 }))
+            .kept(Expectation::Thought(true)),
+        with_tools("tools with reasoning", "tools", json!({ "reasoning": { "effort": "high" } })).kept(Expectation::Calls(1, 1)),
         with_tools("thoughts handed back", "messages", json!({ "reasoning": { "effort": "high" } }))
             .then(json!({ "role": "user", "content": "and tomorrow?" })),
         with_tools("thoughts handed back, then a system message", "messages", json!({ "reasoning": { "effort": "high" } }))
             .then(json!({ "role": "system", "content": "From now on, rhyme." }))
-            .kept(Kept::Sent(json!("From now on, rhyme."))),
-        Ask::new(
+            .kept(Expectation::Sent(json!("From now on, rhyme."))),
+        Feature::new(
             "a late system message",
             "messages",
             json!({ "messages": conversation(&[&[
             json!({ "role": "assistant", "content": "at noon" }), json!({ "role": "system", "content": "From now on, rhyme." }),
             json!({ "role": "user", "content": "and tomorrow?" })]]) }),
         )
-        .kept(Kept::Sent(json!("From now on, rhyme."))),
-        Ask::new(
+        .kept(Expectation::Sent(json!("From now on, rhyme."))),
+        Feature::new(
             "a prefilled answer",
             "messages",
             json!({ "messages": conversation(&[&[
             json!({ "role": "assistant", "content": "It turns at" })]]) }),
         )
-        .kept(Kept::Sent(json!("It turns at"))),
-        Ask::new("stop", "stop", json!({ "stop": ["HALT"] })).kept(Kept::Sent(json!("HALT"))),
-        Ask::new("presence penalty", "presence_penalty", json!({ "presence_penalty": 0.375 })).kept(Kept::Sent(json!(0.375))),
-        Ask::new("frequency penalty", "frequency_penalty", json!({ "frequency_penalty": 0.375 })).kept(Kept::Sent(json!(0.375))),
-        Ask::new("penalties of zero", "presence_penalty", json!({ "presence_penalty": 0, "frequency_penalty": 0.0 })),
-        Ask::new("temperature", "temperature", json!({ "temperature": 0.375 })).kept(Kept::Sent(json!(0.375))),
-        Ask::new("temperature without reasoning", "temperature", json!({ "temperature": 0.375, "reasoning": { "effort": "none" } }))
-            .kept(Kept::Sent(json!(0.375))),
-        Ask::new("top_p", "top_p", json!({ "top_p": 0.375 })).kept(Kept::Sent(json!(0.375))),
-        Ask::new("seed", "seed", json!({ "seed": 375_375 })).kept(Kept::Sent(json!(375_375))),
-        Ask::new("a short answer", "max_tokens", json!({ "max_tokens": 5 })),
-        Ask::new("a long prompt", "messages", json!({ "messages": user(&"The tide turns. ".repeat(18_000)) })),
-        Ask::new("cache marks", "messages", json!({ "messages": marked })),
-        Ask::new("a cache key", "prompt_cache_key", json!({ "prompt_cache_key": "tides" })),
-        Ask::new("storage and a label", "store", json!({ "store": false, "user": "sailor" })),
-        Ask::new("a picture", "messages", json!({ "messages": part(picture.clone()) })).kept(Kept::Sent(json!(PNG))),
-        Ask::new("a file", "messages", json!({ "messages": part(pdf) })).kept(Kept::Sent(json!(PDF))),
-        Ask::new("audio", "messages", json!({ "messages": part(audio) })).kept(Kept::Sent(json!(WAV))),
+        .kept(Expectation::Sent(json!("It turns at"))),
+        Feature::new("stop", "stop", json!({ "stop": ["HALT"] })).kept(Expectation::Sent(json!("HALT"))),
+        Feature::new("presence penalty", "presence_penalty", json!({ "presence_penalty": 0.375 })).kept(Expectation::Sent(json!(0.375))),
+        Feature::new("frequency penalty", "frequency_penalty", json!({ "frequency_penalty": 0.375 })).kept(Expectation::Sent(json!(0.375))),
+        Feature::new("penalties of zero", "presence_penalty", json!({ "presence_penalty": 0, "frequency_penalty": 0.0 })),
+        Feature::new("temperature", "temperature", json!({ "temperature": 0.375 })).kept(Expectation::Sent(json!(0.375))),
+        Feature::new("temperature without reasoning", "temperature", json!({ "temperature": 0.375, "reasoning": { "effort": "none" } }))
+            .kept(Expectation::Sent(json!(0.375))),
+        Feature::new("top_p", "top_p", json!({ "top_p": 0.375 })).kept(Expectation::Sent(json!(0.375))),
+        Feature::new("seed", "seed", json!({ "seed": 375_375 })).kept(Expectation::Sent(json!(375_375))),
+        Feature::new("a short answer", "max_tokens", json!({ "max_tokens": 5 })),
+        Feature::new("a long prompt", "messages", json!({ "messages": user(&"The tide turns. ".repeat(18_000)) })),
+        Feature::new("cache marks", "messages", json!({ "messages": marked })),
+        Feature::new("a cache key", "prompt_cache_key", json!({ "prompt_cache_key": "tides" })),
+        Feature::new("storage and a label", "store", json!({ "store": false, "user": "sailor" })),
+        Feature::new("a picture", "messages", json!({ "messages": part(picture.clone()) })).kept(Expectation::Sent(json!(PNG))),
+        Feature::new("a file", "messages", json!({ "messages": part(pdf) })).kept(Expectation::Sent(json!(PDF))),
+        Feature::new("audio", "messages", json!({ "messages": part(audio) })).kept(Expectation::Sent(json!(WAV))),
     ]
 }
 
