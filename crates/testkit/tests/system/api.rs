@@ -434,6 +434,7 @@ async fn models_are_filtered_sorted_and_paged_on_demand() {
         ("?sort=context-high-to-low&offset=3", vec!["house/small"]),
         ("?offset=1&limit=2", vec!["house/small", "house/large"]),
         ("?offset=9", vec![]),
+        ("?offset=18446744073709551615", vec![]),
     ] {
         let answer = mesh.get(&format!("/v1/models{query}")).await;
         assert_eq!(ids(&answer), expected, "{query}");
@@ -442,6 +443,9 @@ async fn models_are_filtered_sorted_and_paged_on_demand() {
     assert_eq!(page["total_count"], 4);
     assert_eq!(page["links"]["next"], "/api/v1/models?offset=3&limit=2");
     assert!(mesh.get("/v1/models").await.json()["links"]["next"].is_null(), "paging is opt-in");
+    for (entries, status) in [(256, 200), (257, 400)] {
+        assert_eq!(mesh.get(&format!("/v1/models?providers={}", "a,".repeat(entries))).await.status, status, "{entries} entries");
+    }
 }
 
 #[tokio::test]

@@ -15,25 +15,25 @@ use crate::pipeline::model_name::{may_use, similar};
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&list(reading, admitted(reading))).public())
+    Ok(value_answer(&list(reading, admitted(reading)?)).public())
 }
 
 /// The same for models that make vectors, which the usual list leaves out.
 pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let filter = Filter { outputs: vec!["embeddings".to_owned()], ..Filter::of(&reading.query) };
+    let filter = Filter { outputs: vec!["embeddings".to_owned()], ..Filter::of(&reading.query)? };
     Ok(value_answer(&list(reading, admitted_by(reading, &filter))).public())
 }
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&json!({ "data": { "count": admitted(reading).len() } })).public())
+    Ok(value_answer(&json!({ "data": { "count": admitted(reading)?.len() } })).public())
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
 pub(super) fn of_caller(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
     let state = reading.state;
-    let mut found = admitted(reading);
+    let mut found = admitted(reading)?;
     found.retain(|(index, _)| {
         let intent = Intent { preferences: caller.preferences(), ..Intent::new(*index, Timestamp(u64::MAX), 0) };
         may_use(&caller, state, *index) && Plan::new(&state.snapshot, intent).is_ok()
@@ -60,8 +60,8 @@ fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
 }
 
 /// Every model that the query admits.
-pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Vec<(ModelIndex, &'a ModelFacts)> {
-    admitted_by(reading, &Filter::of(&reading.query))
+pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a ModelFacts)>, EdgeError> {
+    Ok(admitted_by(reading, &Filter::of(&reading.query)?))
 }
 
 fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &'a ModelFacts)> {
@@ -85,7 +85,7 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
         .map(|(index, model)| describe(state, *index, model))
         .collect();
     let mut answer = json!({ "object": "list", "data": data, "total_count": total, "links": { "next": null } });
-    if paged && offset + limit < total {
+    if paged && offset.saturating_add(limit) < total {
         let others: String = query.without(&["offset", "limit"]).map(|pair| format!("&{pair}")).collect();
         answer["links"] = json!({ "next": format!("/api/v1/models?offset={}&limit={limit}{others}", offset + limit) });
     }
@@ -162,31 +162,34 @@ struct Filter {
 }
 
 impl Filter {
-    fn of(query: &Query<'_>) -> Self {
+    fn of(query: &Query<'_>) -> Result<Self, EdgeError> {
         let list = |name| {
-            let text: Option<String> = query.get(name);
-            text.map(|text| text.split(',').map(|item| item.trim().to_ascii_lowercase()).filter(|item| !item.is_empty()).collect())
-                .unwrap_or_default()
+            let text = query.get(name).unwrap_or_default();
+            let items: Vec<String> = text.split(',').map(|item| item.trim().to_ascii_lowercase()).filter(|item| !item.is_empty()).collect();
+            if items.len() > MAX_FILTER_ENTRIES {
+                return Err(EdgeError::BadParameter { name, reason: "it has more than 256 entries; use several requests" });
+            }
+            Ok(items)
         };
         let flag = |name| query.get(name).map(|text| text == "true" || text == "1");
-        let mut outputs: Vec<String> = list("output_modalities");
+        let mut outputs: Vec<String> = list("output_modalities")?;
         if outputs.is_empty() {
             outputs.push("text".to_owned());
         }
-        Self {
+        Ok(Self {
             text: query.get("q").map(|text| text.to_ascii_lowercase()),
-            parameters: list("supported_parameters"),
-            inputs: list("input_modalities"),
+            parameters: list("supported_parameters")?,
+            inputs: list("input_modalities")?,
             outputs,
-            providers: list("providers"),
-            authors: list("model_authors"),
+            providers: list("providers")?,
+            authors: list("model_authors")?,
             context: query.get("context").and_then(|text| text.parse().ok()),
             max_price: query.get("max_price").and_then(|text| text.parse().ok()),
             min_price: query.get("min_price").and_then(|text| text.parse().ok()),
             zdr: flag("zdr") == Some(true),
             region: query.get("region"),
             distillable: flag("distillable"),
-        }
+        })
     }
 
     fn admits(&self, state: &RoutingState, index: ModelIndex, model: &ModelFacts) -> bool {
@@ -290,3 +293,6 @@ const PUBLISHED_PARAMETERS: [&str; 26] = [
 /// The reference's page sizes.
 const PAGE: usize = 500;
 const PAGE_MAX: usize = 1000;
+
+/// Each entry of a filter is compared with every endpoint, and the route needs no API key.
+const MAX_FILTER_ENTRIES: usize = 256;

@@ -39,12 +39,12 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 }
 
 /// The models that can be called; the catalogue also has retired ones.
-fn served<'a>(reading: &Reading<'a>) -> Vec<Shown<'a>> {
-    catalog::admitted(reading).into_iter().filter(|(_, model)| !model.is_retired).collect()
+fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
+    Ok(catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect())
 }
 
 fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
-    let found = served(reading);
+    let found = served(reading)?;
     let start = match reading.query.get("pageToken") {
         None => 0,
         Some(token) => token
@@ -77,7 +77,7 @@ fn googles(reading: &Reading<'_>, (index, model): Shown<'_>) -> Value {
 }
 
 fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
-    let found = served(reading);
+    let found = served(reading)?;
     let size = size(reading, "limit", ANTHROPICS_PAGE)?;
     let place = |name| {
         let id = reading.query.get(name);
