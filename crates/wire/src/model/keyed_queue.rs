@@ -65,7 +65,7 @@ impl<K: Hash + Eq, V> FromIterator<(K, V)> for KeyedQueue<K, V> {
 }
 
 /// Up to this many entries, comparing keys is cheaper than hashing them.
-const MAX_SEARCHED: usize = 16;
+const MAX_SEARCHED: usize = 8;
 
 #[cfg(test)]
 mod tests {

@@ -31,5 +31,5 @@ pub(crate) const MAX_ECHO: usize = 32 << 20;
 /// Size of the citations of a Gemini response, as a multiple of the size of its grounding metadata. Each citation repeats a URL and a quote.
 pub(crate) const MAX_CITATION_EXPANSION: usize = 32;
 
-/// Bytes of output that a translated stream keeps in memory until it ends.
+/// Bytes of a stream's output that are kept in memory: before its first content, or for later events of a translated stream.
 pub(crate) const MAX_BUFFERED_OUTPUT: u64 = 64 << 20;

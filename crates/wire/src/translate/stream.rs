@@ -102,7 +102,9 @@ impl StreamReader {
         // The answer is about as long as the chunk; one reservation instead of one per event.
         out.reserve(chunk.len() + 128);
         decoder.push(&chunk, &mut Position { choice: 0, stamp, facts, writer, out })?;
-        if writer.stream.buffered(facts) > MAX_BUFFERED_OUTPUT {
+        // The edge holds `out` back until the first content, so that it can still fail over.
+        let held_back = if facts.content_seen { 0 } else { out.len() as u64 };
+        if held_back + writer.stream.buffered(facts) > MAX_BUFFERED_OUTPUT {
             let message = format!("the upstream's stream has more than {MAX_BUFFERED_OUTPUT} bytes of output to buffer");
             return Err(Failure::seen(FailureKind::Malformed, message));
         }
