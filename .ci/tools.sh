@@ -109,6 +109,11 @@ prometheus_server() {
     server prometheus 'prometheus 2.42 or newer is needed (Debian and Ubuntu: apt-get install prometheus; macOS: brew install prometheus; else from its releases)'
 }
 
+# For the growth tests of the wire crate, which count instructions.
+valgrind_tool() {
+    server valgrind 'valgrind is needed (Debian and Ubuntu: apt-get install valgrind; Fedora: dnf install valgrind)'
+}
+
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 
 # debian_packages NAME...: installs what is missing.
