@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
     /// With --against: by how many percent a count may grow. Use 1 for a change that adds a feature which is off.
     #[arg(long, value_name = "PERCENT", default_value_t = 3.0, value_parser = against::percent, requires = "against")]
     limit: f64,
-    /// Requests per case under callgrind, instead of each case's own number (12 to 1,500). Fewer are quicker and less exact.
+    /// Requests per case, instead of each case's own number (12 to 1,500). Fewer are quicker and less exact.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     requests: Option<u64>,
     /// Cases to count, separated by commas; all when not given.

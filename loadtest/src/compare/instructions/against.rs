@@ -11,6 +11,8 @@ use anyhow::{Context, Result, bail};
 use super::{Counter, What, calls, native_ratios};
 use crate::compare::cases::{Case, send};
 use crate::compare::fleet::{Contender, Kind, LaunchContext, Size, Valgrind};
+use crate::compare::measure::AGENT;
+use crate::load::Plan;
 use crate::{console, interrupt};
 
 /// What is compared.
@@ -76,9 +78,14 @@ impl<'a> Comparison<'a> {
     fn calls(&self, one: &Contender, case: &Case) -> Result<f64> {
         let plan = case.plan(one, &self.counter.tls).context("Tidegate serves every case")?;
         let pid = one.pid.context("the contender has no process")?;
+        // Requests that run side by side share reads and writes by chance. Only paced streams take too long to be sent one by one.
+        let plan = if plan.scenario == AGENT { plan } else { Plan { connections: 1, ..plan } };
         // Opens the connections to the upstream, which are not to be counted.
         send(&plan, case.requests.max(plan.connections as u64))?;
-        calls::working(pid, &one.folder.join(format!("{}.strace", case.name)), case.requests * CALLS_FACTOR, |count| send(&plan, count))
+        let trace = one.folder.join(format!("{}.strace", case.name));
+        // How many reads a long body or a stream takes varies, also for the baseline, so each count is the lowest of several.
+        (0..ROUNDS)
+            .try_fold(f64::INFINITY, |lowest, _| Ok(calls::working(pid, &trace, case.requests, |count| send(&plan, count))?.min(lowest)))
     }
 }
 
@@ -141,8 +148,6 @@ const BASELINE: &str = "baseline";
 const NEW: &str = "tidegate";
 /// Most times that a case is counted.
 const ROUNDS: usize = 3;
-/// Under strace, this many times more requests are sent than under callgrind.
-const CALLS_FACTOR: u64 = 4;
 
 #[cfg(test)]
 mod tests {

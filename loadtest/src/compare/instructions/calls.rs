@@ -45,7 +45,7 @@ impl Calls {
             kernel_us: each(times.kernel.as_secs_f64() * 1e6),
         };
         let fewer = (requests / 4).max(1);
-        match Strace::attach(pid, trace) {
+        match Strace::attach(&["-f", "-p", &pid.to_string()], 1, trace) {
             Ok(strace) => {
                 send(fewer)?;
                 let names = strace.detach()?;
@@ -65,17 +65,32 @@ impl Calls {
     }
 }
 
-/// System calls per request that do work, which is all but those in [`WAITS`]. Fails if strace cannot count.
+/// System calls per request on the threads that serve requests, without those in [`WAITS`]. Fails if strace cannot count.
+///
+/// The threads of the journal and the access log are left out: they write on a timer, so their calls depend on how long a run takes.
 pub(super) fn working(pid: u32, trace: &Path, requests: u64, send: impl FnOnce(u64) -> Result<()>) -> Result<f64> {
-    let strace = Strace::attach(pid, trace)?;
+    let workers = workers(pid);
+    if workers.is_empty() {
+        bail!("process {pid} has no thread named `{WORKER}…`");
+    }
+    let strace = Strace::attach(&["-p", &workers.join(",")], workers.len(), trace)?;
     send(requests)?;
     Ok(without_waits(&strace.detach()?) as f64 / requests as f64)
+}
+
+/// Ids of the threads that serve requests.
+fn workers(pid: u32) -> Vec<String> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let workers = threads.filter(|thread| fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.starts_with(WORKER)));
+    workers.map(|thread| thread.file_name().to_string_lossy().into_owned()).collect()
 }
 
 fn without_waits(calls: &BTreeMap<String, u64>) -> u64 {
     calls.iter().filter(|(name, _)| !WAITS.contains(&name.as_str())).map(|(_, count)| count).sum()
 }
 
+/// How the names of an edge's worker threads begin.
+const WORKER: &str = "edge-";
 /// Calls by which a thread waits or wakes another. How many there are depends on the scheduler more than on the program.
 const WAITS: [&str; 8] =
     ["epoll_wait", "epoll_pwait", "epoll_pwait2", "futex", "sched_yield", "nanosleep", "clock_nanosleep", "restart_syscall"];
@@ -99,17 +114,18 @@ struct Strace {
 }
 
 impl Strace {
-    fn attach(pid: u32, trace: &Path) -> Result<Self> {
+    /// Starts to trace what `targets` name, and waits until strace has reported so many `attachments`.
+    fn attach(targets: &[&str], attachments: usize, trace: &Path) -> Result<Self> {
         let program = find_program("strace").context("strace is not installed (Debian and Ubuntu: apt-get install strace)")?;
         let summary = trace.with_extension("calls");
         let messages = File::create(trace).with_context(|| format!("create {}", trace.display()))?;
         let mut command = Command::new(program);
-        command.args(["-f", "-c", "-o"]).arg(&summary).arg("-p").arg(pid.to_string());
+        command.args(["-c", "-o"]).arg(&summary).args(targets);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(messages);
         let child = command.spawn().context("start strace")?;
         let mut strace = Self { child, trace: trace.to_owned(), summary };
         let deadline = Instant::now() + Duration::from_secs(10);
-        while !strace.said().contains("attached") {
+        while strace.said().matches("attached").count() < attachments {
             interrupt::check()?;
             if strace.child.try_wait().context("look at strace")?.is_some() || Instant::now() > deadline {
                 bail!("strace cannot attach: {}", strace.said().trim());
