@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidegate_wire::{
-    AnswerForm, Api, CallIds, ChatCall, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits,
+    AnswerForm, Api, Call, CallIds, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits,
     RequestError, ResultMedia, Stamp, StreamReader, Target, ThoughtsMember, ToolCalls, ToolVerdict, UpstreamRequest, encode,
     read_completion,
 };
@@ -75,22 +75,23 @@ impl Case {
             }
             Kind::Validation => {
                 let (call, calls) = (call(), ToolCalls::of_answer(api, &self.response));
-                step("validation", &|| ToolVerdict::of(call.tools().unwrap(), &calls).map(drop).ok_or_else(|| "no verdict".to_owned()));
+                let tools = call.tools().unwrap();
+                step("validation", &|| ToolVerdict::of(&tools.as_chat().unwrap(), &calls).map(drop).ok_or_else(|| "no verdict".to_owned()));
             }
         }
     }
 }
 
-pub(crate) fn read(api: Api, body: impl Into<Bytes>) -> Result<ChatCall, RequestError> {
+pub(crate) fn read(api: Api, body: impl Into<Bytes>) -> Result<Call, RequestError> {
     api.read_at(&InPath { model: "m".to_owned(), ..InPath::default() }, body.into(), &ReadLimits::default())
 }
 
-pub(crate) fn whole(call: &ChatCall, dialect: Dialect, response: Bytes) -> Result<Bytes, Failure> {
+pub(crate) fn whole(call: &Call, dialect: Dialect, response: Bytes) -> Result<Bytes, Failure> {
     Ok(read_completion(form(call, dialect), response, Some(call), &stamp())?.write(&CLOSING).0)
 }
 
 /// Relays a stream that arrives in small chunks. Returns the number of bytes that the client gets.
-pub(crate) fn stream(call: &ChatCall, dialect: Dialect, response: &Bytes) -> Result<usize, Failure> {
+pub(crate) fn stream(call: &Call, dialect: Dialect, response: &Bytes) -> Result<usize, Failure> {
     let mut reader = StreamReader::answering(call, form(call, dialect), stamp());
     let (mut out, mut sent) = (BytesMut::new(), 0);
     for chunk in response.chunks(256) {
@@ -104,7 +105,7 @@ pub(crate) fn stream(call: &ChatCall, dialect: Dialect, response: &Bytes) -> Res
 }
 
 /// A response is forwarded as it is, unless the request has custom tools that were sent as functions.
-fn form(call: &ChatCall, dialect: Dialect) -> AnswerForm {
+fn form(call: &Call, dialect: Dialect) -> AnswerForm {
     AnswerForm { dialect, fits: !call.has_tools() }
 }
 
@@ -153,7 +154,7 @@ impl Upstream {
         }
     }
 
-    pub(crate) fn encode(&self, call: &ChatCall) -> Result<UpstreamRequest, RequestError> {
+    pub(crate) fn encode(&self, call: &Call) -> Result<UpstreamRequest, RequestError> {
         let Self { dialect, provider, quirks, .. } = self;
         let (context_length, max_output, user, stream) = (None, None, None, false);
         encode(

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
-use tidegate_wire::{Api, Dialect, FailureKind, RequestError, StreamReader};
+use tidegate_wire::{Api, Dialect, FailureKind, ReadLimits, RequestError, StreamReader};
 
 use crate::{
     case::{self, Upstream},
@@ -32,6 +32,20 @@ fn the_number_of_json_values_is_limited_in_every_api() {
     let parts = |n: usize| format!("{{\"contents\":[{{\"parts\":[{}{{}}]}}]}}", "{},".repeat(n - 1));
     case::read(Api::Gemini, parts(249_996)).unwrap();
     assert_rejected(case::read(Api::Gemini, parts(249_997)), None, "the limit is 250000");
+}
+
+#[test]
+fn content_parts_are_not_collected_beyond_the_limits() {
+    let limits = ReadLimits { max_containers: 100, ..ReadLimits::default() };
+    for (api, start, part) in [
+        (Api::Responses, r#"{"input":[{"role":"assistant","content":["#, "{}"),
+        (Api::Messages, r#"{"messages":[{"role":"user","content":["#, r#"{"type":""}"#),
+        (Api::Gemini, r#"{"contents":[{"parts":["#, "{}"),
+    ] {
+        let body = Bytes::from(format!("{start}{}]}}]}}", vec![part; 50_000].join(",")));
+        let peak = allocation_counter::measure(|| assert_rejected(api.read(body.clone(), &limits), None, "the limit is 100")).bytes_max;
+        assert!(peak < body.len() as u64, "{api:?}: {peak} bytes");
+    }
 }
 
 #[test]
@@ -145,7 +159,7 @@ fn a_document_that_is_ranked_twice_is_malformed() {
 }
 
 /// Reads a chat completion with these further fields.
-fn chat(mut fields: Value) -> Result<tidegate_wire::ChatCall, RequestError> {
+fn chat(mut fields: Value) -> Result<tidegate_wire::Call, RequestError> {
     fields["messages"] = json!([{ "role": "user", "content": "x" }]);
     case::read(Api::Chat, fields.to_string())
 }

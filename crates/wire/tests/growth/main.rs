@@ -13,9 +13,10 @@ mod measure;
 mod requests;
 mod responses;
 
+/// A Gemini request with more than 64 parallel calls is translated when it is read, so both sizes are above that.
 #[test]
 fn requests_allocate_linearly() {
-    measure::allocations(|n| [requests::conversations(n), requests::schemas(n), requests::api_specific(n)].concat(), N);
+    measure::allocations(|n| [requests::conversations(n), requests::schemas(n), requests::api_specific(n)].concat(), 65);
 }
 
 #[test]

@@ -5,13 +5,13 @@
 //! translation rejects; the differential tests of [`crate::Call`] check this.
 
 use bytes::Bytes;
-use tidegate_json::scan::{Cursor, Kind, MAX_DEPTH, Span};
+use tidegate_json::scan::{Count, Cursor, Kind, MAX_DEPTH, Span};
 
 use super::{Body, Member, ReadLimits, Source, USUAL_MEMBERS, check_field, refuse_duplicates};
 use crate::model::field::Field;
 
-/// Reads JSON values in order, and checks their types.
-pub(crate) struct Scanner<'a>(Cursor<'a>);
+/// Reads JSON values in order, and checks their types. It stops beyond the given count, because its callers allocate for each value.
+pub(crate) struct Scanner<'a>(Cursor<'a>, Count);
 
 /// The JSON of one field of an object. Reading the same field twice ends the scan.
 #[derive(Clone, Copy, Default)]
@@ -59,7 +59,7 @@ impl<'a> Scanner<'a> {
         mut field: impl FnMut(&mut Self, &'a [u8]) -> Option<()>,
     ) -> Option<Source> {
         require(body.len() <= limits.max_body)?;
-        let mut scanner = Self(Cursor::open(body).ok()?.bounded(limits.max_depth.min(MAX_DEPTH - ADDED_DEPTH)));
+        let mut scanner = Self(Cursor::open(body).ok()?.bounded(limits.max_depth.min(MAX_DEPTH - ADDED_DEPTH)), most(limits));
         scanner.0.begin_outline();
         let mut members = Vec::with_capacity(USUAL_MEMBERS);
         let mut object = scanner.0.enter_object().ok()?;
@@ -78,7 +78,13 @@ impl<'a> Scanner<'a> {
 
     /// Scans a value again that was skipped before its meaning was known.
     pub(crate) fn value(json: &'a [u8]) -> Option<Self> {
-        Cursor::open(json).ok().map(Self)
+        Some(Self(Cursor::open(json).ok()?, most(&ReadLimits::default())))
+    }
+
+    #[inline]
+    fn is_within_limits(&self) -> bool {
+        let count = self.0.count();
+        count.values <= self.1.values && count.containers <= self.1.containers
     }
 
     /// The kind of the next value. Afterwards, [`Scanner::position`] is where it begins.
@@ -97,7 +103,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn object(&mut self, mut field: impl FnMut(&mut Self, &'a [u8]) -> Option<()>) -> Option<()> {
         let mut object = self.0.enter_object().ok()?;
         while let Some(key) = self.0.next_key(&mut object).ok()? {
-            require(!key.is_escaped())?;
+            require(!key.is_escaped() && self.is_within_limits())?;
             let name = key.inner.of(self.0.bytes());
             field(self, name)?;
         }
@@ -109,6 +115,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn array(&mut self, mut element: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         let mut array = self.0.enter_array().ok()?;
         while self.0.next_element(&mut array).ok()? {
+            require(self.is_within_limits())?;
             element(self)?;
         }
         Some(())
@@ -181,6 +188,10 @@ impl<'a> Scanner<'a> {
 #[inline]
 pub(crate) fn require(condition: bool) -> Option<()> {
     condition.then_some(())
+}
+
+fn most(limits: &ReadLimits) -> Count {
+    Count { values: limits.max_values, containers: limits.max_containers }
 }
 
 /// A translation nests some values deeper than the client did, by less than this. Deeper requests are translated to see whether they fit.
