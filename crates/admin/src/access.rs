@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::SocketAddr;
 
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
@@ -69,7 +70,7 @@ pub struct Access {
 }
 
 /// A bearer token, known by its digest.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     /// Shown in the audit log.
     pub name: String,
@@ -98,6 +99,12 @@ pub struct Principal {
 }
 
 impl Access {
+    /// For a plain listener that only serves reads. Without tokens it is open, but only on a loopback address.
+    pub fn for_reads(tokens: Vec<Token>, listener: SocketAddr) -> Access {
+        let is_open = tokens.is_empty() && listener.ip().is_loopback();
+        Access { tokens, anyone: is_open.then_some(Role::Viewer).into_iter().collect(), ..Access::default() }
+    }
+
     /// Sets [`host`](Self::host) from the `host:port` that the listener advertises.
     #[must_use]
     pub fn advertised_as(self, address: &str) -> Access {
@@ -125,6 +132,9 @@ impl Access {
         if !self.anyone.is_empty() {
             browser_guard::check(request, self.host.as_deref())?;
             return Ok(Principal { name: "anyone".to_owned(), roles: self.anyone.clone() });
+        }
+        if self.tokens.is_empty() && self.certificates.is_empty() {
+            return Err(unauthorised("this listener is not on a loopback address and has no tokens: configure `admin.tokens`"));
         }
         Err(unauthorised("send `Authorization: Bearer <token>`, or call with a certificate of role admin"))
     }
@@ -196,6 +206,14 @@ mod tests {
     fn a_wrong_token_is_refused_even_over_a_good_certificate() {
         let ann = Some("spiffe://mesh/region/eu/admin/ann");
         assert_eq!(caller(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);
+    }
+
+    #[test]
+    fn reads_are_open_only_on_loopback_and_without_tokens() {
+        let open = |tokens, address: &str| Access::for_reads(tokens, address.parse().unwrap()).anyone;
+        assert_eq!(open(Vec::new(), "127.0.0.1:9090"), [Role::Viewer].into());
+        assert!(open(Vec::new(), "0.0.0.0:9090").is_empty());
+        assert!(open(access().tokens, "127.0.0.1:9090").is_empty());
     }
 
     #[test]

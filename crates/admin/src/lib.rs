@@ -1,7 +1,7 @@
 //! The HTTP APIs for operators, on `axum`: what control nodes and edges have in common.
 //!
-//! This crate has the server, authentication, the error type and the extractors. It does not know Raft or the request pipeline: each role
-//! adds its own [`Routes`]. Nothing here is on the data path.
+//! This crate has the server, authentication, the error type, the extractors, the [`operations`] port and the [`read`] routes that both roles
+//! mount. It does not know Raft or the request pipeline: each role adds its own [`Routes`]. Nothing here is on the data path.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -10,16 +10,19 @@ mod access;
 mod browser_guard;
 mod error;
 mod extract;
+pub mod operations;
 mod overrides;
+pub mod read;
 mod response;
 mod routes;
 mod server;
 
 pub use access::{Access, Certificate, Permission, Principal, Role, Token};
+pub use axum::extract::State;
 pub use error::AdminError;
 pub use extract::{Path, Query, flag, read_body};
 pub use overrides::OverrideView;
-pub use response::{Created, Download, Json};
+pub use response::{Created, Download, Json, Text};
 pub use routes::{Caller, Operation, Route, Routes};
 pub use server::{Limits, serve};
 

@@ -1,4 +1,4 @@
-//! Successful responses. The type says the status code and the media type.
+//! Responses. The type says the status code and the media type.
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -36,5 +36,15 @@ pub struct Download(pub Bytes);
 impl IntoResponse for Download {
     fn into_response(self) -> Response {
         ([(CONTENT_TYPE, "application/octet-stream")], self.0).into_response()
+    }
+}
+
+/// Plain text with any status, for probes and scrapers.
+#[derive(Debug)]
+pub struct Text(pub StatusCode, pub String);
+
+impl IntoResponse for Text {
+    fn into_response(self) -> Response {
+        (self.0, self.1).into_response()
     }
 }

@@ -108,9 +108,20 @@ impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
 impl Routes {
     /// The router for [`serve`](crate::serve).
     pub fn into_router(self, access: Access) -> Router {
-        // A layer of the inner router would run after routing, too late to change the path.
-        Router::new().fallback_service(self.router).layer(from_fn_with_state(Arc::new(access), front))
+        self.into_router_with(access, Some(""))
     }
+
+    /// Requests without a route get a plain text error, except below `admin_prefix`.
+    pub(crate) fn into_router_with(self, access: Access, admin_prefix: Option<&'static str>) -> Router {
+        let listener = Arc::new(Listener { access, admin_prefix });
+        // A layer of the inner router would run after routing, too late to change the path.
+        Router::new().fallback_service(self.router).layer(from_fn_with_state(listener, front))
+    }
+}
+
+struct Listener {
+    access: Access,
+    admin_prefix: Option<&'static str>,
 }
 
 /// The authenticated caller of a request.
@@ -148,10 +159,10 @@ fn caller_of(extensions: &http::Extensions) -> Result<Caller, AdminError> {
 }
 
 /// Runs before routing: authenticates, ignores trailing slashes, and gives the router's own 404 and 405 a body.
-async fn front(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
+async fn front(State(listener): State<Arc<Listener>>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
-    let principal = access.authenticate(parts.extensions.get::<Peer>().and_then(|peer| peer.name.as_ref()), &parts);
+    let principal = listener.access.authenticate(parts.extensions.get::<Peer>().and_then(|peer| peer.name.as_ref()), &parts);
     let unauthenticated = principal.as_ref().err().cloned();
     parts.extensions.insert(Authentication(principal.map(|principal| Caller { principal, path: path.clone(), reason: Arc::default() })));
     if let Some(trimmed) = without_trailing_slash(&parts.uri) {
@@ -159,7 +170,11 @@ async fn front(State(access): State<Arc<Access>>, request: Request, next: Next) 
     }
     let mut response = next.run(Request::from_parts(parts, body)).await;
     if response.extensions().get::<Routed>().is_none() {
-        response = unauthenticated.map_or_else(|| unrouted(&method, &path, &response), IntoResponse::into_response);
+        let allowed = allowed_methods(&response);
+        response = match listener.admin_prefix.is_some_and(|prefix| path.starts_with(prefix)) {
+            true => unauthenticated.map_or_else(|| unrouted(&method, &path, &allowed), IntoResponse::into_response),
+            false => unrouted_as_text(&allowed),
+        };
     }
     if let Some(error) = response.extensions().get::<AdminError>() {
         tracing::debug!(%method, %path, status = error.status.as_u16(), code = error.code, message = %error.message, "admin request refused");
@@ -178,13 +193,25 @@ fn without_trailing_slash(uri: &Uri) -> Option<Uri> {
 #[derive(Clone)]
 struct Routed;
 
-fn unrouted(method: &Method, path: &str, from_router: &Response) -> Response {
-    let Some(allow) = from_router.headers().get(ALLOW) else {
+/// The methods of the path, from the router's 405. Empty for a 404.
+fn allowed_methods(from_router: &Response) -> Vec<&str> {
+    from_router.headers().get(ALLOW).and_then(|allow| allow.to_str().ok()).map(|allow| allow.split(',').collect()).unwrap_or_default()
+}
+
+fn unrouted(method: &Method, path: &str, allowed: &[&str]) -> Response {
+    if allowed.is_empty() {
         return AdminError::not_found(format!("no route {method} {path}; `/openapi.json` lists all")).into_response();
-    };
-    let methods: Vec<&str> = allow.to_str().unwrap_or_default().split(',').filter(|method| *method != "HEAD").collect();
+    }
+    let methods: Vec<&str> = allowed.iter().copied().filter(|method| *method != "HEAD").collect();
     let error = AdminError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", format!("{path} takes {}", methods.join(", ")));
-    ([(ALLOW, allow.clone())], error).into_response()
+    ([(ALLOW, allowed.join(", "))], error).into_response()
+}
+
+fn unrouted_as_text(allowed: &[&str]) -> Response {
+    if allowed.is_empty() {
+        return (StatusCode::NOT_FOUND, "nothing here; / lists what there is\n").into_response();
+    }
+    (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, allowed.join(", "))], format!("only {}\n", allowed.join(" and "))).into_response()
 }
 
 /// Runs before each handler: checks the permission, and logs changes.

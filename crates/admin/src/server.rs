@@ -29,11 +29,19 @@ pub struct Limits {
     connections: usize,
     /// Time for the head of a request, and between two requests.
     idle_timeout: Duration,
+    /// If set, only HTTP/1.1 is served, with request heads of at most this many bytes.
+    http1_head: Option<usize>,
 }
 
 impl Limits {
     /// The admin listener of a control node, for people and their tools.
-    pub const ADMIN: Limits = Limits { name: "admin-connection", connections: 1_000, idle_timeout: Duration::from_secs(30) };
+    pub const ADMIN: Limits =
+        Limits { name: "admin-connection", connections: 1_000, idle_timeout: Duration::from_secs(30), http1_head: None };
+
+    /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
+    /// limit is the smallest that hyper permits.
+    pub(crate) const OPERATIONS: Limits =
+        Limits { name: "operations-connection", connections: 64, idle_timeout: Duration::from_secs(75), http1_head: Some(8 * 1024) };
 }
 
 /// Serves until `tasks` is asked to stop or the listener is closed.
@@ -76,6 +84,10 @@ async fn connection(router: Router, (io, peer): (Io, Peer), limits: Limits, task
     let mut builder = auto::Builder::new(Streams(tasks.clone()));
     builder.http1().timer(TokioTimer::new()).header_read_timeout(limits.idle_timeout);
     builder.http2().timer(TokioTimer::new()).keep_alive_interval(limits.idle_timeout).max_concurrent_streams(STREAMS);
+    if let Some(bytes) = limits.http1_head {
+        builder.http1().max_buf_size(bytes);
+        builder = builder.http1_only();
+    }
     let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
     // hyper waits for the first bytes to detect the HTTP version, without a timeout of its own.
     let silence = async {

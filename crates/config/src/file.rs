@@ -47,6 +47,8 @@ pub struct File {
     pub(crate) listeners: Vec<Listener>,
     /// The port for metrics and probes. Fixed until a restart.
     pub(crate) operations: Operations,
+    /// Who may read `/admin/v1` on the operations port. Fixed until a restart.
+    pub(crate) admin: EdgeAdmin,
     /// Threads that serve requests. Fixed until a restart.
     pub(crate) runtime: Runtime,
     /// Sizes and times that a stranger cannot exceed. Fixed until a restart.
@@ -92,6 +94,14 @@ pub struct File {
     pub(crate) defaults: Defaults,
     /// Constants of health, breakers and weights. The defaults are meant to be right; each can be overridden.
     pub(crate) routing: Routing,
+}
+
+/// Access to the read side of the admin API on an edge.
+#[derive(Debug, Default, Deserialize, serde::Serialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct EdgeAdmin {
+    /// Bearer tokens; any role may read. Without tokens the routes are open if the operations port is on a loopback address, else closed.
+    pub(crate) tokens: Vec<control_node::AdminToken>,
 }
 
 /// Where models and prices come from besides this file.

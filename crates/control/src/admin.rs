@@ -12,6 +12,7 @@ mod keys;
 mod management;
 mod openapi;
 mod overrides;
+mod read;
 mod request;
 mod rollouts;
 mod routes;

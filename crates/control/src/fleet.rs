@@ -31,7 +31,7 @@ pub use declared::{Declared, DeclaredEndpoint};
 pub use digest::Digested;
 pub(crate) use digest::{is_urgent, movement};
 pub use service::{FleetConfig, FleetError, FleetPeers, FleetService, Leader, NodesOf, TellGuest};
-pub use table::{HealthRow, HealthTable};
+pub use tidegate_admin::read::{HealthRow, HealthTable};
 pub use view::ViewCursor;
 
 use crate::state::Health;

@@ -20,11 +20,12 @@ pub use views::run as tell_edges;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_consensus::{Consensus, StartError};
 use tidegate_proto::v1::MemberMeta;
 use tidegate_proto::v1::sync_server::SyncServer;
 use tidegate_runtime::mesh::{Admit, Identity, MeshMetrics, Role};
-use tidegate_runtime::ops::{Operations, OpsServer, Readiness, register_disk_metrics};
+use tidegate_runtime::ops::{Readiness, register_disk_metrics};
 use tidegate_runtime::tls::register_certificate_metrics;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
 use tokio::sync::watch;
@@ -198,7 +199,7 @@ impl Node {
             let readiness = Readiness::new();
             tasks.spawn("readiness", ready(readiness.condition("cluster"), consensus.clone(), waits_for, tasks.shutdown().clone()));
             let region = Some(config.consensus.region.as_str().into());
-            server.serve(Operations { registry, region, readiness, routes: Vec::new() }, &operations);
+            server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
         }
         let bound = NodeBound { raft, sync, admin: admin_bound, operations: operations_bound };
         Ok(Node { consensus, peers, followers, published, tasks, operations, identity: connections.identity, clock, bound })

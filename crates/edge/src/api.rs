@@ -4,6 +4,5 @@ pub(crate) mod alarms;
 pub(crate) mod gauges;
 mod handler;
 pub(crate) mod openapi;
+pub(crate) mod operations;
 pub(crate) mod since;
-pub(crate) mod status;
-pub(crate) mod usage;

@@ -9,13 +9,15 @@ use arc_swap::ArcSwap;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use thiserror::Error;
+use tidegate_admin::operations::{Operations, OpsServer};
+use tidegate_admin::{Access, Routes};
 use tidegate_journal::metrics::LedgerMetrics;
 use tidegate_journal::region::RegionLedger;
 use tidegate_journal::segment::Directory;
 use tidegate_quota::{Gate, GateError, GateOptions, Settlement, StoreError, SystemClock};
 use tidegate_runtime::listen::{self, BindError};
 use tidegate_runtime::mesh::Identity;
-use tidegate_runtime::ops::{BuildInfo, Condition, Operations, OpsResponse, OpsRoute, OpsServer, Readiness};
+use tidegate_runtime::ops::{BuildInfo, Condition, Readiness};
 use tidegate_runtime::telemetry::Telemetry;
 use tidegate_runtime::tls::{CertificateFiles, CertificateStore, Reloader, ServerTlsOptions, TlsError, TlsVersion, Watched, server_config};
 use tidegate_runtime::{Clock, Shutdown, Tasks};
@@ -27,7 +29,7 @@ use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::{RoutingState, StateProblem};
 use crate::api::alarms::AlarmGauges;
 use crate::api::gauges::ScrapedGauges;
-use crate::api::{since, status};
+use crate::api::{operations, since};
 use crate::config::{EdgeConfig, ListenerConfig, MeshConfig, StoreConfig};
 use crate::health::affinity::AffinityTable;
 use crate::health::learned_quirks::LearnedQuirks;
@@ -42,7 +44,6 @@ use crate::metrics::Metrics;
 use crate::net::draining::Draining;
 use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
-use crate::pipeline::explain;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
@@ -139,7 +140,7 @@ pub struct Services {
     /// Trace export.
     pub telemetry: Telemetry,
     /// More routes for the operations port.
-    pub routes: Vec<OpsRoute>,
+    pub routes: Routes,
     /// Time.
     pub clock: Clock,
     /// What an edge that follows the control plane needs; its configuration then has to name control nodes.
@@ -153,7 +154,7 @@ impl Default for Services {
         Self {
             registry: prometheus::Registry::new(),
             telemetry: Telemetry::off(),
-            routes: Vec::new(),
+            routes: Routes::new(),
             clock: Clock::start(),
             control: None,
             identity: None,
@@ -321,14 +322,15 @@ impl Edge {
         }
         let ready = readiness.condition("serving");
         ready.met();
-        if let Some(operations) = operations {
-            let mut routes = routes;
-            routes.push(explain_route(&shared));
-            routes.push(crate::api::usage::route(&shared));
-            routes.push(shares::route(&shared));
-            routes.push(status::route(&shared, &readiness));
-            let region = Some(Arc::clone(&shared.region));
-            operations.serve(Operations { registry: registry.clone(), region, readiness: readiness.clone(), routes }, &background);
+        if let Some(server) = operations {
+            let served = Operations {
+                registry: registry.clone(),
+                region: Some(Arc::clone(&shared.region)),
+                readiness: readiness.clone(),
+                routes: routes.merge(operations::routes(&shared, &readiness)),
+                access: Access::for_reads(shared.config.admin_tokens.clone(), server.local_addr()),
+            };
+            server.serve(served, &background);
         }
         Ok(Self {
             shared,
@@ -483,19 +485,6 @@ fn bind(
     let sockets = listen::bind_shared(config.address, sockets)?;
     let address = sockets.first().and_then(|socket| socket.local_addr().ok()).unwrap_or(config.address);
     Ok(Listener { name: config.name.as_str().into(), address, tls, sockets })
-}
-
-/// `GET /explain/{generation}`: why a request went where it went.
-fn explain_route(shared: &Arc<Shared>) -> OpsRoute {
-    let shared = Arc::clone(shared);
-    OpsRoute::new("/explain/", "why a generation went where it went", move |request| {
-        let id = request.path.strip_prefix("/explain/")?;
-        let now = tidegate_routing::Timestamp(shared.clock.micros());
-        Some(match shared.generations.get(id, now) {
-            Some(found) => OpsResponse::json(200, explain::finished(&found).to_string()),
-            None => OpsResponse::json(404, r#"{"error":"no such generation on this edge, or it was forgotten"}"#),
-        })
-    })
 }
 
 /// Settles what an earlier process left with the store that outlived it; retries until the store answers, or the reservations have expired.

@@ -2,17 +2,13 @@
 
 use percent_encoding::percent_decode_str;
 
-/// What the `{…}` of a pattern match in a path, not decoded; `None` where it does not fit. `{name}` matches one segment up to what follows it,
-/// `{name*}` the whole rest. A slash at the end does not matter.
+/// What the `{…}` of a pattern match in a path, not decoded; `None` where it does not fit. `{name}` matches one segment up to what follows it.
+/// A slash at the end does not matter.
 pub fn matched<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     let mut found = Vec::new();
     let mut rest = Some(path.trim_end_matches('/'));
     for wanted in pattern.split('/') {
         let left = rest?;
-        if wanted.ends_with("*}") {
-            found.push(Some(left).filter(|left| !left.is_empty())?);
-            return Some(found);
-        }
         let (segment, behind) = left.split_once('/').map_or((left, None), |(segment, behind)| (segment, Some(behind)));
         if let Some((_, end)) = wanted.strip_prefix('{').and_then(|name| name.split_once('}')) {
             found.push(segment.strip_suffix(end).filter(|value| !value.is_empty())?);
@@ -27,11 +23,6 @@ pub fn matched<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
 /// The text of one segment. An invalid escape stays as it is, and a plus sign stays a plus sign.
 pub fn decoded(segment: &str) -> String {
     percent_decode_str(segment).decode_utf8_lossy().into_owned()
-}
-
-/// What a query gives its parameters, in its order.
-pub fn parameters(query: &str) -> impl Iterator<Item = (String, String)> {
-    form_urlencoded::parse(query.as_bytes()).into_owned()
 }
 
 /// The first value that a query gives a parameter; an empty text where it names the parameter only.
@@ -54,9 +45,6 @@ mod tests {
             ("/models/{author}/{slug}/endpoints", "/models/a//endpoints", None),
             ("/models/{author}/{slug}:countTokens", "/models/a/b:free:countTokens", Some(vec!["a", "b:free"])),
             ("/models/{model}:countTokens", "/models/:countTokens", None),
-            ("/resources/{kind}/{name*}", "/resources/model/acme/one%20x", Some(vec!["model", "acme/one%20x"])),
-            ("/resources/{kind}/{name*}", "/resources/model", None),
-            ("/resources/{kind}/{name*}", "/resources/model/", None),
         ] {
             assert_eq!(matched(pattern, path), expected, "{pattern} {path}");
         }

@@ -177,6 +177,7 @@ pub fn edge(network: &Network, clock: Clock, setup: &EdgeSetup<'_>) -> Simulated
     let config = EdgeConfig {
         listeners: Vec::new(),
         operations: None,
+        admin_tokens: Vec::new(),
         workers: WorkerConfig { threads: 1, model: RuntimeModel::PerCore },
         limits: Limits::default(),
         access_log: AccessLogConfig::Off,

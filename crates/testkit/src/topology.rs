@@ -53,6 +53,8 @@ pub struct Topology {
     pub address: SocketAddr,
     /// How workers share connections.
     pub model: RuntimeModel,
+    /// Who may call `/admin/v1` on the operations port.
+    pub admin_tokens: Vec<tidegate_control::admin::Token>,
     /// Metrics and traces.
     pub services: Services,
 }
@@ -123,6 +125,7 @@ impl Topology {
             tls: None,
             address: FREE,
             model: RuntimeModel::PerCore,
+            admin_tokens: Vec::new(),
             services: Services::default(),
         }
     }
@@ -225,6 +228,7 @@ impl Topology {
         let edge = EdgeConfig {
             listeners,
             operations: Some(FREE),
+            admin_tokens: self.admin_tokens,
             workers: WorkerConfig { threads: 2, model: self.model },
             limits: self.limits,
             access_log: self.access_log,

@@ -13,7 +13,7 @@ use tidegate_runtime::sealing::PublicKeyring;
 
 use super::process::{log, same_port};
 use super::{Lowering, Place, Sealed, Secrets};
-use crate::file::control_node::{ControlFile, RoleName, TimingName};
+use crate::file::control_node::{AdminToken, ControlFile, RoleName, TimingName};
 use crate::problem::Report;
 use crate::read::{self, Environment, Reading};
 
@@ -155,21 +155,27 @@ impl Lowering<'_> {
         }
     }
 
-    fn access(&mut self, file: &ControlFile, place: Place<'_>) -> Access {
-        let mut access = Access::default();
-        for (index, token) in file.admin.tokens.iter().enumerate() {
+    /// `place` is the section `admin`, of a control node or an edge.
+    pub(super) fn admin_tokens(&mut self, raw: &[AdminToken], place: Place<'_>) -> Vec<Token> {
+        let mut tokens = Vec::new();
+        for (index, token) in raw.iter().enumerate() {
             let at = place.get("tokens").item(index);
             match tidegate_runtime::api_key::parse_digest(&token.digest) {
-                Some(digest) => access.tokens.push(Token { name: token.name.clone(), digest, roles: roles(&token.roles) }),
+                Some(digest) => tokens.push(Token { name: token.name.clone(), digest, roles: roles(&token.roles) }),
                 None => {
                     let help = "write `blake3:` and 64 hex digits, as printed by `tidegate key new`; never the token itself";
                     self.error(at.get("digest"), "not the digest of a token", help);
                 }
             }
-            if file.admin.tokens[..index].iter().any(|other| other.name == token.name) {
+            if raw[..index].iter().any(|other| other.name == token.name) {
                 self.error(at.get("name"), format!("a second token named `{}`", token.name), "names tell actors apart in the audit log");
             }
         }
+        tokens
+    }
+
+    fn access(&mut self, file: &ControlFile, place: Place<'_>) -> Access {
+        let mut access = Access { tokens: self.admin_tokens(&file.admin.tokens, place), ..Access::default() };
         for certificate in &file.admin.certificates {
             access.certificates.push(Certificate { name: certificate.name.clone(), roles: roles(&certificate.roles) });
         }

@@ -48,6 +48,7 @@ impl Lowering<'_> {
         let edge = EdgeConfig {
             listeners,
             operations,
+            admin_tokens: self.admin_tokens(&file.admin.tokens, root.get("admin")),
             workers: WorkerConfig {
                 threads: file.runtime.workers,
                 model: match file.runtime.model {

@@ -1,6 +1,6 @@
 //! The routes of a control node.
 
-use tidegate_admin::{Json, PREFIX, Permission, Role, Routes};
+use tidegate_admin::{Json, PREFIX, Permission, Role, Routes, read};
 
 use super::{Admin, cluster, credentials, declared, history, keys, openapi, overrides, rollouts, status};
 
@@ -54,9 +54,9 @@ pub(super) fn api() -> Routes<Admin> {
         .get("/overrides", overrides::list, READ.to("listOverrides", "List overrides"))
         .put("/overrides", overrides::put, OPERATOR.to("putOverride", "Drain, pin or disable a provider or an endpoint"))
         .delete("/overrides", overrides::lift, OPERATOR.to("liftOverride", "Remove an override"))
-        .get("/health", status::health, READ.to("getHealth", "The health of endpoints, by region"))
         .get("/edges", status::edges, READ.to("listEdges", "The edges of all control nodes and the revisions that they have"))
         .under(PREFIX)
+        .merge(read::routes())
 }
 
 #[cfg(test)]

@@ -1,14 +1,13 @@
-//! The status of this node, the cluster, the edges and the providers.
+//! The status of this node, the cluster and the edges.
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_admin::{AdminError, Json, Result};
+use tidegate_admin::Json;
 use tidegate_consensus::Status;
 use tidegate_proto::v1::{EdgeStatus, RolloutStage};
 
 use super::views::{ResourceView, hex};
 use super::{Admin, overrides};
-use crate::fleet::HealthTable;
 
 /// The Raft state of one node.
 #[derive(Serialize, JsonSchema)]
@@ -225,18 +224,4 @@ impl From<EdgeStatus> for Edge {
             }),
         }
     }
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Health {
-    #[serde(flatten)]
-    table: HealthTable,
-    overrides: Vec<ResourceView>,
-}
-
-pub(super) async fn health(admin: Admin) -> Result<Json<Health>> {
-    let Some(fleet) = admin.parts.fleet.get() else {
-        return Err(AdminError::unavailable("no_health", "this node gathers no health yet: it has no place in a cluster"));
-    };
-    Ok(Json(Health { table: fleet.table(), overrides: overrides::shown(&admin.parts.published.load()) }))
 }

@@ -482,3 +482,36 @@ async fn a_change_may_be_several_megabytes() {
     let (status, _) = api.post("/plan", VIEWER, json!({ "reason": "r".repeat(3 << 20) })).await;
     assert_eq!(status, StatusCode::OK);
 }
+
+#[tokio::test]
+async fn models_are_listed_with_their_endpoints() {
+    let api = Api::start().await;
+    let endpoint = json!({ "provider": "groq", "model": "a/b", "context_length": 8192, "prices": { "prompt": "0.50", "completion": 2 } });
+    let upserts = json!([
+        { "kind": "provider", "name": "groq", "spec": {} },
+        { "kind": "endpoint", "name": "a/b@groq", "spec": endpoint },
+        model("a/b", json!({ "name": "B", "aliases": ["b"] })),
+        model("a/a", Value::Null),
+    ]);
+    assert_eq!(api.post("/apply", OPERATOR, json!({ "upserts": upserts, "reason": "r" })).await.0, StatusCode::OK);
+    let endpoint = json!({
+        "name": "a/b@groq", "provider": "groq", "region": null, "context_length": 8192,
+        "prompt_usd_per_million": "0.5", "completion_usd_per_million": "2",
+    });
+    let models = json!([
+        { "slug": "a/a", "name": "a/a", "aliases": [], "endpoints": [] },
+        { "slug": "a/b", "name": "B", "aliases": ["b"], "endpoints": [endpoint] },
+    ]);
+    assert_eq!(api.get("/models").await, json!({ "revision": 1, "models": models }));
+}
+
+#[tokio::test]
+async fn what_only_edges_know_is_an_error_that_says_where_to_ask() {
+    let api = Api::start().await;
+    for path in ["/admin/v1/usage", "/admin/v1/requests", "/admin/v1/requests/gen-1/explain"] {
+        let response = api.call(Method::GET, path, VIEWER, None).await;
+        assert_eq!(code(&response), (501, "edge_only"), "{path}");
+        assert!(response.1["error"]["message"].as_str().unwrap().contains("operations port"), "{}", response.1);
+        assert_eq!(code(&api.call(Method::GET, path, "", None).await), (401, "unauthorized"), "{path}");
+    }
+}

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use schemars::JsonSchema;
-use serde::Serialize;
+use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RefusalRow};
 use tidegate_proto::region_verdict;
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
 
@@ -11,126 +10,6 @@ use super::Fleet;
 use super::declared::Declared;
 use super::digest::state_at;
 use crate::state::{Health, UptimeCounts};
-
-/// Everything known about health on one node, for all regions.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct HealthTable {
-    /// The node's own region.
-    pub region: String,
-    /// Its edges that reported lately and trust themselves.
-    pub active_edges: u32,
-    /// Its edges that take themselves for sick.
-    pub suspect_edges: u32,
-    /// Whether the node has been there for long enough to conclude anything itself; until then it goes by its neighbours.
-    pub concludes: bool,
-    /// The newest leader's time in the log, Unix milliseconds.
-    pub leader_time_ms: u64,
-    /// By endpoint, then region.
-    pub rows: Vec<HealthRow>,
-    /// Credentials that providers refuse to edges of the own region.
-    pub credentials_out: Vec<CredentialRow>,
-    /// Fields that edges of the own region learnt to be refused, although endpoints are said to take them.
-    pub refusals: Vec<RefusalRow>,
-}
-
-/// A field of requests that an endpoint refuses.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-pub struct RefusalRow {
-    /// Its provider.
-    pub provider: Option<String>,
-    /// Name, or the id in hexadecimal of one that is no longer declared.
-    pub endpoint: String,
-    /// Name of the field.
-    pub field: String,
-    /// It is left out; otherwise requests that have it go elsewhere.
-    pub left_out: bool,
-    /// Edges that learnt it.
-    pub edges: u32,
-}
-
-/// A credential that its provider refuses.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-pub struct CredentialRow {
-    /// Slug of the provider.
-    pub provider: String,
-    /// Name of the credential.
-    pub credential: String,
-    /// credit_exhausted, unauthorized, account_disabled, key_leaked or wrong_region.
-    pub reason: String,
-    /// Edges that were refused.
-    pub edges: u32,
-}
-
-/// One endpoint seen from one region.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct HealthRow {
-    /// Name, or the id in hexadecimal of one that is no longer declared.
-    pub endpoint: String,
-    /// Its provider.
-    pub provider: Option<String>,
-    /// The region that sees it so.
-    pub region: String,
-    /// up, degraded, down, drained or unknown.
-    #[schemars(with = "String")]
-    pub state: ObservedState,
-    /// Whether the provider's host answered an edge that asked it for its models, because no caller asked for the endpoint. That says nothing of
-    /// the endpoint itself; absent once a request has ended.
-    pub host_answers: Option<bool>,
-    /// healthy, degraded, probing or ejected.
-    #[schemars(with = "String")]
-    pub verdict: RegionVerdict,
-    /// quorum, few edges, no evidence; `agreed` for another region's verdict.
-    pub rule: &'static str,
-    /// Share of successes in ten seconds, 0 to 1; absent without samples.
-    pub success: Option<f64>,
-    /// Samples behind it.
-    pub samples: u32,
-    /// Edges behind it.
-    pub reporters: u32,
-    /// 0 to 1.
-    pub confidence: f64,
-    /// Share of 429s, 0 to 1.
-    pub rate_limited: f64,
-    /// Milliseconds to the first token.
-    pub first_token_p50_ms: Option<f64>,
-    /// The same, 95th percentile.
-    pub first_token_p95_ms: Option<f64>,
-    /// Output tokens per second.
-    pub tokens_per_second_p50: Option<f64>,
-    /// Milliseconds since it was agreed; 0 for the own region's, which is now.
-    pub age_ms: u64,
-    /// Time up divided by time known over five minutes; absent when nothing is known.
-    pub uptime_5m: Option<f64>,
-    /// Over half an hour.
-    pub uptime_30m: Option<f64>,
-    /// Over a day.
-    pub uptime_1d: Option<f64>,
-    /// Over 30 days.
-    pub uptime_30d: Option<f64>,
-    /// Share of successes over five minutes; absent without enough attempts.
-    pub success_5m: Option<f64>,
-    /// Over half an hour.
-    pub success_30m: Option<f64>,
-    /// Over a day.
-    pub success_1d: Option<f64>,
-    /// Over 30 days.
-    pub success_30d: Option<f64>,
-    /// Uptime of the last 24 hours, oldest first; null for an hour of which nothing is known.
-    pub hours: Vec<Option<f64>>,
-}
-
-impl HealthRow {
-    /// Uptime and share of successes over a window.
-    #[must_use]
-    pub fn over(&self, window: UptimeWindow) -> (Option<f64>, Option<f64>) {
-        match window {
-            UptimeWindow::FiveMinutes => (self.uptime_5m, self.success_5m),
-            UptimeWindow::HalfHour => (self.uptime_30m, self.success_30m),
-            UptimeWindow::Day => (self.uptime_1d, self.success_1d),
-            UptimeWindow::Month => (self.uptime_30d, self.success_30d),
-        }
-    }
-}
 
 impl Fleet {
     /// The table: every endpoint that is used, was used in the last 90 days, or is drained.

@@ -13,6 +13,8 @@ pub struct EdgeConfig {
     pub listeners: Vec<ListenerConfig>,
     /// Address of the operations port (`/metrics`, `/livez`, `/readyz`); `None` switches it off.
     pub operations: Option<SocketAddr>,
+    /// Who may call `/admin/v1` on the operations port.
+    pub admin_tokens: Vec<tidegate_admin::Token>,
     /// How many threads serve requests, and how they share the work.
     pub workers: WorkerConfig,
     /// HTTP hygiene, sizes and timeouts.

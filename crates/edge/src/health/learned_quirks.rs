@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 use tidegate_proto::v1::FieldRefusal;
-use tidegate_wire::{Call, Corrections, Failure, Lessons, Quirks, refused_field};
+use tidegate_wire::{Call, Corrections, Failure, Lesson, Lessons, Quirks, refused_field};
 
 use crate::active_config::state::{RoutingState, Target};
 
@@ -76,20 +75,13 @@ impl LearnedQuirks {
         self.learnt.load(Ordering::Relaxed) == 0
     }
 
-    /// For operators: each lesson that holds.
-    pub(crate) fn shown(&self, now: u64) -> Vec<Value> {
+    /// The lessons in force, sorted by endpoint name and field.
+    pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, Lesson)> {
         let endpoints = self.endpoints.lock();
-        let lessons = endpoints.values().flat_map(|known| known.lessons.holding(now).map(move |lesson| (&known.endpoint, lesson)));
-        let mut shown: Vec<(&str, &str, Value)> = lessons
-            .map(|(endpoint, lesson)| {
-                let shown = json!({
-                    "endpoint": &**endpoint, "field": lesson.field, "left_out": lesson.left_out, "seconds_left": lesson.until - now,
-                });
-                (&**endpoint, lesson.field, shown)
-            })
-            .collect();
-        shown.sort_by(|a, b| (a.0, a.1).cmp(&(b.0, b.1)));
-        shown.into_iter().map(|(.., shown)| shown).collect()
+        let lessons = endpoints.values().flat_map(|known| known.lessons.holding(now).map(|lesson| (Arc::clone(&known.endpoint), *lesson)));
+        let mut current: Vec<_> = lessons.collect();
+        current.sort_by(|a, b| (&a.0, a.1.field).cmp(&(&b.0, b.1.field)));
+        current
     }
 
     /// For the region: each lesson that holds, up to [`MOST_REPORTED`].

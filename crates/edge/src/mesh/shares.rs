@@ -5,7 +5,6 @@
 //! what it says.
 
 mod gauges;
-mod show;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +16,6 @@ use tidegate_quota::{Due, Meter, ShareReporter, Shared as Kind, Shares, monotoni
 use tidegate_runtime::Shutdown;
 
 pub(crate) use gauges::ShareGauges;
-pub(crate) use show::route;
 
 use crate::shared::Shared;
 

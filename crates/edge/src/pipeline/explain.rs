@@ -1,4 +1,4 @@
-//! Why a request went where it went: router metadata for callers who ask, and the whole decision for operators.
+//! Why a request went where it went: router metadata for callers who ask.
 
 use serde_json::{Value, json};
 use tidegate_routing::{AttemptEnd, NoRoute};
@@ -8,7 +8,6 @@ use crate::active_config::state::RoutingState;
 use crate::error::{EdgeError, FailedAttempts, Fault};
 use crate::health::failure::end_of;
 use crate::pipeline::generation::Generation;
-use crate::records::generations::Packed;
 
 /// A stream that failed after its first byte.
 pub(crate) fn midstream(generation: &Generation, mut failure: Failure) -> EdgeError {
@@ -117,19 +116,3 @@ fn summary(generation: &Generation, served: bool, status: Option<u16>) -> String
         (None, _) => format!("failed with {} before any attempt", status.unwrap_or(503)),
     }
 }
-
-/// A finished generation with its decision, for `tidegate explain`.
-pub(crate) fn finished(found: &Packed) -> Value {
-    let (snapshot, decision) = (&found.state().snapshot, found.decision());
-    json!({
-        "generation": found.record(),
-        "text": decision.map_or_else(|| NOT_ROUTED.to_owned(), |decision| decision.render(snapshot)),
-        "decision": decision.map(|decision| decision.named(snapshot)),
-        "record": decision,
-        "settings": snapshot.settings(),
-        "reproducible": decision.map(|decision| decision.is_reproducible(snapshot)),
-        "snapshot_revision": snapshot.revision(),
-    })
-}
-
-const NOT_ROUTED: &str = "not routed: the gateway responded without calling a provider\n";

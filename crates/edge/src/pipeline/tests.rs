@@ -44,6 +44,7 @@ impl Fixture {
         let config = EdgeConfig {
             listeners: Vec::new(),
             operations: None,
+            admin_tokens: Vec::new(),
             workers: WorkerConfig { threads: 1, model: RuntimeModel::PerCore },
             limits: Limits::default(),
             access_log: AccessLogConfig::File(folder.path().join("access.log")),

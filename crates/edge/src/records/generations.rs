@@ -7,11 +7,13 @@
 
 mod packed;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_ledger::Generation;
 use tidegate_routing::Timestamp;
 
 use crate::records::finished::Finished;
@@ -56,6 +58,18 @@ impl Generations {
     pub(crate) fn get(&self, id: &str, now: Timestamp) -> Option<Box<Packed>> {
         let slot = self.slots[self.slot(id)?].lock();
         slot.as_ref().filter(|packed| packed.is(id) && now - packed.ended < self.ttl).cloned()
+    }
+
+    /// The sequence numbers of the ids whose slots have not been given to newer ids. Numbers rise in the order of arrival.
+    pub(crate) fn sequence(&self) -> Range<u64> {
+        let next = self.next.load(Ordering::Relaxed);
+        next.saturating_sub(self.slots.len() as u64)..next
+    }
+
+    /// The record in the slot of a sequence number. Until that request has finished, the slot has an older record or none.
+    pub(crate) fn record_at(&self, number: u64, now: Timestamp) -> Option<Generation> {
+        let slot = self.slots[(number % self.slots.len() as u64) as usize].lock();
+        slot.as_ref().filter(|packed| now - packed.ended < self.ttl)?.record()
     }
 
     /// The slot that `id` names; for an id that was not made here, any slot or none: the generation there has another id.

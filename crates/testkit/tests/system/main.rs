@@ -1,6 +1,7 @@
 //! The system tests: whole meshes in one process, met from outside. One binary, because linking the product once per file takes longer
 //! than running the tests. What needs a process of its own (a global subscriber, a regressions file) is a binary of its own beside it.
 
+mod admin_reads;
 mod api;
 mod apis;
 mod cancel;

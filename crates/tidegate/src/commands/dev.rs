@@ -152,7 +152,7 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         defaults: Defaults { model: Some(DEFAULT_MODEL.to_owned()), ..Defaults::default() },
         settings: Settings::default(),
     };
-    let services = Services { routes: control::routes(&simulated), ..Services::default() };
+    let services = Services { routes: control::routes(&simulated, |_, _| {}), ..Services::default() };
     let edge = Edge::start(edge_config(args, &certificates), mesh, services).await.map_err(with_advice)?;
 
     let addresses = Addresses::of(&edge, args);
@@ -243,6 +243,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
             ListenerConfig { name: "https".to_owned(), address: args.https, tls: Some(tls) },
         ],
         operations: Some(args.ops),
+        admin_tokens: Vec::new(),
         workers: WorkerConfig { threads: 0, model: RuntimeModel::PerCore },
         limits: Limits { drain: Duration::from_secs(15), ..Limits::default() },
         access_log: AccessLogConfig::Off,

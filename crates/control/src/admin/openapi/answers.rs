@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::schema;
-use crate::fleet::HealthTable;
+use tidegate_admin::read;
 
 /// Name, type and meaning of fields. A field whose name ends in `?` may be absent; one whose type ends in `?` may be null. `[x]` is a list, and a
 /// type with a capital letter is one of [`SHAPES`].
@@ -210,11 +210,11 @@ pub(super) fn shapes() -> Map<String, Value> {
 /// The schema of an operation's successful answer; `None` when this table does not have the operation.
 pub(super) fn of(operation: &str) -> Option<Value> {
     let fields: &[Fields] = match operation {
-        "getHealth" => {
-            let mut table = schema::<HealthTable>();
-            table["properties"]["overrides"] = kind("[Resource]");
-            return Some(table);
-        }
+        "getHealth" => return Some(schema::<read::Health>()),
+        "listModels" => return Some(schema::<read::ModelList>()),
+        "getUsage" => return Some(schema::<read::UsageReport>()),
+        "listRequests" => return Some(schema::<read::RequestList>()),
+        "explainRequest" => return Some(schema::<read::Explanation>()),
         "getResource" => return Some(reference("Resource")),
         "getKey" => return Some(reference("Key")),
         "getStatus" => &[

@@ -3,72 +3,107 @@
 //! `POST /sims/{provider}/fault?script=status=503` makes every request fail so until it is changed; without a script it heals.
 //! `POST /sims/{provider}/next?script=cut=3` is for the next request only. `GET /sims/{provider}` shows what the provider has seen.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use http::Method;
-use serde_json::{Value, json};
-use tidegate_provider_sim::{FaultRule, Script, SimHandle, Stats};
-use tidegate_runtime::ops::{OpsRequest, OpsResponse, OpsRoute};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tidegate_admin::Permission::Public;
+use tidegate_admin::operations::OpsResult;
+use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
+use tidegate_provider_sim::{Fault, FaultRule, Script, SimHandle};
 
 use super::fleet::Simulated;
 
-/// The route of all simulated providers.
-pub(super) fn routes(simulated: &[Simulated]) -> Vec<OpsRoute> {
-    let sims: Arc<HashMap<&'static str, Arc<SimHandle>>> =
-        Arc::new(simulated.iter().map(|simulated| (simulated.vendor.slug, Arc::clone(&simulated.handle))).collect());
-    vec![OpsRoute::new("/sims", "simulated providers: look at them, make them fail", move |request| Some(answer(&sims, request)))]
+/// The routes of all simulated providers. `on_change` is called with the provider and the script of each change.
+pub(super) fn routes(simulated: &[Simulated], on_change: impl Fn(&str, &str) + Send + Sync + 'static) -> Routes {
+    let handles = simulated.iter().map(|simulated| (simulated.vendor.slug, Arc::clone(&simulated.handle))).collect();
+    Routes::new()
+        .get("/sims", list, Public.to("listSims", "the simulated providers"))
+        .get("/sims/{provider}", stats, Public.to("getSim", "what a simulated provider has served"))
+        .post("/sims/{provider}/fault", fault, Public.to("setSimFault", "make all requests fail as ?script= says; without it, recover"))
+        .post("/sims/{provider}/next", next, Public.to("scriptNextRequest", "run ?script= for the next request only"))
+        .with_state(Arc::new(Sims { handles, on_change: Box::new(on_change) }))
 }
 
-fn answer(sims: &HashMap<&'static str, Arc<SimHandle>>, request: &OpsRequest) -> OpsResponse {
-    let rest = request.path.trim_start_matches("/sims").trim_matches('/');
-    let (provider, action) = rest.split_once('/').unwrap_or((rest, ""));
-    if provider.is_empty() {
-        let mut names: Vec<&str> = sims.keys().copied().collect();
-        names.sort_unstable();
-        return OpsResponse::json(200, json!({ "providers": names }).to_string());
+struct Sims {
+    handles: BTreeMap<&'static str, Arc<SimHandle>>,
+    on_change: Box<OnChange>,
+}
+
+type OnChange = dyn Fn(&str, &str) + Send + Sync;
+
+impl Sims {
+    fn get(&self, provider: &str) -> Result<&Arc<SimHandle>> {
+        self.handles.get(provider).ok_or_else(|| AdminError::not_found(format!("there is no simulated provider `{provider}`")))
     }
-    let Some(sim) = sims.get(provider) else {
-        return failed(404, &format!("there is no simulated provider `{provider}`"));
-    };
-    match (&request.method, action) {
-        (&Method::GET, "") => OpsResponse::json(200, described(&sim.stats()).to_string()),
-        (&Method::POST, "fault" | "next") => match script(request) {
-            Ok(script) => {
-                apply(sim, action, script);
-                OpsResponse::json(200, json!({ "ok": true }).to_string())
-            }
-            Err(reason) => failed(400, &reason),
-        },
-        _ => failed(405, "GET /sims/{provider}, POST /sims/{provider}/fault?script=…, POST /sims/{provider}/next?script=…"),
+
+    fn change(&self, provider: &str, text: &str, apply: impl FnOnce(&SimHandle, Script)) -> OpsResult<Done> {
+        let sim = self.get(provider)?;
+        let script = text.parse::<Script>().map_err(|error| AdminError::bad_request(error.to_string()))?;
+        (self.on_change)(provider, text);
+        apply(sim, script);
+        Ok(Json(Done { ok: true }))
     }
 }
 
-fn apply(sim: &SimHandle, action: &str, script: Script) {
-    if action == "next" {
-        return sim.push_script(script);
-    }
-    let mut rules: Vec<FaultRule> = script.fault.into_iter().map(FaultRule::always).collect();
-    rules.extend(script.slowness.map(|factor| FaultRule::always(tidegate_provider_sim::Fault::Slow { factor })));
-    sim.set_faults(rules);
+#[derive(Deserialize, JsonSchema)]
+struct SimPath {
+    provider: String,
 }
 
-fn script(request: &OpsRequest) -> Result<Script, String> {
-    request.parameter("script").unwrap_or_default().parse::<Script>().map_err(|error| error.to_string())
+#[derive(Deserialize, JsonSchema)]
+struct ScriptQuery {
+    /// Such as `status=503` or `cut=3`.
+    #[serde(default)]
+    script: String,
 }
 
-fn described(stats: &Stats) -> Value {
-    json!({
-        "requests": stats.requests,
-        "by_status": stats.by_status,
-        "active_requests": stats.active_requests,
-        "active_streams": stats.active_streams,
-        "tokens_delivered": stats.tokens_delivered,
-        "open_connections": stats.open_connections,
-        "disconnects": stats.disconnects.len(),
+#[derive(Serialize, JsonSchema)]
+struct SimList {
+    providers: Vec<&'static str>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SimStats {
+    requests: u64,
+    by_status: BTreeMap<u16, u64>,
+    active_requests: u64,
+    active_streams: u64,
+    tokens_delivered: u64,
+    open_connections: u64,
+    disconnects: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Done {
+    ok: bool,
+}
+
+async fn list(State(sims): State<Arc<Sims>>) -> Json<SimList> {
+    Json(SimList { providers: sims.handles.keys().copied().collect() })
+}
+
+async fn stats(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>) -> OpsResult<SimStats> {
+    let stats = sims.get(&path.provider)?.stats();
+    Ok(Json(SimStats {
+        requests: stats.requests,
+        by_status: stats.by_status,
+        active_requests: stats.active_requests,
+        active_streams: stats.active_streams,
+        tokens_delivered: stats.tokens_delivered,
+        open_connections: stats.open_connections,
+        disconnects: stats.disconnects.len(),
+    }))
+}
+
+async fn fault(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>, Query(query): Query<ScriptQuery>) -> OpsResult<Done> {
+    sims.change(&path.provider, &query.script, |sim, script| {
+        let faults = script.fault.into_iter().chain(script.slowness.map(|factor| Fault::Slow { factor }));
+        sim.set_faults(faults.map(FaultRule::always).collect());
     })
 }
 
-fn failed(status: u16, reason: &str) -> OpsResponse {
-    OpsResponse::json(status, json!({ "error": reason }).to_string())
+async fn next(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>, Query(query): Query<ScriptQuery>) -> OpsResult<Done> {
+    sims.change(&path.provider, &query.script, SimHandle::push_script)
 }

@@ -15,11 +15,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use prometheus::Registry;
 use serde_json::Value;
+use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_runtime::Tasks;
 use tidegate_runtime::logging;
-use tidegate_runtime::ops::{Operations, OpsServer, Readiness};
 use tidegate_runtime::signals::StopSignals;
 use tokio::runtime::Runtime;
 
@@ -130,8 +129,9 @@ impl Mesh<'_> {
             .with_context(|| self.busy("the simulated providers"))?;
         let tasks = Tasks::new();
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.plan.providers_control()));
-        let routes = control::routes(&sims).into_iter().map(|route| self.story.beginning_with(route)).collect();
-        let operations = Operations { registry: Registry::new(), region: None, readiness: Readiness::new(), routes };
+        let story = self.story.clone();
+        let routes = control::routes(&sims, move |provider, script| story.provider_changed(provider, script));
+        let operations = Operations { routes, ..Operations::default() };
         OpsServer::bind(address).with_context(|| self.busy("the control of the providers"))?.serve(operations, &tasks);
 
         output.note(format_args!("certificates and files in {}", self.plan.folder.display()));

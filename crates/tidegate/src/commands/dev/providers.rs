@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use prometheus::Registry;
+use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_runtime::Tasks;
 use tidegate_runtime::logging;
-use tidegate_runtime::ops::{Operations, OpsServer, Readiness};
 use tidegate_runtime::signals::StopSignals;
 
 use super::{control, fleet, log_config};
@@ -47,8 +46,7 @@ pub(super) fn run(args: &ProvidersArgs, global: &Global, output: &mut Output) ->
         let first = args.address.port().checked_add(FIRST).with_context(|| format!("there are no ports above {}", args.address))?;
         let simulated = fleet::start(args.reliable, SocketAddr::new(args.address.ip(), first)).context("start the simulated providers")?;
         let tasks = Tasks::new();
-        let operations =
-            Operations { registry: Registry::new(), region: None, readiness: Readiness::new(), routes: control::routes(&simulated) };
+        let operations = Operations { routes: control::routes(&simulated, |_, _| {}), ..Operations::default() };
         OpsServer::bind(args.address).context("start their control")?.serve(operations, &tasks);
         for provider in &simulated {
             output.line(format_args!("{:<12} {:<19} {}", provider.vendor.slug, provider.vendor.dialect.as_str(), provider.handle.addr()));

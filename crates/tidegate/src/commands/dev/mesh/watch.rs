@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use tidegate_runtime::ops::{OpsRequest, OpsRoute};
 
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::commands::dev::events;
@@ -35,19 +34,10 @@ impl Timeline {
         let _ = writeln!(std::io::stdout(), "{}", events::line(since, text));
     }
 
-    /// The same route, but every change of a provider starts the count of seconds anew.
-    pub(super) fn beginning_with(&self, route: OpsRoute) -> OpsRoute {
-        let (story, answer) = (self.clone(), Arc::clone(&route.handler));
-        let handler = Arc::new(move |request: &OpsRequest| {
-            if request.method == http::Method::POST {
-                story.last_line.store(story.millis(), Ordering::Relaxed);
-                let what = request.parameter("script").filter(|script| !script.is_empty()).unwrap_or_else(|| "works again".to_owned());
-                let provider = request.path.trim_start_matches("/sims/").split('/').next().unwrap_or_default();
-                story.tell(&format!("{provider}: {what}"));
-            }
-            answer(request)
-        });
-        OpsRoute { handler, ..route }
+    /// Prints a change of a provider, and restarts the count of seconds.
+    pub(super) fn provider_changed(&self, provider: &str, script: &str) {
+        self.last_line.store(self.millis(), Ordering::Relaxed);
+        self.tell(&format!("{provider}: {}", if script.is_empty() { "works again" } else { script }));
     }
 }
 

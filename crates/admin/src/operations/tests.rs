@@ -1,9 +1,13 @@
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use prometheus::{IntCounter, IntGaugeVec, Opts};
+use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_metrics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use super::*;
+use crate::Query;
 
 struct Served {
     address: SocketAddr,
@@ -11,7 +15,7 @@ struct Served {
     readiness: Readiness,
 }
 
-fn serve(routes: Vec<OpsRoute>) -> Served {
+fn serve(routes: Routes) -> Served {
     let registry = Registry::new();
     register_process_metrics(&registry).unwrap();
     let build = BuildInfo { version: "1.2.3", commit: "abc", rustc: "1.95.0" };
@@ -24,7 +28,7 @@ fn serve(routes: Vec<OpsRoute>) -> Served {
     let readiness = Readiness::new();
     let server = OpsServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
     let served = Served { address: server.local_addr(), tasks: Tasks::new(), readiness: readiness.clone() };
-    let operations = Operations { registry, region: Some("eu".into()), readiness, routes };
+    let operations = Operations { registry, region: Some("eu".into()), readiness, routes, access: Access::default() };
     server.serve(operations, &served.tasks);
     served
 }
@@ -48,7 +52,7 @@ impl Served {
 
 #[tokio::test]
 async fn probes_and_metrics_answer() {
-    let served = serve(Vec::new());
+    let served = serve(Routes::new());
     assert_eq!(served.ask("GET", "/livez").await, (200, "alive\n".to_owned()));
     let (status, metrics) = served.ask("GET", "/metrics").await;
     assert_eq!(status, 200);
@@ -63,7 +67,7 @@ async fn probes_and_metrics_answer() {
 
 #[tokio::test]
 async fn readiness_lists_what_is_missing() {
-    let served = serve(Vec::new());
+    let served = serve(Routes::new());
     let snapshot = served.readiness.condition("snapshot");
     assert_eq!(served.ask("GET", "/readyz").await, (503, "not ready\nsnapshot: not reached yet\n".to_owned()));
     snapshot.met();
@@ -73,12 +77,17 @@ async fn readiness_lists_what_is_missing() {
 
 #[tokio::test]
 async fn roles_add_routes_and_the_root_lists_them() {
-    let refusing = OpsRoute::new("/debug", "nothing", |_| None);
-    let echoing = OpsRoute::new("/debug/echo", "says it again", |request| Some(OpsResponse::json(200, request.parameter("word")?)));
-    let served = serve(vec![refusing, echoing]);
-    assert_eq!(served.ask("GET", "/debug/echo?a&word=hi").await, (200, "hi".to_owned()));
-    assert_eq!(served.ask("GET", "/debug/other").await.0, 404);
-    assert_eq!(served.ask("POST", "/metrics").await.0, 405);
+    #[derive(serde::Deserialize, JsonSchema)]
+    struct Echo {
+        number: u64,
+    }
+    let echo = async |query: crate::Result<Query<Echo>>| -> OpsResult<u64> { Ok(Json(query?.0.number)) };
+    let served = serve(Routes::new().get("/debug/echo", echo, Public.to("echo", "says it again")));
+    assert_eq!(served.ask("GET", "/debug/echo?a&number=7").await, (200, "7".to_owned()));
+    assert_eq!(served.ask("GET", "/debug/echo?number=x").await, (400, r#"{"error":"`number: x` is not a whole number"}"#.to_owned()));
+    assert_eq!(served.ask("GET", "/debug/other").await, (404, "nothing here; / lists what there is\n".to_owned()));
+    assert_eq!(served.ask("POST", "/metrics").await, (405, "only GET and HEAD\n".to_owned()));
+    assert_eq!(served.ask("HEAD", "/livez").await, (200, String::new()));
     let (_, list) = served.ask("GET", "/").await;
     assert!(list.contains("/metrics  metrics") && list.contains("/debug/echo  says it again"));
     served.close().await;
@@ -86,7 +95,7 @@ async fn roles_add_routes_and_the_root_lists_them() {
 
 #[tokio::test]
 async fn a_kept_alive_connection_does_not_hold_up_the_stop() {
-    let served = serve(Vec::new());
+    let served = serve(Routes::new());
     let mut idle = TcpStream::connect(served.address).await.unwrap();
     idle.write_all(b"GET /livez HTTP/1.1\r\nhost: ops\r\n\r\n").await.unwrap();
     let mut first = [0; 16];

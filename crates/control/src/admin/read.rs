@@ -1,0 +1,85 @@
+//! The shared read routes on a control node. They show this node's state and need no leader.
+
+use http::StatusCode;
+use serde_json::Value;
+use tidegate_admin::read::{
+    Explanation, Health, Model, ModelEndpoint, ModelList, OverrideEntry, ReadSource, RequestList, RequestQuery, UsageQuery, UsageReport,
+};
+use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::Rate;
+use tidegate_proto::Kind;
+
+use super::Admin;
+use crate::state::overrides;
+
+impl ReadSource for Admin {
+    fn health(&self) -> Result<Health> {
+        let Some(fleet) = self.parts.fleet.get() else {
+            return Err(AdminError::unavailable("no_health", "this node gathers no health yet: it has no place in a cluster"));
+        };
+        let state = self.parts.published.load();
+        let overrides = overrides(&state).map(|(id, resource, value)| OverrideEntry {
+            kind: Kind::Override.as_str(),
+            name: id.name().to_owned(),
+            revision: Some(resource.revision),
+            spec: (&value).into(),
+        });
+        Ok(Health { table: fleet.table(), overrides: overrides.collect() })
+    }
+
+    fn models(&self) -> Result<ModelList> {
+        let state = self.parts.published.load();
+        let specs = |kind| {
+            let resources = state.newest().of_kind(kind);
+            resources.map(|(id, resource)| (id.name(), serde_json::from_slice::<Value>(&resource.body).unwrap_or_default()))
+        };
+        let models = specs(Kind::Model).map(|(slug, spec)| {
+            let aliases = spec["aliases"].as_array().into_iter().flatten().filter_map(scalar).collect();
+            Model::new(slug, scalar(&spec["name"]).as_deref(), aliases)
+        });
+        let endpoints = specs(Kind::Endpoint).map(|(name, spec)| (scalar(&spec["model"]).unwrap_or_default(), endpoint(name, &spec)));
+        Ok(ModelList::new(state.revision(), models, endpoints))
+    }
+
+    async fn usage(&self, _: UsageQuery) -> Result<UsageReport> {
+        Err(edge_only("usage totals", "an edge in each region, or use `tidegate usage`"))
+    }
+
+    async fn requests(&self, _: RequestQuery) -> Result<RequestList> {
+        Err(edge_only("requests", "each edge"))
+    }
+
+    async fn explain(&self, _: &str) -> Result<Explanation> {
+        Err(edge_only("routing decisions", "the edge that served the request, or use `tidegate explain`"))
+    }
+}
+
+fn edge_only(what: &str, whom: &str) -> AdminError {
+    let message = format!("control nodes do not keep {what}: call this route on the operations port of {whom}");
+    AdminError::new(StatusCode::NOT_IMPLEMENTED, "edge_only", message)
+}
+
+/// `spec` is an entry of `endpoints` in a configuration file. It was validated when it was applied.
+fn endpoint(name: &str, spec: &Value) -> ModelEndpoint {
+    let price = |name: &str| {
+        let text = scalar(&spec["prices"][name]).unwrap_or_default();
+        Rate::per_million_usd(&text).map_or(text, Rate::usd_per_million)
+    };
+    ModelEndpoint {
+        name: name.to_owned(),
+        provider: scalar(&spec["provider"]).unwrap_or_default(),
+        region: scalar(&spec["region"]),
+        context_length: scalar(&spec["context_length"]).and_then(|text| text.parse().ok()).unwrap_or_default(),
+        prompt_usd_per_million: price("prompt"),
+        completion_usd_per_million: price("completion"),
+    }
+}
+
+/// Configuration files accept a number as text, and text that looks like a number.
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    }
+}

@@ -1,0 +1,87 @@
+//! The health of endpoints as this edge sees it, in the shape in which a control node reports a region.
+
+use tidegate_admin::read::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow};
+use tidegate_proto::Kind;
+use tidegate_proto::v1::Override;
+use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
+
+use crate::active_config::state::RoutingState;
+use crate::shared::Shared;
+
+pub(super) fn health(shared: &Shared) -> Health {
+    let (state, now) = (shared.state.load_full(), Timestamp(shared.clock.micros()));
+    let endpoints = (0..).map(EndpointIndex::new).take(state.targets().len());
+    let mut rows: Vec<HealthRow> = endpoints.map(|index| row(shared, &state, index, now)).collect();
+    rows.sort_by(|a, b| (&a.provider, &a.endpoint).cmp(&(&b.provider, &b.endpoint)));
+    let credentials_out = state.credentials_out(now).map(|out| CredentialRow {
+        provider: out.provider.to_owned(),
+        credential: out.credential.to_owned(),
+        reason: out.reason.as_str().to_owned(),
+        edges: 1,
+    });
+    let refusals = shared.learned_quirks.current(shared.clock.unix_seconds()).into_iter().map(|(endpoint, lesson)| RefusalRow {
+        provider: rows.iter().find(|row| *row.endpoint == *endpoint).and_then(|row| row.provider.clone()),
+        endpoint: endpoint.to_string(),
+        field: lesson.field.to_owned(),
+        left_out: lesson.left_out,
+        edges: 1,
+    });
+    let table = HealthTable {
+        region: shared.region.to_string(),
+        active_edges: 1,
+        suspect_edges: 0,
+        concludes: true,
+        leader_time_ms: 0,
+        credentials_out: credentials_out.collect(),
+        refusals: refusals.collect(),
+        rows,
+    };
+    Health { table, overrides: state.config.overrides.iter().map(override_entry).collect() }
+}
+
+fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timestamp) -> HealthRow {
+    let (target, view) = (state.target(index), state.health.endpoint_view(index, now));
+    let observed = shared.observers.of(state.endpoint(index).id(), now);
+    let [uptime_5m, uptime_30m, uptime_1d, uptime_30d] = observed.uptime;
+    let [success_5m, success_30m, success_1d, success_30d] = view.succeeded.map(|percent| percent.map(|percent| percent / 100.0));
+    HealthRow {
+        endpoint: target.name.to_string(),
+        provider: Some(target.provider.info.slug.to_string()),
+        region: shared.region.to_string(),
+        state: observed.state,
+        host_answers: None,
+        verdict: match view.breaker {
+            BreakerState::Open { .. } => RegionVerdict::Ejected,
+            BreakerState::HalfOpen => RegionVerdict::Probing,
+            BreakerState::Closed if observed.state == ObservedState::Degraded => RegionVerdict::Degraded,
+            BreakerState::Closed => RegionVerdict::Healthy,
+        },
+        rule: "this edge",
+        success: None,
+        samples: 0,
+        reporters: 0,
+        confidence: 0.0,
+        rate_limited: 0.0,
+        first_token_p50_ms: view.latency_30m.map(|seconds| seconds.p50 * 1e3),
+        // An edge keeps p90 and p99 instead.
+        first_token_p95_ms: None,
+        tokens_per_second_p50: view.throughput_30m.map(|speed| speed.p50),
+        age_ms: 0,
+        uptime_5m,
+        uptime_30m,
+        uptime_1d,
+        uptime_30d,
+        success_5m,
+        success_30m,
+        success_1d,
+        success_30d,
+        hours: Vec::new(),
+    }
+}
+
+fn override_entry(value: &Override) -> OverrideEntry {
+    let target = value.target.clone().unwrap_or_default();
+    let at = if value.region.is_empty() { "" } else { "@" };
+    let name = format!("{}/{}{at}{}", target.kind, target.name, value.region);
+    OverrideEntry { kind: Kind::Override.as_str(), name, revision: None, spec: value.into() }
+}

@@ -1,0 +1,136 @@
+//! `GET /status`, for `tidegate status`: whether an edge serves, and whether its counters and records arrive.
+//!
+//! It calls no other process, so it works when nothing else does.
+
+use std::sync::atomic::Ordering;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use tidegate_admin::{Json, OverrideView, State};
+use tidegate_journal::progress::Destination;
+use tidegate_routing::Timestamp;
+
+use super::EdgeSource;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct EdgeStatus {
+    version: &'static str,
+    region: String,
+    /// The revision of the configuration in use.
+    revision: u64,
+    /// Why the edge is not ready; empty if it is.
+    unready: Vec<String>,
+    file: FileStatus,
+    /// Requests in flight.
+    requests: usize,
+    counters: QuotaStoreStatus,
+    ledger: LedgerStatus,
+    /// Credentials that providers reject.
+    credentials_out: Vec<BlockedCredential>,
+    /// Request fields that endpoints reject.
+    refusals: Vec<RejectedField>,
+    /// Null on an edge that is configured by a file.
+    control_plane: Option<ControlPlaneStatus>,
+    overrides: Vec<OverrideView>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct FileStatus {
+    /// Why the configuration file is rejected.
+    refused: Option<String>,
+    /// Unix seconds.
+    refused_since: Option<u64>,
+    /// Changed sections that need a restart.
+    restart: Vec<&'static str>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct QuotaStoreStatus {
+    /// `redis` or `memory`.
+    store: &'static str,
+    /// Whether the store responds.
+    answers: bool,
+    /// The number of edges that share the store.
+    edges: u32,
+    settlements_waiting: usize,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct LedgerStatus {
+    /// Whether records are written to disk.
+    journal: bool,
+    /// Destinations that cannot be written to.
+    failing: Vec<&'static str>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct BlockedCredential {
+    provider: String,
+    credential: String,
+    reason: &'static str,
+    /// The time until it is tried again.
+    again_in_seconds: u64,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct RejectedField {
+    endpoint: String,
+    field: &'static str,
+    /// True if the field is dropped. Otherwise requests that have it are routed elsewhere.
+    left_out: bool,
+    /// The time until the field is tried again.
+    seconds_left: u64,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct ControlPlaneStatus {
+    /// The time since a control node last confirmed the configuration.
+    confirmed_seconds_ago: Option<u64>,
+    /// Since when no control node is connected, in Unix seconds.
+    lost_since: Option<u64>,
+    /// Since when the edge rejects the configuration that it is sent, in Unix seconds.
+    refused_since: Option<u64>,
+}
+
+pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
+    let (gate, state, file, problems) = (shared.quotas.gate(), shared.state.load(), shared.file.load(), &shared.problems);
+    let credentials_out = state.credentials_out(Timestamp(shared.clock.micros())).map(|out| BlockedCredential {
+        provider: out.provider.to_owned(),
+        credential: out.credential.to_owned(),
+        reason: out.reason.as_str(),
+        again_in_seconds: out.again_in.as_secs(),
+    });
+    let now = shared.clock.unix_seconds();
+    let refusals = shared.learned_quirks.current(now).into_iter().map(|(endpoint, lesson)| RejectedField {
+        endpoint: endpoint.to_string(),
+        field: lesson.field,
+        left_out: lesson.left_out,
+        seconds_left: lesson.until - now,
+    });
+    Json(EdgeStatus {
+        version: env!("CARGO_PKG_VERSION"),
+        region: shared.region.to_string(),
+        revision: state.snapshot.revision(),
+        unready: readiness.missing(),
+        file: FileStatus { refused: file.refused.clone(), refused_since: problems.file.get(), restart: file.restart.clone() },
+        requests: shared.in_flight.load(Ordering::Relaxed),
+        counters: QuotaStoreStatus {
+            store: if shared.config.quota.is_shared() { "redis" } else { "memory" },
+            answers: gate.is_store_up(),
+            edges: gate.live_edges(),
+            settlements_waiting: gate.pending_settlements(),
+        },
+        ledger: LedgerStatus {
+            journal: shared.config.ledger.directory.is_some(),
+            failing: shared.ledger.failing().into_iter().map(Destination::as_str).collect(),
+        },
+        credentials_out: credentials_out.collect(),
+        refusals: refusals.collect(),
+        control_plane: shared.config.control.is_some().then(|| ControlPlaneStatus {
+            confirmed_seconds_ago: shared.routed.age(shared.clock.micros()).map(|age| age.as_secs()),
+            lost_since: problems.control_lost.get(),
+            refused_since: problems.revision.get(),
+        }),
+        overrides: state.config.overrides.iter().map(OverrideView::from).collect(),
+    })
+}

@@ -1,0 +1,97 @@
+//! The read side of the admin API on the operations port of a standalone edge.
+
+use serde_json::{Value, json};
+use tidegate_control::admin::{Role, Token};
+use tidegate_testkit::{Mesh, Topology, chat};
+
+const ROUTES: [&str; 5] = ["health", "models", "usage", "requests", "requests/gen-1/explain"];
+
+async fn read(mesh: &Mesh, path: &str) -> Value {
+    let response = mesh.operations().get(&format!("/admin/v1/{path}")).await;
+    assert_eq!(response.status, 200, "{path}: {}", response.text());
+    response.json()
+}
+
+/// Sends one request to each model, and returns the ids, newest first.
+async fn serve(mesh: &Mesh, models: &[&str]) -> Vec<Value> {
+    let mut ids = Vec::new();
+    for model in models {
+        let id = mesh.post("/v1/chat/completions", &chat(model, "hello")).await.json()["id"].clone();
+        mesh.generation(id.as_str().expect("an id")).await;
+        ids.insert(0, id);
+    }
+    mesh.until_metric("tidegate_ledger_records_total", &[], |records| records == models.len() as f64).await;
+    ids
+}
+
+#[tokio::test]
+async fn an_edge_shows_its_health_models_usage_and_decisions() {
+    let mesh = Topology::new().provider("a", |provider| provider.price = "1.50".to_owned()).start().await;
+    let ids = serve(&mesh, &["m"]).await;
+    let id = ids[0].as_str().expect("an id");
+
+    let model = &read(&mesh, "models").await["models"][0];
+    let endpoint = &model["endpoints"][0];
+    assert_eq!([&model["slug"], &endpoint["provider"], &endpoint["prompt_usd_per_million"]], ["m", "a", "1.5"]);
+    let row = &read(&mesh, "health").await["rows"][0];
+    assert_eq!(row["endpoint"], endpoint["name"]);
+    assert_eq!([&row["provider"], &row["region"], &row["verdict"]], ["a", "test", "healthy"]);
+
+    let usage = read(&mesh, "usage?by=key&period=all").await;
+    assert_eq!((&usage["rows"][0]["key"], &usage["total"]["requests"]), (&json!("test"), &json!(1)));
+    assert_eq!(usage, mesh.operations().get("/usage?by=key&period=all").await.json());
+    let request = &read(&mesh, "requests").await["requests"][0];
+    assert_eq!([&request["id"], &request["ending"]], [id, "completed"]);
+    assert_eq!(request["charged_usd"], usage["total"]["charged_usd"]);
+    let explained = read(&mesh, &format!("requests/{id}/explain")).await;
+    assert_eq!(explained["generation"]["id"], id);
+    assert_eq!(explained, mesh.operations().get(&format!("/explain/{id}")).await.json());
+
+    // Each family of routes has its own error body.
+    let message = "`week` is not a period: `hour`, `day` or `all`";
+    assert_eq!(mesh.operations().get("/usage?period=week").await.json(), json!({ "error": message }));
+    let rejected = mesh.operations().get("/admin/v1/usage?period=week").await.json();
+    assert_eq!(rejected, json!({ "error": { "code": "bad_request", "message": message } }));
+}
+
+#[tokio::test]
+async fn requests_are_listed_newest_first_in_pages() {
+    let mesh = Topology::new().model("other").provider("a", |_| {}).start().await;
+    let ids = serve(&mesh, &["m", "other", "m"]).await;
+    let listed =
+        |page: &Value| page["requests"].as_array().expect("a list").iter().map(|request| request["id"].clone()).collect::<Vec<_>>();
+    let first = read(&mesh, "requests?limit=2").await;
+    assert_eq!(listed(&first), ids[..2]);
+    let last = read(&mesh, &format!("requests?cursor={}", first["next_cursor"])).await;
+    assert_eq!((&listed(&last)[..], &last["next_cursor"]), (&ids[2..], &Value::Null));
+    assert_eq!(listed(&read(&mesh, "requests?model=other").await), ids[1..2]);
+    assert!(listed(&read(&mesh, "requests?key=nobody").await).is_empty());
+}
+
+#[tokio::test]
+async fn with_tokens_the_admin_routes_need_one_and_the_others_do_not() {
+    let token = Token { name: "ci".to_owned(), digest: tidegate_edge::auth::digest("secret", None), roles: [Role::Viewer].into() };
+    let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.admin_tokens = vec![token]).start().await;
+    for route in ROUTES {
+        let path = format!("/admin/v1/{route}");
+        assert_eq!(mesh.operations().get(&path).await.status, 401, "{path}");
+        assert_eq!(mesh.operations().with_key("guess").get(&path).await.status, 401, "{path}");
+        let expected = if route.ends_with("explain") { 404 } else { 200 };
+        assert_eq!(mesh.operations().with_key("secret").get(&path).await.status, expected, "{path}");
+    }
+    for path in ["/metrics", "/readyz", "/status", "/usage"] {
+        assert_eq!(mesh.operations().with_key("guess").get(path).await.status, 200, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_foreign_host_gets_probes_and_metrics_but_no_admin_route() {
+    let mesh = Topology::new().provider("a", |_| {}).start().await;
+    let foreign = mesh.operations().with_header("host", "other.test:9090");
+    for route in ROUTES {
+        assert_eq!(foreign.get(&format!("/admin/v1/{route}")).await.json()["error"]["code"], "cross_site", "{route}");
+    }
+    for path in ["/metrics", "/livez", "/readyz", "/status", "/usage"] {
+        assert_eq!(foreign.get(path).await.status, 200, "{path}");
+    }
+}
