@@ -10,6 +10,7 @@ mod access;
 mod browser_guard;
 mod error;
 mod extract;
+pub mod openapi;
 pub mod operations;
 mod overrides;
 pub mod read;

@@ -8,6 +8,9 @@ mod region_label;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use aide::OperationOutput;
+use aide::generate::GenContext;
+use aide::openapi::Operation;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
@@ -24,6 +27,7 @@ use crate::PREFIX;
 use crate::access::Access;
 use crate::access::Permission::Public;
 use crate::error::AdminError;
+use crate::openapi::{self, Responses};
 use crate::response::{Json, Text};
 use crate::routes::{Route, Routes};
 use crate::server::{self, Limits};
@@ -71,7 +75,8 @@ impl OpsServer {
             .get("/livez", async || Text(StatusCode::OK, "alive\n".to_owned()), Public.to("getLiveness", "200 while the process runs"))
             .get("/readyz", ready, Public.to("getReadiness", "200 when it should get traffic, else 503 with the reasons"))
             .with_state(Arc::new(Process { registry, region, readiness }))
-            .merge(routes);
+            .merge(routes)
+            .with_document("Tidegate operations port", "Metrics, probes and the status of one process.");
         let index: String = routes.list().iter().map(index_line).collect();
         let routes = routes.get("/", async move || Text(StatusCode::OK, index), Public.to("listRoutes", "the routes of this port"));
         let admin_prefix = routes.list().iter().any(|route| route.path.starts_with(PREFIX)).then_some(PREFIX);
@@ -94,11 +99,19 @@ struct Process {
 }
 
 /// Metrics in the Prometheus text format.
-pub(crate) struct Exposition(String);
+struct Exposition(String);
 
 impl IntoResponse for Exposition {
     fn into_response(self) -> Response {
         ([(CONTENT_TYPE, prometheus::TEXT_FORMAT)], self.0).into_response()
+    }
+}
+
+impl OperationOutput for Exposition {
+    type Inner = Self;
+
+    fn inferred_responses(_: &mut GenContext, _: &mut Operation) -> Responses {
+        openapi::text(Some(200))
     }
 }
 
@@ -137,6 +150,14 @@ impl From<AdminError> for OpsError {
 impl IntoResponse for OpsError {
     fn into_response(self) -> Response {
         (self.status, Json(self)).into_response()
+    }
+}
+
+impl OperationOutput for OpsError {
+    type Inner = Self;
+
+    fn inferred_responses(context: &mut GenContext, _: &mut Operation) -> Responses {
+        openapi::errors::<Self>(context)
     }
 }
 

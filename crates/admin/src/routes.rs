@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use aide::operation::OperationHandler;
+use aide::{OperationInput, OperationOutput};
 use axum::Router;
 use axum::extract::{FromRequestParts, Request, State};
 use axum::handler::Handler;
@@ -11,10 +13,13 @@ use axum::routing::{MethodFilter, on};
 use http::header::{ALLOW, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri};
+use serde_json::Value;
 use tidegate_runtime::mesh::Peer;
 
 use crate::access::{Access, Permission, Principal};
 use crate::error::AdminError;
+use crate::openapi;
+use crate::response::Json;
 
 /// Routes whose handlers take the state `S`.
 #[must_use]
@@ -32,6 +37,7 @@ pub struct Route {
     pub path: String,
     /// Name, permission and summary.
     pub operation: Operation,
+    describe: openapi::Describe,
 }
 
 /// What the types of a handler do not say about its route.
@@ -55,8 +61,14 @@ impl Permission {
 macro_rules! methods {
     ($($name:ident: $method:ident),*) => {$(
         #[doc = concat!("Adds a `", stringify!($method), "` route.")]
-        pub fn $name<H: Handler<T, S>, T: 'static>(self, path: &str, handler: H, operation: Operation) -> Self {
-            let route = Route { method: Method::$method, path: path.to_owned(), operation };
+        pub fn $name<H, I, O, T>(self, path: &str, handler: H, operation: Operation) -> Self
+        where
+            H: Handler<T, S> + OperationHandler<I, O>,
+            I: OperationInput,
+            O: OperationOutput,
+            T: 'static,
+        {
+            let route = Route { method: Method::$method, path: path.to_owned(), operation, describe: openapi::describe::<I, O> };
             self.add(route, on(MethodFilter::$method, handler))
         }
     )*};
@@ -97,6 +109,32 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
     pub fn list(&self) -> &[Route] {
         &self.routes
     }
+
+    /// The OpenAPI document of the routes.
+    pub fn document(&self, title: &str, description: &str) -> Value {
+        document(&self.routes, title, description)
+    }
+
+    /// Adds the public route `/openapi.json`, which describes the routes that were added before. The document is made on request.
+    pub fn with_document(self, title: &'static str, description: &'static str) -> Self {
+        let routes: Arc<[Route]> = self.routes.as_slice().into();
+        let handler = async move || Json(document(&routes, title, description));
+        self.get("/openapi.json", handler, Permission::Public.to("getOpenApi", "the OpenAPI document of these routes"))
+    }
+}
+
+fn document(routes: &[Route], title: &str, description: &str) -> Value {
+    let mut document = openapi::Document::new(title, description);
+    for Route { method, path, operation, describe } in routes {
+        document = document.with(method, path, |context| {
+            let mut described = describe(context);
+            described.operation_id = Some(operation.id.to_owned());
+            described.summary = Some(operation.summary.to_owned());
+            openapi::set_permission(context, &mut described, operation.permission);
+            described
+        });
+    }
+    document.finish()
 }
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
@@ -140,6 +178,8 @@ impl Caller {
         self.reason.get_or_init(|| reason.to_owned());
     }
 }
+
+impl OperationInput for Caller {}
 
 impl<S: Send + Sync> FromRequestParts<S> for Caller {
     type Rejection = AdminError;

@@ -10,7 +10,6 @@ mod error;
 mod history;
 mod keys;
 mod management;
-mod openapi;
 mod overrides;
 mod read;
 mod request;
@@ -36,7 +35,7 @@ use tidegate_runtime::{Clock, Tasks};
 use tokio::time::timeout;
 
 pub use history::audit_entry;
-pub use openapi::document as openapi_document;
+pub use routes::openapi_document;
 pub use tidegate_admin::{Access, Certificate, Role, Token};
 
 use request::{Consistency, WriteContext};

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "../src/admin/openapi/checked.rs"]
+#[path = "../src/admin/tests/schema_check.rs"]
 mod described;
 
 use std::net::SocketAddr;

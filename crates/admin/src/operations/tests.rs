@@ -90,6 +90,12 @@ async fn roles_add_routes_and_the_root_lists_them() {
     assert_eq!(served.ask("HEAD", "/livez").await, (200, String::new()));
     let (_, list) = served.ask("GET", "/").await;
     assert!(list.contains("/metrics  metrics") && list.contains("/debug/echo  says it again"));
+    let document: serde_json::Value = serde_json::from_str(&served.ask("GET", "/openapi.json").await.1).unwrap();
+    let echo = &document["paths"]["/debug/echo"]["get"];
+    assert_eq!([&echo["operationId"], &echo["parameters"][0]["name"], &echo["parameters"][0]["in"]], ["echo", "number", "query"]);
+    assert_eq!(echo["responses"]["200"]["content"]["application/json"]["schema"]["type"], "integer");
+    assert_eq!(echo["responses"]["4XX"]["content"]["application/json"]["schema"]["$ref"], "#/components/schemas/OpsError");
+    assert_eq!(echo["security"], serde_json::json!([{}]));
     served.close().await;
 }
 

@@ -2,13 +2,16 @@
 
 use std::convert::Infallible;
 
+use aide::OperationInput;
+use aide::generate::GenContext;
+use aide::openapi::Operation;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use bytes::Bytes;
 use http::request::Parts;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidegate_admin::{AdminError, Caller, Principal, Query, Result, flag, read_body};
+use tidegate_admin::{AdminError, Caller, Principal, Query, Result, flag, openapi, read_body};
 
 use super::Admin;
 
@@ -19,6 +22,8 @@ impl FromRequestParts<Admin> for Admin {
         Ok(admin.clone())
     }
 }
+
+impl OperationInput for Admin {}
 
 /// How current the state has to be that a request reads.
 #[derive(Debug, Clone, Copy)]
@@ -42,6 +47,13 @@ impl<S: Send + Sync> FromRequestParts<S> for Consistency {
         let min_index = header(parts, "x-min-index").map(number).transpose()?;
         let Query(StaleQuery { stale }) = Query::from_request_parts(parts, state).await?;
         Ok(Consistency { min_index, stale })
+    }
+}
+
+impl OperationInput for Consistency {
+    fn operation_input(context: &mut GenContext, operation: &mut Operation) {
+        openapi::add_header(context, operation, "x-min-index", "Wait up to 2 seconds until this node has applied this index.");
+        Query::<StaleQuery>::operation_input(context, operation);
     }
 }
 
@@ -101,12 +113,23 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
     }
 }
 
+impl<B: WriteBody> OperationInput for Write<B> {
+    fn operation_input(context: &mut GenContext, operation: &mut Operation) {
+        openapi::add_header(context, operation, "idempotency-key", "A retry with the same key and body returns the first response.");
+        openapi::add_header(context, operation, "x-reason", "The reason for the change. It may also be `reason` in the query or the body.");
+        Query::<Reason>::operation_input(context, operation);
+        B::describe(context, operation);
+    }
+}
+
 /// The body of a [`Write`].
 pub(super) trait WriteBody: Sized {
     /// In bytes. The default is enough for 10,000 resources.
     const LIMIT: usize = 16 << 20;
 
     fn parse(body: Bytes) -> Result<Self>;
+
+    fn describe(context: &mut GenContext, operation: &mut Operation);
 }
 
 /// JSON, whatever the content type says: `curl -d` calls it a form. An empty body is an empty object.
@@ -114,6 +137,10 @@ impl<T: DeserializeOwned + JsonSchema> WriteBody for T {
     fn parse(body: Bytes) -> Result<Self> {
         let body: &[u8] = if body.is_empty() { b"{}" } else { &body };
         serde_json::from_slice(body).map_err(|error| AdminError::bad_request(format!("the body cannot be read: {error}")))
+    }
+
+    fn describe(context: &mut GenContext, operation: &mut Operation) {
+        openapi::set_json_body::<T>(context, operation);
     }
 }
 
@@ -123,6 +150,10 @@ pub(super) struct ReasonOnly;
 impl WriteBody for ReasonOnly {
     fn parse(_: Bytes) -> Result<Self> {
         Ok(ReasonOnly)
+    }
+
+    fn describe(context: &mut GenContext, operation: &mut Operation) {
+        openapi::set_json_body::<Reason>(context, operation);
     }
 }
 
@@ -136,10 +167,14 @@ impl WriteBody for BackupFile {
     fn parse(body: Bytes) -> Result<Self> {
         Ok(BackupFile(body))
     }
+
+    fn describe(context: &mut GenContext, operation: &mut Operation) {
+        openapi::set_file_body(context, operation);
+    }
 }
 
 #[derive(Deserialize, JsonSchema)]
-pub(super) struct Reason {
+struct Reason {
     /// The reason for the change, for the audit log.
     reason: Option<String>,
 }

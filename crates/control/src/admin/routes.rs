@@ -1,8 +1,8 @@
 //! The routes of a control node.
 
-use tidegate_admin::{Json, PREFIX, Permission, Role, Routes, read};
+use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
-use super::{Admin, cluster, credentials, declared, history, keys, openapi, overrides, rollouts, status};
+use super::{Admin, cluster, credentials, declared, history, keys, overrides, rollouts, status};
 
 const READ: Permission = Permission::Read;
 const OPERATOR: Permission = Permission::Needs(Role::Operator);
@@ -11,7 +11,13 @@ const SECRETS: Permission = Permission::Needs(Role::SecretAdmin);
 
 /// Everything that the admin listener serves.
 pub(super) fn all() -> Routes<Admin> {
-    api().get("/openapi.json", async || Json(openapi::document()), Permission::Public.to("getOpenApi", "This document"))
+    api().with_document(TITLE, DESCRIPTION)
+}
+
+/// The OpenAPI document of the admin API of a control node.
+#[must_use]
+pub fn openapi_document() -> serde_json::Value {
+    api().document(TITLE, DESCRIPTION)
 }
 
 /// The routes that the OpenAPI document describes.
@@ -58,6 +64,9 @@ pub(super) fn api() -> Routes<Admin> {
         .under(PREFIX)
         .merge(read::routes())
 }
+
+const TITLE: &str = "Tidegate control plane";
+const DESCRIPTION: &str = "Reads and changes the configuration of a mesh. Any control node serves it. Writes return their revision.";
 
 #[cfg(test)]
 mod tests {

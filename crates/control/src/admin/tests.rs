@@ -1,7 +1,9 @@
 //! The API over real sockets, on a cluster of one node in memory.
 
+mod schema_check;
+
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
@@ -23,6 +25,8 @@ const OPERATOR: &str = "t-operator";
 const KEYS: &str = "t-keys";
 const SECRETS: &str = "t-secrets";
 const VIEWER: &str = "t-viewer";
+
+static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi_document);
 
 struct Api {
     address: SocketAddr,
@@ -135,7 +139,7 @@ impl Api {
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = serde_json::from_slice(&body).unwrap_or_else(|error| panic!("{error}: {body:?}"));
         if status.is_success() && path != "/openapi.json" {
-            openapi::checked::check(&openapi::document(), method.as_str(), path, status.as_u16(), &body);
+            schema_check::check(&DOCUMENT, method.as_str(), path, status.as_u16(), &body);
         }
         (status, body)
     }
@@ -513,5 +517,23 @@ async fn what_only_edges_know_is_an_error_that_says_where_to_ask() {
         assert_eq!(code(&response), (501, "edge_only"), "{path}");
         assert!(response.1["error"]["message"].as_str().unwrap().contains("operations port"), "{}", response.1);
         assert_eq!(code(&api.call(Method::GET, path, "", None).await), (401, "unauthorized"), "{path}");
+    }
+}
+
+#[test]
+fn the_document_has_the_types_of_the_handlers() {
+    let create = &DOCUMENT["paths"]["/admin/v1/keys"]["post"];
+    assert_eq!(create["description"], "For role `key-admin`.");
+    assert_eq!(create["requestBody"]["content"]["application/json"]["schema"]["required"], json!(["name"]));
+    assert_eq!(create["responses"]["201"]["content"]["application/json"]["schema"]["$ref"], "#/components/schemas/IssuedKey");
+    assert_eq!(DOCUMENT["components"]["schemas"]["IssuedKey"]["required"], json!(["revision", "changed", "id"]));
+    for (path, item) in DOCUMENT["paths"].as_object().unwrap() {
+        let segments: Vec<&str> = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}')).collect();
+        for operation in item.as_object().unwrap().values() {
+            let parameters = operation["parameters"].as_array().into_iter().flatten();
+            let described: Vec<&Value> = parameters.filter(|one| one["in"] == "path").map(|one| &one["name"]).collect();
+            assert_eq!(described, segments, "{path}");
+            assert!(operation["responses"]["4XX"].is_object(), "{path}");
+        }
     }
 }
