@@ -21,6 +21,7 @@ mod suggest;
 mod tests;
 mod tree;
 mod typing;
+mod yaml;
 
 use std::ops::Range;
 use std::path::Path;
