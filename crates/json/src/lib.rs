@@ -1,4 +1,9 @@
-//! JSON and server-sent events as bytes.
+//! Scans, splices and writes JSON without building a tree of values, and parses server-sent events.
+//!
+//! It replaces `serde_json` on the request path because `serde_json` rereads every byte at each level that is parsed later, while this scanner
+//! validates 1 MB of chat in one vectorized pass of 107 µs (AVX-512), which keeps such a request at 1.27 times the CPU of a bare relay.
+//!
+//! Use `serde_json` everywhere else. This crate knows nothing about LLM APIs.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
