@@ -2,12 +2,17 @@
 //! named, and what lies at the top of the repository. `crates/README.md` is the source of truth for the crate map; this
 //! file only compares.
 
+#[path = "architecture/imports.rs"]
+mod imports;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+
+use self::imports::Imports;
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -107,73 +112,74 @@ fn pure_crates_pull_in_no_runtime_and_no_sockets() -> TestResult {
     Ok(())
 }
 
-/// The rooms of the edge have doors: whoever is in one need not know who uses it. Within a room, small circles are allowed.
+/// A module in a small cycle can still be read, tested and moved with little else. This holds at every level of every crate.
 #[test]
-fn rooms_of_the_edge_do_not_know_each_other_in_a_circle() -> TestResult {
-    let sources = root().join("crates/edge/src");
-    let mut circles = circles_of(&sources, "crate::", 1)?;
-    for room in fs::read_dir(&sources)?.collect::<Result<Vec<_>, _>>()?.iter().filter(|entry| entry.path().is_dir()) {
-        circles.extend(circles_of(&room.path(), &format!("crate::{}::", room.file_name().to_string_lossy()), MOST_IN_A_ROOMS_CIRCLE)?);
+fn no_import_cycle_has_more_than_three_modules() -> TestResult {
+    let mut large = Vec::new();
+    for name in internal_edges()?.keys() {
+        for cycle in imports_of(name)?.cycles().iter().filter(|cycle| cycle.len() > 3) {
+            large.push(format!("{name}: {}", cycle.iter().map(|module| module.join("::")).collect::<Vec<_>>().join(", ")));
+        }
     }
-    assert!(circles.is_empty(), "these know each other in a circle: {circles:?}; let one of them return a type of its own, or move a type");
+    assert!(
+        large.is_empty(),
+        "these modules import each other; move the shared type to a module of its own:
+{}",
+        large.join(
+            "
+"
+        )
+    );
     Ok(())
 }
 
 #[test]
-fn crates_that_decide_have_small_circles_only() -> TestResult {
-    for name in ["http", "journal", "ledger", "quota", "routing"] {
-        let circles = circles_of(&root().join("crates").join(name).join("src"), "crate::", MOST_IN_A_ROOMS_CIRCLE)?;
-        assert!(circles.is_empty(), "these of `{name}` know each other in a circle: {circles:?}");
-    }
+fn the_top_level_modules_of_the_edge_form_no_cycle() -> TestResult {
+    let cycles: Vec<_> = imports_of("edge")?.cycles().into_iter().filter(|cycle| cycle[0].len() == 1).collect();
+    assert!(cycles.is_empty(), "these modules import each other: {cycles:?}");
     Ok(())
 }
 
-/// Files (or folders) directly in `sources` that know each other, directly or through others, more than `most` at a time. Code names them
-/// behind `prefix`.
-fn circles_of(sources: &Path, prefix: &str, most: usize) -> Result<BTreeSet<Vec<String>>, Box<dyn std::error::Error>> {
-    let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for path in rust_files()?.into_iter().filter(|path| path.starts_with(sources)) {
-        let part = path.strip_prefix(sources)?.iter().next().unwrap_or_default().to_string_lossy().trim_end_matches(".rs").to_owned();
-        if path.ends_with("tests.rs") || part == "lib" {
-            continue;
-        }
-        let text = fs::read_to_string(&path)?;
-        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
-        uses.entry(part).or_default().extend(code.lines().flat_map(|line| parts_named(line, prefix)));
-    }
-    let parts: BTreeSet<String> = uses.keys().cloned().collect();
-    let reached: BTreeMap<&String, BTreeSet<&String>> = parts.iter().map(|part| (part, reach(part, &uses, &parts))).collect();
-    let circle_of = |part: &String| reached[part].iter().copied().filter(|other| reached[*other].contains(part)).cloned().collect();
-    Ok(parts.iter().map(circle_of).filter(|circle: &Vec<String>| circle.len() > most).collect())
-}
-
-/// The parts that a line of code names: `use crate::state::Target`, `crate::hash::of(…)`, `use crate::{explain, openapi}`.
-fn parts_named(line: &str, prefix: &str) -> Vec<String> {
-    let word = |text: &str| text.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect::<String>();
-    let code = line.split("//").next().unwrap_or_default();
-    let behind = code.split(prefix).skip(1);
-    behind
-        .flat_map(|rest| match rest.strip_prefix('{') {
-            Some(several) => several.split(", ").map(word).collect(),
-            None => vec![word(rest)],
-        })
-        .collect()
-}
-
-/// Everything that a part knows, directly or through others.
-fn reach<'a>(part: &str, uses: &BTreeMap<String, BTreeSet<String>>, parts: &'a BTreeSet<String>) -> BTreeSet<&'a String> {
-    let (mut reached, mut open) = (BTreeSet::new(), vec![part.to_owned()]);
-    while let Some(next) = open.pop() {
-        for known in uses.get(&next).into_iter().flatten().filter(|known| **known != next) {
-            if let Some(known) = parts.get(known).filter(|known| reached.insert(*known)) {
-                open.push(known.clone());
-            }
+#[test]
+fn wire_has_three_layers_and_no_protocol_imports_another() -> TestResult {
+    let imports = imports_of("wire")?.between_siblings();
+    let layer = |module: &[String]| ["prefetch", "model", "protocols", "translate"].iter().position(|layer| *layer == module[0]);
+    let mut wrong = Vec::new();
+    for (from, to) in &imports {
+        let allowed = match from.as_slice() {
+            [_] => layer(to).is_some() && layer(to) < layer(from),
+            [parent, _] => parent != "protocols",
+            _ => true,
+        };
+        if !allowed {
+            wrong.push(format!("`{}` imports `{}`", from.join("::"), to.join("::")));
         }
     }
-    reached
+    assert!(imports.contains(&(vec!["translate".to_owned()], vec!["protocols".to_owned()])), "the layers were not found");
+    assert!(
+        wrong.is_empty(),
+        "move what is shared to `model`, and matches over protocols to `translate`:
+{}",
+        wrong.join(
+            "
+"
+        )
+    );
+    Ok(())
 }
 
-const MOST_IN_A_ROOMS_CIRCLE: usize = 3;
+/// The import graph of the crate in the directory `name`.
+fn imports_of(name: &str) -> Result<Imports, Box<dyn std::error::Error>> {
+    let sources = if name == "loadtest" { root().join(name) } else { root().join("crates").join(name) }.join("src");
+    let mut files = Vec::new();
+    for path in rust_files()? {
+        if let Ok(file) = path.strip_prefix(&sources) {
+            files.push((file.to_string_lossy().into_owned(), fs::read_to_string(&path)?));
+        }
+    }
+    assert!(!files.is_empty(), "`{name}` has no sources in {}", sources.display());
+    Ok(Imports::of(files.iter().map(|(file, text)| (file.as_str(), text.as_str()))))
+}
 
 #[test]
 fn the_clippy_lists_of_the_pure_crates_are_the_same() -> TestResult {
