@@ -8,10 +8,9 @@ use tidegate_proto::v1::{
 
 use super::draft::{Draft, is_declared, refuse};
 use super::requests::Seen;
+use super::resources::BODY_BYTES;
 use super::{Id, State, credentials, keys, overrides, rollouts};
 
-/// Largest body of a resource.
-pub(super) const BODY_BYTES: usize = 256 << 10;
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
 /// Most entries of one change.

@@ -6,9 +6,8 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::{RefusalCode, Refused, RewrapCredentials, SealedCredential};
 
 use super::Id;
-use super::apply::BODY_BYTES;
 use super::draft::{Draft, refuse};
-use super::resources::Reach;
+use super::resources::{BODY_BYTES, Reach};
 
 /// Data keys of one command: a few dozen KiB.
 const REWRAPPED_AT_ONCE: usize = 500;
