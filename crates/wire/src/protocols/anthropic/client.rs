@@ -11,6 +11,7 @@ mod forward;
 mod request;
 mod response;
 mod stream;
+mod tool_calls;
 mod tools;
 mod usage;
 pub(crate) mod visit;
@@ -22,6 +23,7 @@ pub(crate) use self::{
     request::{translate, translate_tools},
     response::answer,
     stream::StreamWriter,
+    tool_calls::read_tool_calls,
     usage::write_closing,
 };
 

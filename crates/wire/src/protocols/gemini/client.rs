@@ -19,6 +19,7 @@ mod response;
 mod schema;
 mod signature;
 mod stream;
+mod tool_calls;
 mod tools;
 mod usage;
 pub(crate) mod visit;
@@ -31,6 +32,7 @@ pub(crate) use self::{
     request::{prompt, translate, translate_tools},
     response::answer,
     stream::StreamWriter,
+    tool_calls::read_tool_calls,
     usage::write_closing,
 };
 

@@ -9,6 +9,7 @@ mod forward;
 mod input;
 mod request;
 mod stream;
+mod tool_calls;
 mod tools;
 mod usage;
 pub(crate) mod visit;
@@ -21,7 +22,7 @@ pub(crate) use self::{
     forward::{Forwarder, encode, read_completion},
     request::{translate, translate_tools},
     stream::{StreamWriter, answer},
-    tools::flat_name,
+    tool_calls::read_tool_calls,
     usage::write_closing,
 };
 
