@@ -256,14 +256,14 @@ impl<'a> Cursor<'a> {
 
     /// Enters an object. Read its members with [`Cursor::next_key`] until that returns `None`.
     #[inline]
-    pub fn enter_object(&mut self) -> Result<Members, ScanError> {
+    pub fn enter_object(&mut self) -> Result<ContainerState, ScanError> {
         self.enter(b'{', "expected an object")?;
-        Ok(Members { first: true })
+        Ok(ContainerState { first: true })
     }
 
     /// Reads the next key and stops before its value; `None` at the end of the object, which is then left.
     #[inline(never)]
-    pub fn next_key(&mut self, members: &mut Members) -> Result<Option<StringToken>, ScanError> {
+    pub fn next_key(&mut self, members: &mut ContainerState) -> Result<Option<StringToken>, ScanError> {
         let mut next = self.next_byte();
         if next == Some(b'}') {
             self.step_out();
@@ -289,14 +289,14 @@ impl<'a> Cursor<'a> {
 
     /// Enters an array. Go to each element with [`Cursor::next_element`] until that returns `false`.
     #[inline]
-    pub fn enter_array(&mut self) -> Result<Members, ScanError> {
+    pub fn enter_array(&mut self) -> Result<ContainerState, ScanError> {
         self.enter(b'[', "expected an array")?;
-        Ok(Members { first: true })
+        Ok(ContainerState { first: true })
     }
 
     /// Goes to the next element and stops before it; `false` at the end of the array, which is then left.
     #[inline]
-    pub fn next_element(&mut self, members: &mut Members) -> Result<bool, ScanError> {
+    pub fn next_element(&mut self, members: &mut ContainerState) -> Result<bool, ScanError> {
         match self.next_byte() {
             Some(b']') => {
                 self.step_out();
@@ -576,9 +576,9 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Whether the next member of a container is its first.
+/// Whether the next field or element of a container is its first.
 #[derive(Debug, Clone, Copy)]
-pub struct Members {
+pub struct ContainerState {
     first: bool,
 }
 

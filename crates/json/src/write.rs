@@ -217,7 +217,7 @@ impl<'b, B: Buffer> Json<'b, B> {
     }
 
     /// `"name":value`, where the value already is JSON.
-    pub fn member_bytes(&mut self, name: &'static str, value: &[u8]) {
+    pub fn raw_at(&mut self, name: &'static str, value: &[u8]) {
         self.key(name);
         self.out.append_bytes(value);
     }

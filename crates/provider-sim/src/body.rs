@@ -12,7 +12,7 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::{Instant, Sleep};
 
 use crate::dialect::Event;
-use crate::spec::FixedAnswer;
+use crate::spec::FixedResponse;
 use crate::state::Serving;
 
 /// The body of an answer.
@@ -43,7 +43,7 @@ pub(crate) enum Events {
     /// Made for this request.
     Made(Vec<Due>),
     /// The same for all requests; the first event is due after the delay.
-    Fixed { answer: Arc<FixedAnswer>, delay: Duration },
+    Fixed { answer: Arc<FixedResponse>, delay: Duration },
 }
 
 /// An event and when it is due, counted from the head.

@@ -18,7 +18,7 @@ use crate::rate_limit::RateLimitStatus;
 use crate::request::ChatRequest;
 use crate::retrieval::Service;
 use crate::server::respond;
-use crate::spec::FixedAnswer;
+use crate::spec::FixedResponse;
 use crate::vendor::DeadAccount;
 
 impl Exchange {
@@ -108,7 +108,7 @@ impl Exchange {
     /// Sends the fixed answer that everyone gets. Of the request, it matters only whether a stream is wanted.
     pub(crate) async fn answer_fixed(
         mut self,
-        fixed: Arc<FixedAnswer>,
+        fixed: Arc<FixedResponse>,
         path_stream: bool,
         fault: Option<Fault>,
     ) -> io::Result<Response<SimBody>> {
@@ -148,7 +148,7 @@ impl Exchange {
         respond(200, headers, body)
     }
 
-    fn broken_fixed(&self, fixed: &FixedAnswer, delay: Duration, fault: Option<&Fault>) -> (Events, End) {
+    fn broken_fixed(&self, fixed: &FixedResponse, delay: Duration, fault: Option<&Fault>) -> (Events, End) {
         let mut events: Vec<Event> = fixed.events.iter().map(|bytes| Event { bytes: bytes.clone(), tokens: 1 }).collect();
         let end = misfortune_of_stream(self.dialect, fault, &mut events);
         let due = (0_u32..).zip(events).map(|(step, event)| Due { event, after: delay + fixed.pace.saturating_mul(step) });

@@ -17,7 +17,7 @@ use crate::request::ChatRequest;
 use crate::retrieval::{self, Service};
 use crate::script::{Script, ScriptError};
 use crate::socket::ResetSwitch;
-use crate::spec::{Answering, Timing};
+use crate::spec::{ResponseMode, Timing};
 use crate::state::{Serving, Settings, State};
 
 /// One request on its way to an answer.
@@ -65,7 +65,7 @@ impl Exchange {
             Some(Fault::DeadAccount(account)) => return Ok(self.turn_away(account)),
             _ => {}
         }
-        if let Answering::Fixed(fixed) = &self.settings.answering {
+        if let ResponseMode::Fixed(fixed) = &self.settings.answering {
             let fixed = Arc::clone(fixed);
             return self.answer_fixed(fixed, path_stream, fate.fault).await;
         }
@@ -112,8 +112,8 @@ impl Exchange {
     /// The body as JSON. It is not parsed for a fixed answer, which does not need it.
     fn parse(&self) -> Option<Value> {
         match self.settings.answering {
-            Answering::Fixed(_) => None,
-            Answering::Written | Answering::Echo => serde_json::from_slice(&self.arrived.body).ok(),
+            ResponseMode::Fixed(_) => None,
+            ResponseMode::Written | ResponseMode::Echo => serde_json::from_slice(&self.arrived.body).ok(),
         }
     }
 
@@ -192,7 +192,7 @@ impl Exchange {
 
     fn compose(&self, ask: &ChatRequest, script: Option<Script>, turn: Option<(usize, Turn)>, fault: Option<&Fault>) -> ModelOutput {
         let script = script.unwrap_or_default();
-        let echo = script.echo || matches!(self.settings.answering, Answering::Echo);
+        let echo = script.echo || matches!(self.settings.answering, ResponseMode::Echo);
         let words = match (fault, script.text) {
             (Some(Fault::Empty), _) => Words::None,
             (_, Some(text)) => Words::Given(text),

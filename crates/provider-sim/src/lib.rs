@@ -40,7 +40,7 @@ pub use rate_limit::RateLimitSpec;
 pub use recorded::RecordedRequest;
 pub use script::{Script, ScriptError};
 pub use sim::{Sim, SimHandle};
-pub use spec::{Answering, FixedAnswer, SimSpec, Timing};
+pub use spec::{FixedResponse, ResponseMode, SimSpec, Timing};
 pub use state::{Disconnect, Stats};
 pub use vendor::{DeadAccount, Refusal, Vendor};
 

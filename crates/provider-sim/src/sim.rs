@@ -18,7 +18,7 @@ use crate::recorded::RecordedRequest;
 use crate::script::Script;
 use crate::server;
 use crate::socket::{ResetSwitch, Socket};
-use crate::spec::{Answering, SimSpec, Timing};
+use crate::spec::{ResponseMode, SimSpec, Timing};
 use crate::state::{State, Stats};
 use crate::vendor::Refusal;
 
@@ -108,7 +108,7 @@ impl SimHandle {
     }
 
     /// How answers come about from now on.
-    pub fn set_answering(&self, answering: Answering) {
+    pub fn set_answering(&self, answering: ResponseMode) {
         self.state.change(|settings| settings.answering = answering);
     }
 

@@ -24,8 +24,8 @@ pub struct SimSpec {
     pub models: Vec<String>,
     /// Keys that are let in; empty means everyone is.
     pub keys: Vec<String>,
-    /// How answers come about.
-    pub answering: Answering,
+    /// How responses are produced.
+    pub answering: ResponseMode,
     /// How fast they come.
     pub timing: Timing,
     /// Faults in force from the start.
@@ -50,7 +50,7 @@ impl Default for SimSpec {
             seed: 0,
             models: Vec::new(),
             keys: Vec::new(),
-            answering: Answering::Written,
+            answering: ResponseMode::Written,
             timing: Timing::instant(),
             faults: Vec::new(),
             vendor: None,
@@ -62,20 +62,20 @@ impl Default for SimSpec {
     }
 }
 
-/// How answers come about.
+/// How responses are produced.
 #[derive(Debug, Clone)]
-pub enum Answering {
+pub enum ResponseMode {
     /// A few sentences, tool calls or JSON that fit the request.
     Written,
     /// The request as it arrived (method, path, headers, body), as a JSON text.
     Echo,
     /// Always the same bytes, whatever was asked; nothing of the request is parsed.
-    Fixed(Arc<FixedAnswer>),
+    Fixed(Arc<FixedResponse>),
 }
 
-/// The bytes of an answer that is always the same.
+/// The bytes of a constant response.
 #[derive(Debug, Clone)]
-pub struct FixedAnswer {
+pub struct FixedResponse {
     /// Body of an answer that is not streamed.
     pub json: Bytes,
     /// Events of a streamed answer, each with its blank line; the last one is the dialect's end.

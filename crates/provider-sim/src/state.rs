@@ -15,7 +15,7 @@ use crate::rate_limit::{RateLimit, RateLimitSpec, RateLimitStatus};
 use crate::recorded::RecordedRequest;
 use crate::request::Prefix;
 use crate::script::Script;
-use crate::spec::{Answering, SimSpec, Timing};
+use crate::spec::{ResponseMode, SimSpec, Timing};
 use crate::vendor::{Refusal, Refused, Vendor};
 
 /// Figures of a simulation, all since its start.
@@ -59,7 +59,7 @@ pub struct Disconnect {
 /// What can be changed while running.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
-    pub(crate) answering: Answering,
+    pub(crate) answering: ResponseMode,
     pub(crate) timing: Timing,
     pub(crate) faults: Vec<FaultRule>,
     pub(crate) models: Vec<String>,

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use mesh::{Mesh, PAUSE, SteadyLoad, StopOnDrop, create_key, leader, mesh, mesh_on, seconds, voters, write_again};
 use parking_lot::Mutex;
-use tidegate_provider_sim::{Answering, FixedAnswer};
+use tidegate_provider_sim::{FixedResponse, ResponseMode};
 use tidegate_testkit::SmallDisk;
 use tidegate_testkit::processes::{REGIONS, completion, listener, post, until};
 
@@ -123,7 +123,7 @@ fn read_words(edge: &str, key: &str) -> Result<(), String> {
 }
 
 /// An answer of numbered words, slow enough that many are under way at any time.
-fn numbered_words() -> Answering {
+fn numbered_words() -> ResponseMode {
     let chunk = |delta: &str, end: &str| {
         format!(
             "data: {{\"id\":\"c\",\"object\":\"chat.completion.chunk\",\"created\":1,\"model\":\"acme/one\",\"choices\":[{{\"index\":0,\
@@ -134,7 +134,7 @@ fn numbered_words() -> Answering {
     events.push(chunk("{}", "\"stop\"").into());
     events.push("data: [DONE]\n\n".into());
     let json = r#"{"id":"c","object":"chat.completion","created":1,"model":"acme/one","choices":[{"index":0,"message":{"role":"assistant","content":"hi"},"finish_reason":"stop"}],"usage":{"prompt_tokens":1,"completion_tokens":1,"total_tokens":2}}"#;
-    Answering::Fixed(Arc::new(FixedAnswer { json: json.into(), events, pace: PACE }))
+    ResponseMode::Fixed(Arc::new(FixedResponse { json: json.into(), events, pace: PACE }))
 }
 
 /// Restarts each control node and then each edge, in order, the next once its predecessor is back.

@@ -25,15 +25,15 @@ pub use model::{
     event::KEEP_ALIVE,
     facts::{Closing, Cost, Facts, FinishReason, Stamp},
     failure::{Failure, FailureKind, classify, retry_after},
-    learned_quirks::{Lesson, Lessons, refused_field},
+    learned_quirks::{RefusedField, RefusedFields, refused_field},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},
     quirks::{
         BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName, NamePattern,
-        Quirks, ReasoningStyle, RequiredFeatures, ResultMedia, ThinkingOff, ThinkingStyle, ThoughtsMember, TokenRange,
+        Quirks, ReasoningField, ReasoningStyle, RequiredFeatures, ResultMedia, ThinkingOff, ThinkingStyle, TokenRange,
     },
     rate_limit::{RateLimitScheme, RateLimits, rate_limits},
     reasoning::Effort,
-    target::{AnswerForm, Target, UpstreamRequest},
+    target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict},
     visit::{ReplaceError, TextForm, TextInfo, TextRef, TextRole, Texts},
 };

@@ -18,8 +18,8 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidegate_wire::{
-    AnswerForm, Api, Call, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, Stamp, StreamReader,
-    Target, encode, read_completion,
+    Api, Call, Closing, Cost, Dialect, ErrorBody, Framing, InPath, ModelName, ProviderCatalog, ReadLimits, ResponseForm, Stamp,
+    StreamReader, Target, encode, read_completion,
 };
 
 /// APIs with forms of their own.
@@ -537,7 +537,7 @@ proptest! {
             let pieces: String = events.iter().filter_map(|event| event["delta"]["partial_json"].as_str()).collect();
             prop_assert_eq!(serde_json::from_str::<Value>(&pieces).unwrap(), json!({ "input": text }));
 
-            let form = AnswerForm { dialect, fits: false };
+            let form = ResponseForm { dialect, fits: false };
             let (mut reader, mut out) = (StreamReader::answering(&for_chat, form, stamp()), BytesMut::new());
             for chunk in stream.as_bytes().chunks(cut) {
                 reader.push(Bytes::copy_from_slice(chunk), &mut out).unwrap();

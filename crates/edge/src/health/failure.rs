@@ -43,7 +43,7 @@ pub(crate) fn end_of(failure: &Failure) -> AttemptEnd {
         FailureKind::ContextLength
         | FailureKind::ContentPolicy
         | FailureKind::InvalidRequest
-        | FailureKind::ForeignThoughts
+        | FailureKind::ForeignReasoning
         | FailureKind::PayloadTooLarge
         | FailureKind::Unprocessable => AttemptEnd::Rejected(failure.status.filter(|status| *status >= 400).unwrap_or(400)),
         FailureKind::Timeout => AttemptEnd::Server(failure.status.filter(|status| *status >= 500).unwrap_or(504)),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tidegate_proto::v1::FieldRefusal;
-use tidegate_wire::{Call, Corrections, Failure, Lesson, Lessons, Quirks, refused_field};
+use tidegate_wire::{Call, Corrections, Failure, Quirks, RefusedField, RefusedFields, refused_field};
 
 use crate::active_config::state::{RoutingState, Target};
 
@@ -24,7 +24,7 @@ pub(crate) struct LearnedQuirks {
 
 struct Known {
     endpoint: Arc<str>,
-    lessons: Lessons,
+    lessons: RefusedFields,
 }
 
 impl LearnedQuirks {
@@ -32,7 +32,8 @@ impl LearnedQuirks {
     pub(crate) fn learn_from(&self, target: &Target, call: &Call, key: u64, failure: &Failure, now: u64) {
         let Some(field) = refused_field(call, failure) else { return };
         let mut endpoints = self.endpoints.lock();
-        let known = endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), lessons: Lessons::default() });
+        let known =
+            endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), lessons: RefusedFields::default() });
         let Some(lesson) = known.lessons.hear(field, key, now) else { return };
         self.learnt.fetch_add(1, Ordering::Relaxed);
         drop(endpoints);
@@ -76,7 +77,7 @@ impl LearnedQuirks {
     }
 
     /// The lessons in force, sorted by endpoint name and field.
-    pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, Lesson)> {
+    pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, RefusedField)> {
         let endpoints = self.endpoints.lock();
         let lessons = endpoints.values().flat_map(|known| known.lessons.holding(now).map(|lesson| (Arc::clone(&known.endpoint), *lesson)));
         let mut current: Vec<_> = lessons.collect();

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use tidegate_http::{Fields, ResponseHead};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Endpoint, ParameterSet, RateHint, Timestamp};
 use tidegate_wire::{
-    AnswerForm, Call, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, Stamp, StreamReader, UpstreamRequest,
+    Call, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, ResponseForm, Stamp, StreamReader, UpstreamRequest,
     classify, encode, prefetch, rate_limits, read_completion,
 };
 use tokio::time::Instant;
@@ -84,7 +84,7 @@ pub(crate) struct OpenStream {
 pub(crate) struct Prepared {
     /// Has the endpoint of this attempt, see [`Prepared::target`].
     context: Arc<RequestContext>,
-    form: AnswerForm,
+    form: ResponseForm,
     stamp: Stamp,
     outgoing: Outgoing,
     attempt: AttemptPlan,
@@ -126,7 +126,7 @@ pub(crate) async fn run(
         Some(after) => return Box::pin(hedge::race(generation, ask, attempt, waiting, after, failures)).await,
     };
     if let Err(failed) = &outcome
-        && failed.failure.kind == FailureKind::ForeignThoughts
+        && failed.failure.kind == FailureKind::ForeignReasoning
         && !ask.without_reasoning.swap(true, Ordering::Relaxed)
     {
         // Boxed: conversations rarely change their account, and every request's future would carry its state.
@@ -198,7 +198,7 @@ pub(crate) fn prepare(generation: &mut Generation, ask: &AttemptInput, attempt: 
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
     let encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint)).map_err(not_encodable)?;
     let changes = encoded.changes();
-    let form = AnswerForm { dialect, fits: encoded.answer_fits };
+    let form = ResponseForm { dialect, fits: encoded.answer_fits };
     let outgoing = Outgoing {
         method: Method::POST,
         uri: uri_of(target, &encoded.path, state.credential_query(attempt.credential)).map_err(not_encodable)?,

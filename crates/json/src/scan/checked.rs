@@ -67,7 +67,7 @@ impl<'a> Checked<'a> {
     }
 
     /// Calls `each` with the name and the value of every member of an object.
-    pub fn each_member(self, mut each: impl FnMut(Cow<'a, str>, Self)) -> Result<(), ScanError> {
+    pub fn each_field(self, mut each: impl FnMut(Cow<'a, str>, Self)) -> Result<(), ScanError> {
         let mut cursor = self.cursor();
         let mut object = cursor.enter_object()?;
         while let Some(key) = cursor.next_key(&mut object)? {

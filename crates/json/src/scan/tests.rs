@@ -132,7 +132,7 @@ fn assert_same_parts(value: Checked<'_>) {
     let mut parts: Vec<_> = value.elements().into_iter().flatten().collect();
     let mut expected: Vec<&RawValue> = serde_json::from_str(&value).unwrap_or_default();
     if let Ok(members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(&value) {
-        let each = value.each_member(|name, part| {
+        let each = value.each_field(|name, part| {
             expected.push(members[&*name]);
             parts.push(part);
         });

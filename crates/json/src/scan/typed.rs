@@ -12,7 +12,7 @@ use serde::{
 };
 use serde_json::Error;
 
-use super::{Cursor, Kind, Members, ScanError, Span};
+use super::{ContainerState, Cursor, Kind, ScanError, Span};
 
 /// A visitor that asks for a newtype of this name gets a string as it is written, with its quotes and escape sequences, and any other value as
 /// usual.
@@ -121,7 +121,7 @@ impl<'a> Deserializer<'a> for &mut Reader<'_, 'a> {
 /// An object or an array that the cursor has entered.
 struct Container<'r, 'c, 'a> {
     reader: &'r mut Reader<'c, 'a>,
-    members: Members,
+    members: ContainerState,
     has_ended: bool,
 }
 

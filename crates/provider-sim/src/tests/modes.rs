@@ -10,10 +10,10 @@ use tidegate_runtime::Tasks;
 use tokio::net::TcpStream;
 
 use super::client::{chat, gemini, post_with, regular, start};
-use crate::{Answering, Fault, FixedAnswer, SimSpec, Timing};
+use crate::{Fault, FixedResponse, ResponseMode, SimSpec, Timing};
 
-fn fixed(pace: Duration) -> Answering {
-    Answering::Fixed(Arc::new(FixedAnswer {
+fn fixed(pace: Duration) -> ResponseMode {
+    ResponseMode::Fixed(Arc::new(FixedResponse {
         json: Bytes::from_static(b"{\"fixed\":true}"),
         events: [&b"data: 1\n\n"[..], b"data: 2\n\n", b"data: [DONE]\n\n"].map(Bytes::from_static).to_vec(),
         pace,
@@ -22,7 +22,7 @@ fn fixed(pace: Duration) -> Answering {
 
 #[tokio::test]
 async fn an_echo_shows_what_arrived() {
-    let sim = start(SimSpec { answering: Answering::Echo, ..SimSpec::default() });
+    let sim = start(SimSpec { answering: ResponseMode::Echo, ..SimSpec::default() });
     let body = json!({"model": "m", "messages": [{"role": "user", "content": "hi"}], "odd_field": [1, 2]});
     let headers = [("authorization", "Bearer key"), ("x-two", "a"), ("x-two", "b")];
     let answered = post_with(&sim, "/v1/chat/completions?v=1", &headers, &body).await.json();

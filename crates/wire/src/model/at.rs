@@ -8,7 +8,7 @@ use crate::model::error::RequestError;
 #[derive(Clone, Copy)]
 pub(crate) enum At<'p> {
     Top(&'p str),
-    Member(&'p At<'p>, &'p str),
+    JsonField(&'p At<'p>, &'p str),
     Element(&'p At<'p>, usize),
 }
 
@@ -23,7 +23,7 @@ impl fmt::Display for At<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Top(name) => f.write_str(name),
-            Self::Member(of, name) => write!(f, "{of}.{name}"),
+            Self::JsonField(of, name) => write!(f, "{of}.{name}"),
             Self::Element(of, index) => write!(f, "{of}[{index}]"),
         }
     }
@@ -37,6 +37,6 @@ mod tests {
     fn places_are_named_as_they_are_written() {
         let (contents, part) = (At::Top("contents"), "functionCall");
         let place = At::Element(&contents, 2);
-        assert_eq!(At::Member(&place, part).to_string(), "contents[2].functionCall");
+        assert_eq!(At::JsonField(&place, part).to_string(), "contents[2].functionCall");
     }
 }

@@ -28,7 +28,7 @@ use tidegate_json::scan::{Cursor, Kind, ScanError, StringToken};
 
 pub use self::facts::RequestFacts;
 pub(crate) use self::{
-    body::{Body, Member, members, remove},
+    body::{Body, JsonField, members, remove},
     messages::{HASHED_HEAD, HASHED_TAIL, Messages, fold, is_empty},
     native::{Source, Untranslatable},
     prompt::{Author, FunctionSize, InputSize, Modality, PromptCounter, Proof, QUOTES, digits, escaped_len},
@@ -155,7 +155,7 @@ impl ChatCall {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
         }
-        let mut members = Vec::with_capacity(USUAL_MEMBERS);
+        let mut members = Vec::with_capacity(USUAL_FIELDS);
         let (mut messages, mut tools) = (None, Tools::default());
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
@@ -178,7 +178,7 @@ impl ChatCall {
                 }
                 _ => cursor.skip().map_err(not_json)?,
             };
-            members.push(Member { key, value, kind, field });
+            members.push(JsonField { key, value, kind, field });
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
@@ -251,9 +251,9 @@ fn check_field(name: StringToken, index: usize, body: &[u8]) -> Result<(), Reque
 }
 
 /// Compares all pairs of fields; [`check_field`] bounds their number and length.
-fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError> {
+fn refuse_duplicates(members: &[JsonField], body: &[u8]) -> Result<(), RequestError> {
     for (index, member) in members.iter().enumerate() {
-        let same = |other: &Member| match (member.field, other.field) {
+        let same = |other: &JsonField| match (member.field, other.field) {
             (Some(one), Some(two)) => one == two,
             (None, None) if !member.key.is_escaped() && !other.key.is_escaped() => member.key.inner.of(body) == other.key.inner.of(body),
             (None, None) => member.key.decode(body) == other.key.decode(body),
@@ -268,7 +268,7 @@ fn refuse_duplicates(members: &[Member], body: &[u8]) -> Result<(), RequestError
 }
 
 /// Usual number of top-level fields in a long request; if there are more, a larger piece of memory is allocated.
-const USUAL_MEMBERS: usize = 16;
+const USUAL_FIELDS: usize = 16;
 
 pub(crate) fn not_json(error: ScanError) -> RequestError {
     RequestError::of(ErrorType::InvalidRequest, format!("the request body is not valid JSON: {error}"))

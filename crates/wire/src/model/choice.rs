@@ -5,17 +5,17 @@ use tidegate_json::JsonStr;
 
 use crate::model::{
     completion::Completion,
-    content::{Annotation, Call, Detail, Media, Piece},
+    content::{Annotation, Call, Detail, Fragment, Media},
     delta::Delta,
     facts::{Facts, FinishReason, Stamp},
-    reasoning::Thoughts,
-    response_options::Wanted,
+    reasoning::ReasoningVisibility,
+    response_options::ResponseOptions,
 };
 
 /// One alternative answer, collected from the upstream's blocks.
 #[derive(Debug, Default)]
 pub(crate) struct Choice<'a> {
-    pub(crate) text: Vec<Piece<'a>>,
+    pub(crate) text: Vec<Fragment<'a>>,
     /// Every block of thought; the readable ones also make up `reasoning`.
     pub(crate) details: Vec<Detail<'a>>,
     pub(crate) calls: Vec<Call<'a>>,
@@ -30,9 +30,9 @@ pub(crate) struct Choice<'a> {
 
 impl<'a> Choice<'a> {
     /// The same answer as deltas, as a stream would have them.
-    pub(crate) fn for_each(&self, thoughts: Thoughts, mut write: impl FnMut(&Delta<'_>)) {
+    pub(crate) fn for_each(&self, thoughts: ReasoningVisibility, mut write: impl FnMut(&Delta<'_>)) {
         for detail in self.details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
-            write(&Delta::Thought(Some(&detail)));
+            write(&Delta::Reasoning(Some(&detail)));
         }
         for text in self.text.iter().filter(|text| !text.is_empty()) {
             write(&Delta::Text(*text));
@@ -63,7 +63,7 @@ impl<'a> Choice<'a> {
 
     /// Adds to `facts` what this choice says about the answer.
     pub(crate) fn note(&self, facts: &mut Facts) {
-        let text: usize = self.text.iter().map(Piece::len).sum();
+        let text: usize = self.text.iter().map(Fragment::len).sum();
         let thoughts: usize = self.thoughts().map(|text| text.inner().len()).sum();
         let arguments: usize = self.calls.iter().map(|call| call.arguments.len()).sum();
         facts.output_bytes += (text + thoughts + arguments) as u64;
@@ -77,10 +77,16 @@ impl<'a> Choice<'a> {
 }
 
 /// Writes a response in the client's API, without its usage and closing brace. A dialect receives this function, so it knows no client API.
-pub(crate) type WriteResponse = fn(&Wanted, &Stamp, &Facts, &[Choice<'_>]) -> Vec<u8>;
+pub(crate) type WriteResponse = fn(&ResponseOptions, &Stamp, &Facts, &[Choice<'_>]) -> Vec<u8>;
 
 /// Writes the response up to its usage, and completes `facts` from the choices.
-pub(crate) fn complete(stamp: &Stamp, mut facts: Facts, wanted: &Wanted, choices: &[Choice<'_>], write: WriteResponse) -> Completion {
+pub(crate) fn complete(
+    stamp: &Stamp,
+    mut facts: Facts,
+    wanted: &ResponseOptions,
+    choices: &[Choice<'_>],
+    write: WriteResponse,
+) -> Completion {
     for choice in choices {
         choice.note(&mut facts);
     }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tidegate_json::{Json, JsonStr, Text, escape};
 
-use crate::model::content::Piece;
+use crate::model::content::Fragment;
 
 /// What callers are told when a grammar was replaced by words.
 pub(crate) const GRAMMAR_IN_WORDS: &str = "the grammar of a tool's input is told in words";
@@ -103,11 +103,11 @@ enum Part {
 
 impl InputReader {
     /// Appends the text that a delta of the arguments adds, as written in JSON without its quotes.
-    pub(crate) fn push(&mut self, arguments: Piece<'_>, out: &mut BytesMut) {
+    pub(crate) fn push(&mut self, arguments: Fragment<'_>, out: &mut BytesMut) {
         match arguments {
-            Piece::Literal(text) => self.read(&text.decode(), out),
-            Piece::Json(text) => self.read(text, out),
-            Piece::Input(text) => {
+            Fragment::Literal(text) => self.read(&text.decode(), out),
+            Fragment::Json(text) => self.read(text, out),
+            Fragment::Input(text) => {
                 self.part = Part::BehindText;
                 out.extend_from_slice(text.inner().as_bytes());
             }
@@ -233,7 +233,7 @@ mod tests {
         let characters: Vec<char> = arguments.chars().collect();
         for piece in characters.chunks(length) {
             let mut out = BytesMut::new();
-            reader.push(Piece::Json(&piece.iter().collect::<String>()), &mut out);
+            reader.push(Fragment::Json(&piece.iter().collect::<String>()), &mut out);
             let piece = std::str::from_utf8(&out).unwrap();
             let alone: Result<String, _> = serde_json::from_str(&format!("\"{piece}\""));
             assert!(alone.is_ok(), "a client reads each piece alone: {piece}");

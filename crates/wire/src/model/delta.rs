@@ -4,9 +4,9 @@ use bytes::BytesMut;
 use tidegate_json::{JsonStr, sse::Event};
 
 use crate::model::{
-    content::{Annotation, Call, Detail, Media, Piece},
+    content::{Annotation, Call, Detail, Fragment, Media},
     facts::{Closing, Facts, FinishReason, Stamp},
-    reasoning::Thoughts,
+    reasoning::ReasoningVisibility,
     tools::ToolCalls,
     usage::RawUsage,
 };
@@ -14,11 +14,11 @@ use crate::model::{
 /// One delta of an answer.
 #[derive(Debug)]
 pub(crate) enum Delta<'d> {
-    Text(Piece<'d>),
+    Text(Fragment<'d>),
     /// A part of the text in which the model refuses.
     Refusal(JsonStr<'d>),
     /// A part of a thought, readable or not, or a signature; `None` if the caller does not want to read it.
-    Thought(Option<&'d Detail<'d>>),
+    Reasoning(Option<&'d Detail<'d>>),
     /// The beginning of a call whose arguments follow.
     CallBegins {
         index: u32,
@@ -27,7 +27,7 @@ pub(crate) enum Delta<'d> {
     },
     CallArguments {
         index: u32,
-        arguments: Piece<'d>,
+        arguments: Fragment<'d>,
     },
     /// A whole call at once.
     Call {
@@ -76,7 +76,7 @@ pub(crate) struct DeltaWriter<W: ?Sized = dyn WriteDelta> {
     /// Collects the tool calls, if they are to be validated.
     pub(crate) calls: Option<Box<ToolCalls>>,
     /// Whether the client receives the model's reasoning.
-    pub(crate) thoughts: Thoughts,
+    pub(crate) thoughts: ReasoningVisibility,
     pub(crate) accepts: Accepts,
     pub(crate) stream: W,
 }
@@ -108,7 +108,7 @@ impl Position<'_> {
     }
 
     /// Writes a part of the text.
-    pub(crate) fn text(&mut self, text: Piece<'_>) {
+    pub(crate) fn text(&mut self, text: Fragment<'_>) {
         if !text.is_empty() {
             self.note(text.len());
             self.write(&Delta::Text(text));
@@ -127,7 +127,7 @@ impl Position<'_> {
             self.note(text.inner().len());
         }
         let seen = detail.as_seen(self.writer.thoughts);
-        self.write(&Delta::Thought(seen.as_deref()));
+        self.write(&Delta::Reasoning(seen.as_deref()));
     }
 
     /// Writes the beginning of a call whose arguments follow.
@@ -141,7 +141,7 @@ impl Position<'_> {
     }
 
     /// Writes a part of a call's arguments.
-    pub(crate) fn call_arguments(&mut self, index: u32, arguments: Piece<'_>) {
+    pub(crate) fn call_arguments(&mut self, index: u32, arguments: Fragment<'_>) {
         if arguments.is_empty() {
             return;
         }

@@ -310,7 +310,7 @@ impl Availability {
         out.push(b'{');
         let mut members = Json::new(out);
         members.string_at("code", self.code);
-        members.member_bytes("retryable", if self.retryable { b"true" } else { b"false" });
+        members.raw_at("retryable", if self.retryable { b"true" } else { b"false" });
         write_strings(members.key("requested_models"), &self.requested_models);
         members.string_at("docs_url", &self.docs_url);
         if let Some(wait) = self.retry_after {

@@ -145,14 +145,14 @@ pub struct Cost<'a> {
 impl Cost<'_> {
     /// Writes the members that a `usage` object has for money.
     pub(crate) fn write(&self, usage: &mut Json<'_, Vec<u8>>) {
-        usage.member_bytes("cost", self.total.as_bytes());
-        usage.member_bytes("is_byok", if self.is_byok { b"true" } else { b"false" });
+        usage.raw_at("cost", self.total.as_bytes());
+        usage.raw_at("is_byok", if self.is_byok { b"true" } else { b"false" });
         let details = usage.key("cost_details");
         details.push(b'{');
         let mut members = Json::new(details);
-        members.member_bytes("upstream_inference_cost", self.upstream.as_bytes());
-        members.member_bytes("upstream_inference_prompt_cost", self.upstream_prompt.as_bytes());
-        members.member_bytes("upstream_inference_completions_cost", self.upstream_completion.as_bytes());
+        members.raw_at("upstream_inference_cost", self.upstream.as_bytes());
+        members.raw_at("upstream_inference_prompt_cost", self.upstream_prompt.as_bytes());
+        members.raw_at("upstream_inference_completions_cost", self.upstream_completion.as_bytes());
         details.push(b'}');
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tidegate_http::Headers;
 
-use self::error_body::Said;
+use self::error_body::ErrorFields;
 use crate::model::{error::ErrorType, time};
 
 mod account;
@@ -67,7 +67,7 @@ pub enum FailureKind {
     /// The provider's content policy refused.
     ContentPolicy,
     /// The request contains earlier thoughts of the model that belong to another account. Without them it may be served.
-    ForeignThoughts,
+    ForeignReasoning,
     /// The request itself is wrong.
     InvalidRequest,
     /// The body is too large for this provider.
@@ -95,7 +95,7 @@ impl Failure {
             FailureKind::ContextLength
             | FailureKind::ContentPolicy
             | FailureKind::InvalidRequest
-            | FailureKind::ForeignThoughts
+            | FailureKind::ForeignReasoning
             | FailureKind::PayloadTooLarge
             | FailureKind::Unprocessable
             | FailureKind::ModelNotFound
@@ -159,7 +159,7 @@ impl FailureKind {
             Self::ContextLength => "context_length",
             Self::ContentPolicy => "content_policy",
             Self::InvalidRequest => "invalid_request",
-            Self::ForeignThoughts => "foreign_thoughts",
+            Self::ForeignReasoning => "foreign_thoughts",
             Self::PayloadTooLarge => "payload_too_large",
             Self::Unprocessable => "unprocessable",
             Self::Timeout => "timeout",
@@ -179,7 +179,7 @@ impl FailureKind {
             Self::ModelNotFound => ErrorType::NotFound,
             Self::ContextLength => ErrorType::ContextLengthExceeded,
             Self::ContentPolicy => ErrorType::ContentPolicyViolation,
-            Self::InvalidRequest | Self::ForeignThoughts => ErrorType::InvalidRequest,
+            Self::InvalidRequest | Self::ForeignReasoning => ErrorType::InvalidRequest,
             Self::PayloadTooLarge | Self::TooLargeForAccount => ErrorType::PayloadTooLarge,
             Self::Unprocessable => ErrorType::Unprocessable,
             Self::Timeout => ErrorType::Timeout,
@@ -199,7 +199,7 @@ impl FailureKind {
 
 /// Finds out what an unsuccessful answer means, from its status, its headers and its body, if there is one. `unix_now` is in seconds.
 pub fn classify(status: u16, headers: &dyn Headers, body: &[u8], unix_now: u64) -> Failure {
-    let mut said = Said::read(&body[..body.len().min(MAX_READ)]);
+    let mut said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
     // Bedrock puts its exception into a header: `ThrottlingException:http://…`.
     if let Some(exception) = headers.text("x-amzn-errortype") {
         said.codes.push(exception.split(':').next().unwrap_or_default().to_owned());
@@ -220,7 +220,7 @@ pub fn retry_after(headers: &dyn Headers, unix_now: u64) -> Option<Duration> {
 
 /// An error object inside a stream, or inside a body that came with a success status. An integer code is taken as its status.
 pub(crate) fn reported_in_body(error: &[u8]) -> Failure {
-    let said = Said::read(&error[..error.len().min(MAX_READ)]);
+    let said = ErrorFields::read(&error[..error.len().min(MAX_READ)]);
     let status = said.codes.iter().find_map(|code| code.parse().ok()).filter(|code| (400..600).contains(code));
     let retry_after = said.retry_delay.as_deref().and_then(|delay| time::parse_wait(delay, 0));
     build(status, said, retry_after, error)
@@ -228,14 +228,14 @@ pub(crate) fn reported_in_body(error: &[u8]) -> Failure {
 
 /// A successful answer without choices: an error if it has a message, otherwise an empty answer.
 pub(crate) fn without_choices(body: &[u8]) -> Failure {
-    let said = Said::read(&body[..body.len().min(MAX_READ)]);
+    let said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
     if said.message.is_none() {
         return Failure::seen(FailureKind::Empty, "the upstream's answer had no choices");
     }
     build(None, said, None, body)
 }
 
-fn build(status: Option<u16>, said: Said, retry_after: Option<Duration>, body: &[u8]) -> Failure {
+fn build(status: Option<u16>, said: ErrorFields, retry_after: Option<Duration>, body: &[u8]) -> Failure {
     let meaning = meaning::of(status, &said);
     let message = match said.message {
         Some(message) => error_body::shown(&message, MAX_MESSAGE),

@@ -2,7 +2,7 @@
 //!
 //! One refusal proves nothing, because the caller may have made a mistake that is not detected here. So several keys must get a refusal of the
 //! same field within an hour. Then the endpoint does not get the field for a day; after that, it is tried again. This is pure: an edge keeps one
-//! [`Lessons`] for each endpoint that has refused anything, and passes the time in.
+//! [`RefusedFields`] for each endpoint that has refused anything, and passes the time in.
 
 use crate::model::{
     call::RequestFacts,
@@ -43,9 +43,9 @@ const HARMLESS: [Field; 18] = [
 
 /// What one endpoint was seen to refuse.
 #[derive(Debug, Default)]
-pub struct Lessons {
+pub struct RefusedFields {
     suspicions: Vec<Suspicion>,
-    learnt: Vec<Lesson>,
+    learnt: Vec<RefusedField>,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ struct Suspicion {
 
 /// A field that an endpoint refuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lesson {
+pub struct RefusedField {
     /// The name of the field.
     pub field: &'static str,
     /// Whether the field is left out; if not, the endpoint gets no request that has it.
@@ -66,9 +66,9 @@ pub struct Lesson {
     pub until: u64,
 }
 
-impl Lessons {
+impl RefusedFields {
     /// Notes that `key` got a refusal that names `field`. Returns the lesson if this refusal was the last one needed for it.
-    pub fn hear(&mut self, field: &'static str, key: u64, now: u64) -> Option<Lesson> {
+    pub fn hear(&mut self, field: &'static str, key: u64, now: u64) -> Option<RefusedField> {
         if self.holding(now).any(|lesson| lesson.field == field) {
             return None;
         }
@@ -93,14 +93,14 @@ impl Lessons {
         }
         self.suspicions.remove(at);
         let left_out = HARMLESS.iter().any(|harmless| harmless.name() == field);
-        let lesson = Lesson { field, left_out, until: now + DAY };
+        let lesson = RefusedField { field, left_out, until: now + DAY };
         self.learnt.retain(|old| old.until > now);
         self.learnt.push(lesson);
         Some(lesson)
     }
 
     /// The lessons that hold now.
-    pub fn holding(&self, now: u64) -> impl Iterator<Item = &Lesson> {
+    pub fn holding(&self, now: u64) -> impl Iterator<Item = &RefusedField> {
         self.learnt.iter().filter(move |lesson| lesson.until > now)
     }
 }
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn it_takes_several_keys_within_an_hour_and_holds_for_a_day() {
-        let mut lessons = Lessons::default();
+        let mut lessons = RefusedFields::default();
         for time in 0..50 {
             assert_eq!(lessons.hear("store", 1, time), None, "one caller changes nothing, however often");
         }
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(lessons.hear("store", 3, 60 + MEMORY), None, "the first two are forgotten");
         assert_eq!(lessons.hear("store", 4, 70 + MEMORY), None);
         let until = 80 + MEMORY + DAY;
-        assert_eq!(lessons.hear("store", 5, 80 + MEMORY), Some(Lesson { field: "store", left_out: true, until }));
+        assert_eq!(lessons.hear("store", 5, 80 + MEMORY), Some(RefusedField { field: "store", left_out: true, until }));
         assert_eq!(lessons.hear("store", 6, 90 + MEMORY), None, "known");
         assert_eq!((lessons.holding(until - 1).count(), lessons.holding(until).count()), (1, 0));
     }
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn only_what_is_harmless_is_left_out() {
         for (field, left_out) in [("prompt_cache_key", true), ("tools", false), ("response_format", false), ("stop", false)] {
-            let mut lessons = Lessons::default();
+            let mut lessons = RefusedFields::default();
             let learnt = (0..KEYS as u64).filter_map(|key| lessons.hear(field, key, 0)).last();
             assert_eq!(learnt.map(|lesson| lesson.left_out), Some(left_out), "{field}");
         }

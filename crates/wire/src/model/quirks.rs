@@ -87,7 +87,7 @@ quirks! {
     /// have them and clients give them back; they are left out. `cache_control` is left out of tools too.
     message_rejects: Vec<String> = Vec::new(),
     /// Where it reads a model's earlier thoughts.
-    thoughts: ThoughtsMember = ThoughtsMember::AsSent,
+    thoughts: ReasoningField = ReasoningField::AsSent,
     /// Which ids of tool calls it takes; others are replaced, the same one always by the same.
     call_ids: CallIds = CallIds::Any,
     /// It serves OpenAI's Responses API beside chat completions.
@@ -184,7 +184,8 @@ pub enum CallIds {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
-pub enum ThoughtsMember {
+#[cfg_attr(feature = "schema", schemars(rename = "ThoughtsMember"))]
+pub enum ReasoningField {
     /// Whatever the caller used.
     #[default]
     AsSent,

@@ -4,9 +4,9 @@
 //! the tables, and nothing that belongs to a single dialect. A dialect asks it for a budget within its bounds, or for the nearest name on its own
 //! list.
 
-/// Whether the caller wants to read the model's thoughts.
+/// Whether the client receives the model's reasoning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Thoughts {
+pub(crate) enum ReasoningVisibility {
     /// Thoughts are shown next to the answer.
     #[default]
     Shown,

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use crate::model::{
     api::{Api, Framing},
     context::{Context, Echo},
-    reasoning::Thoughts,
+    reasoning::ReasoningVisibility,
 };
 
-/// How a caller wants its answer written.
+/// How a client's response is written.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct ResponseOptions {
     pub(crate) api: Api,
-    pub(crate) thoughts: Thoughts,
+    pub(crate) thoughts: ReasoningVisibility,
     /// Whether usage comes in a chunk without any choice; see [`crate::RequestFacts::wants_usage_apart`].
     pub(crate) usage_apart: bool,
     /// Anything else from the request that the answer needs.

@@ -56,16 +56,16 @@ pub struct UpstreamRequest {
     pub answer_fits: bool,
 }
 
-/// What must be known about an upstream to read its answer.
+/// What must be known about a provider to read its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AnswerForm {
+pub struct ResponseForm {
     /// The API that it speaks.
     pub dialect: Dialect,
     /// See [`UpstreamRequest::answer_fits`].
     pub fits: bool,
 }
 
-impl From<Dialect> for AnswerForm {
+impl From<Dialect> for ResponseForm {
     /// For an upstream that accepts everything in its API.
     fn from(dialect: Dialect) -> Self {
         Self { dialect, fits: true }

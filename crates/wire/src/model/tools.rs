@@ -17,7 +17,7 @@ use tidegate_json::{
 use self::fit::Fit;
 use crate::model::{
     canonical::Tool,
-    content::{MODELS_WORDS, Piece},
+    content::{Fragment, MODELS_WORDS},
 };
 
 /// What is wrong with the tool calls of an answer, if anything. If several calls are wrong, the first one decides.
@@ -97,10 +97,10 @@ impl ToolCalls {
     }
 
     /// Adds a delta of a call's arguments.
-    pub(crate) fn continues(&mut self, index: u32, arguments: Piece<'_>) {
+    pub(crate) fn continues(&mut self, index: u32, arguments: Fragment<'_>) {
         let Some(call) = self.piece(index.into(), b"", arguments.len()) else { return };
         match arguments {
-            Piece::Input(_) => call.is_custom = true,
+            Fragment::Input(_) => call.is_custom = true,
             arguments => arguments.write_inner(&mut Json::new(&mut call.arguments)),
         }
     }
@@ -108,7 +108,7 @@ impl ToolCalls {
     /// Adds a call whose arguments are an object.
     pub(crate) fn with_object(&mut self, index: u32, name: JsonStr<'_>, arguments: Option<&RawValue>) {
         self.begins(index, name);
-        self.continues(index, Piece::Json(arguments.map_or("{}", RawValue::get)));
+        self.continues(index, Fragment::Json(arguments.map_or("{}", RawValue::get)));
         if let Some(call) = self.calls.last_mut() {
             call.is_object = true;
         }

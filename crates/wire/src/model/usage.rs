@@ -14,16 +14,16 @@ use crate::model::facts::Facts;
 pub(crate) struct RawUsage {
     /// The object's bytes.
     bytes: Bytes,
-    theirs: VendorMembers,
+    theirs: VendorFields,
 }
 
 /// The members of an upstream's usage object that we copy. They are on the heap, because an answer is moved a dozen times.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct VendorMembers(Vec<VendorMember>);
+pub(crate) struct VendorFields(Vec<VendorField>);
 
 /// One such member: the key with its quotes, and the value. Spans count from the start of the object, so that they are also right in a copy of it.
 #[derive(Debug, Clone, Copy)]
-struct VendorMember {
+struct VendorField {
     place: Part,
     key: Span,
     value: Span,
@@ -38,24 +38,24 @@ pub(crate) enum Part {
     Beside,
 }
 
-impl VendorMembers {
+impl VendorFields {
     fn keep(&mut self, place: Part, key: Span, value: Span) {
         if self.0.capacity() == 0 {
             self.0.reserve(USUAL);
         }
-        self.0.push(VendorMember { place, key, value });
+        self.0.push(VendorField { place, key, value });
     }
 }
 
 impl RawUsage {
     /// `bytes` must be the object for which [`read_openai`] returned `theirs`.
-    pub(crate) fn new(bytes: Bytes, theirs: VendorMembers) -> Self {
+    pub(crate) fn new(bytes: Bytes, theirs: VendorFields) -> Self {
         Self { bytes, theirs }
     }
 
     /// An object of which every member is kept.
     pub(crate) fn whole(bytes: Bytes) -> Self {
-        Self { bytes, theirs: VendorMembers::default() }
+        Self { bytes, theirs: VendorFields::default() }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
@@ -73,8 +73,8 @@ impl RawUsage {
 
 /// Consumes the OpenAI-like usage object at the cursor, and stores its counts in `facts`. Returns its span, and the members that we copy. An
 /// object without counts changes nothing.
-pub(crate) fn read_openai(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<(Span, VendorMembers), ScanError> {
-    let (mut counts, mut theirs) = (Raw::default(), VendorMembers::default());
+pub(crate) fn read_openai(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<(Span, VendorFields), ScanError> {
+    let (mut counts, mut theirs) = (Raw::default(), VendorFields::default());
     let span = parse(cursor, &mut counts, &mut theirs)?;
     if let Some((usage, cost)) = counts.reconcile() {
         facts.usage = Some(usage);
@@ -125,7 +125,7 @@ impl Raw {
     }
 }
 
-fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorMembers) -> Result<Span, ScanError> {
+fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorFields) -> Result<Span, ScanError> {
     let raw = cursor.bytes();
     cursor.kind()?;
     let start = cursor.position();
@@ -196,7 +196,7 @@ fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorMembers) 
 /// Consumes a details object. Calls `visit` for every member, and keeps those that are not null and that we do not write ourselves.
 fn details(
     cursor: &mut Cursor<'_>,
-    mut kept: Option<(&mut VendorMembers, Part)>,
+    mut kept: Option<(&mut VendorFields, Part)>,
     moved: impl Fn(Span) -> Span,
     mut visit: impl FnMut(&[u8], Option<u64>),
 ) -> Result<Span, ScanError> {

@@ -12,9 +12,9 @@ use crate::{
         error::{ErrorBody, RequestError},
         event::KEEP_ALIVE,
         facts::{Closing, Facts, Stamp},
-        reasoning::Thoughts,
-        response_options::Wanted,
-        target::AnswerForm,
+        reasoning::ReasoningVisibility,
+        response_options::ResponseOptions,
+        target::ResponseForm,
         usage::RawUsage,
     },
     protocols::{
@@ -31,10 +31,10 @@ impl Api {
     pub(crate) fn member(self, chat: &'static str) -> &'static str {
         let names: &[(&str, &'static str)] = match self {
             Self::Chat | Self::Embeddings | Self::Rerank => &[],
-            Self::Completions => &completions::MEMBERS,
-            Self::Responses => &responses::MEMBERS,
-            Self::Messages => &messages::MEMBERS,
-            Self::Gemini => &gemini::MEMBERS,
+            Self::Completions => &completions::FIELD_NAMES,
+            Self::Responses => &responses::FIELD_NAMES,
+            Self::Messages => &messages::FIELD_NAMES,
+            Self::Gemini => &gemini::FIELD_NAMES,
         };
         names.iter().find(|(name, _)| *name == chat).map_or(chat, |(_, own)| own)
     }
@@ -89,7 +89,7 @@ impl Api {
         match self {
             Self::Chat | Self::Embeddings | Self::Rerank => chat::write_stream_error(stamp, error, out),
             Self::Completions => completions::write_stream_error(stamp, error, out),
-            Self::Responses => responses::StreamWriter::new(&Wanted::default()).fail(stamp, error, out),
+            Self::Responses => responses::StreamWriter::new(&ResponseOptions::default()).fail(stamp, error, out),
             Self::Messages => messages::write_stream_error(error, out),
             Self::Gemini => gemini::write_stream_error(framing, error, out),
         }
@@ -131,10 +131,10 @@ impl Completion {
     }
 }
 
-impl Wanted {
-    pub(crate) fn by(call: &Call, form: AnswerForm) -> Self {
+impl ResponseOptions {
+    pub(crate) fn by(call: &Call, form: ResponseForm) -> Self {
         let forwards = form.fits && call.api().dialect() == Some(form.dialect) && call.is_as_sent();
-        let thoughts = if call.hides_reasoning() { Thoughts::Hidden } else { Thoughts::Shown };
+        let thoughts = if call.hides_reasoning() { ReasoningVisibility::Hidden } else { ReasoningVisibility::Shown };
         // A response that is forwarded needs nothing from the translation.
         let (context, custom, path) = match call {
             Call::Chat(chat) if !forwards => (None, chat.custom_tools().to_vec(), None),

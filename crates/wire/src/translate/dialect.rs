@@ -15,8 +15,8 @@ use crate::{
         facts::Stamp,
         failure::Failure,
         field::Field,
-        response_options::Wanted,
-        target::{AnswerForm, Target, UpstreamRequest},
+        response_options::ResponseOptions,
+        target::{ResponseForm, Target, UpstreamRequest},
     },
     protocols::{
         anthropic, gemini, openai_chat, openai_responses,
@@ -82,18 +82,18 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
 }
 
 /// Reads a whole answer. `call` is the request that it answers, if it is still available.
-pub fn read_completion(form: impl Into<AnswerForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
+pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
     match call {
-        Some(Call::Embeddings(call)) => return embeddings::read_answer(body, call, stamp),
-        Some(Call::Rerank(call)) => return rerank::read_answer(body, call, stamp),
+        Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, stamp),
+        Some(Call::Rerank(call)) => return rerank::read_response(body, call, stamp),
         Some(Call::Chat(_) | Call::Native(_)) | None => {}
     }
     let form = form.into();
-    let wanted = call.map(|call| Wanted::by(call, form)).unwrap_or_default();
+    let wanted = call.map(|call| ResponseOptions::by(call, form)).unwrap_or_default();
     match form.dialect {
-        Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, Wanted::answer),
-        Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, Wanted::answer),
-        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, Wanted::answer),
-        Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, Wanted::answer),
+        Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
+        Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
+        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
+        Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
     }
 }

@@ -12,8 +12,8 @@ use crate::{
         facts::{Closing, Facts, FinishReason, Stamp},
         failure::{Failure, FailureKind},
         limits::MAX_BUFFERED_OUTPUT,
-        response_options::Wanted,
-        target::AnswerForm,
+        response_options::ResponseOptions,
+        target::ResponseForm,
         tools::ToolCalls,
         usage::RawUsage,
     },
@@ -53,17 +53,17 @@ enum Decoder {
 impl StreamReader {
     /// For a caller of chat completions who asked for nothing special. `expect_usage` says whether the upstream was asked to report usage.
     pub fn new(dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
-        Self::wanted(&Wanted::default(), dialect, stamp, expect_usage)
+        Self::wanted(&ResponseOptions::default(), dialect, stamp, expect_usage)
     }
 
     /// For the answer to `call`, by an upstream that was asked to report usage.
-    pub fn answering(call: &Call, form: impl Into<AnswerForm>, stamp: Stamp) -> Self {
+    pub fn answering(call: &Call, form: impl Into<ResponseForm>, stamp: Stamp) -> Self {
         let form = form.into();
         let several_choices = call.field("n").is_some_and(|number| number != "1");
-        Self { several_choices, ..Self::wanted(&Wanted::by(call, form), form.dialect, stamp, true) }
+        Self { several_choices, ..Self::wanted(&ResponseOptions::by(call, form), form.dialect, stamp, true) }
     }
 
-    fn wanted(wanted: &Wanted, dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
+    fn wanted(wanted: &ResponseOptions, dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
         let decoder = match dialect {
             Dialect::OpenaiChat => Decoder::OpenaiChat(Box::default()),
             Dialect::OpenaiResponses => Decoder::OpenaiResponses(Box::default()),

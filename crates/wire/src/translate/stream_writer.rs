@@ -10,7 +10,7 @@ use crate::{
         dialect::Dialect,
         error::ErrorBody,
         facts::{Facts, Stamp},
-        response_options::Wanted,
+        response_options::ResponseOptions,
     },
     protocols::{
         anthropic::client as messages,
@@ -35,7 +35,7 @@ pub(crate) enum StreamWriter {
 }
 
 impl DeltaWriter<StreamWriter> {
-    pub(crate) fn new(wanted: &Wanted, dialect: Dialect) -> Self {
+    pub(crate) fn new(wanted: &ResponseOptions, dialect: Dialect) -> Self {
         let stream = StreamWriter::new(wanted, dialect);
         Self { calls: None, thoughts: wanted.thoughts, accepts: stream.accepts(), stream }
     }
@@ -43,7 +43,7 @@ impl DeltaWriter<StreamWriter> {
 
 impl StreamWriter {
     /// A writer for an upstream that answers in this dialect.
-    fn new(wanted: &Wanted, dialect: Dialect) -> Self {
+    fn new(wanted: &ResponseOptions, dialect: Dialect) -> Self {
         match (wanted.api, dialect) {
             (Api::Chat | Api::Embeddings | Api::Rerank, _) => Self::Chat(chat::StreamWriter::new(wanted)),
             (Api::Completions, _) => Self::Completions(Box::new(completions::StreamWriter::new(wanted))),

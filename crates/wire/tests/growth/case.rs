@@ -3,9 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidegate_wire::{
-    AnswerForm, Api, Call, CallIds, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits,
-    RequestError, ResultMedia, Stamp, StreamReader, Target, ThoughtsMember, ToolCalls, ToolVerdict, UpstreamRequest, encode,
-    read_completion,
+    Api, Call, CallIds, Closing, Dialect, Failure, InPath, ModelName, ProviderCatalog, ProviderInfo, Quirks, ReadLimits, ReasoningField,
+    RequestError, ResponseForm, ResultMedia, Stamp, StreamReader, Target, ToolCalls, ToolVerdict, UpstreamRequest, encode, read_completion,
 };
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -105,8 +104,8 @@ pub(crate) fn stream(call: &Call, dialect: Dialect, response: &Bytes) -> Result<
 }
 
 /// A response is forwarded as it is, unless the request has custom tools that were sent as functions.
-fn form(call: &Call, dialect: Dialect) -> AnswerForm {
-    AnswerForm { dialect, fits: !call.has_tools() }
+fn form(call: &Call, dialect: Dialect) -> ResponseForm {
+    ResponseForm { dialect, fits: !call.has_tools() }
 }
 
 pub(crate) fn stamp() -> Stamp {
@@ -141,7 +140,7 @@ impl Upstream {
         if dialect == Dialect::OpenaiChat {
             (quirks.alternates, quirks.reads_arguments, quirks.needs_parameters) = (true, true, true);
             (quirks.call_ids, quirks.result_media) = (CallIds::ExactlyNine, ResultMedia::None);
-            quirks.thoughts = ThoughtsMember::ReasoningContentAlways;
+            quirks.thoughts = ReasoningField::ReasoningContentAlways;
         }
         Self { name: dialect.as_str(), dialect, provider, quirks }
     }

@@ -18,9 +18,9 @@ pub(crate) struct Body {
     pub(super) outline: Outline,
 }
 
-/// One member of an object.
+/// One field of an object.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Member {
+pub(crate) struct JsonField {
     pub(crate) key: StringToken,
     pub(crate) value: Span,
     pub(crate) kind: Kind,
@@ -48,7 +48,7 @@ impl Body {
     }
 
     /// The members of the object at `at`.
-    pub(crate) fn members(&self, at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+    pub(crate) fn members(&self, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
         members_at(&mut self.cursor(at))
     }
 
@@ -86,22 +86,22 @@ impl Deref for Body {
 }
 
 /// The members of the object at `at`, in an answer that is known to be well-formed.
-pub(crate) fn members(answer: &[u8], at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+pub(crate) fn members(answer: &[u8], at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
     members_at(&mut Cursor::resume(answer, at))
 }
 
-fn members_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[Member; 8]>, ScanError> {
+fn members_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
     let mut members = SmallVec::new();
     let mut object = cursor.enter_object()?;
     while let Some(key) = cursor.next_key(&mut object)? {
         let kind = cursor.kind()?;
-        members.push(Member { key, kind, value: cursor.skip()?, field: None });
+        members.push(JsonField { key, kind, value: cursor.skip()?, field: None });
     }
     Ok(members)
 }
 
 /// Removes members of one object, together with the commas that would be left.
-pub(crate) fn remove(members: &[Member], removed: &[bool], edits: &mut Edits) {
+pub(crate) fn remove(members: &[JsonField], removed: &[bool], edits: &mut Edits) {
     let leading = removed.iter().take_while(|removed| **removed).count();
     if let (Some(first), true) = (members.first(), leading > 0) {
         let end = members.get(leading).map_or(members[leading - 1].value.end, |kept| kept.key.outer().start);

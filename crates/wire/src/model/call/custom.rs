@@ -9,7 +9,7 @@ use tidegate_json::{
     scan::{Kind, ScanError, Span},
 };
 
-use super::{Body, ChatCall, Member, not_json, value::Value};
+use super::{Body, ChatCall, JsonField, not_json, value::Value};
 use crate::model::{
     custom::{self, Format},
     error::RequestError,
@@ -88,7 +88,7 @@ impl ChatCall {
 }
 
 /// The span of the `custom` object of a tool, a call or a choice, if it is of that type.
-fn custom_in(body: &Body, members: &[Member]) -> Option<Span> {
+fn custom_in(body: &Body, members: &[JsonField]) -> Option<Span> {
     let is_custom = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == KIND);
     let custom = members.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "custom"))?;
     is_custom.then_some(custom.value)

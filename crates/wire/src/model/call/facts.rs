@@ -3,7 +3,7 @@
 use tidegate_json::scan::Kind;
 
 use super::{
-    Body, Inputs, Member, ReadLimits, ResponseFormat, Source,
+    Body, Inputs, JsonField, ReadLimits, ResponseFormat, Source,
     messages::hash_spans,
     prompt::{InputSize, Opening, PromptFacts},
     settings::{Settings, Text},
@@ -24,7 +24,7 @@ pub struct RequestFacts {
     /// The JSON object that holds the settings. It is the request itself, unless that is a conversation in another API that was not translated.
     /// Then it has only the translated settings, and placeholders for messages and tools.
     pub(super) body: Body,
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<JsonField>,
     pub(super) settings: Settings,
     pub(super) prompt: PromptFacts,
     pub(super) size: InputSize,
@@ -79,7 +79,7 @@ impl RequestFacts {
     /// The JSON of a setting, if it is given and not null. For `messages` and `tools`, only their presence is meaningful.
     pub fn field(&self, name: &str) -> Option<&str> {
         // Only this field is converted to text: the messages are nearly all of the body.
-        let given = |member: &&Member| member.kind != Kind::Null && member.key.is(&self.body, name);
+        let given = |member: &&JsonField| member.kind != Kind::Null && member.key.is(&self.body, name);
         self.members.iter().find(given).map(|member| member.value.text(&self.body))
     }
 
@@ -283,7 +283,7 @@ impl RequestFacts {
         &self.body
     }
 
-    pub(crate) fn members(&self) -> &[Member] {
+    pub(crate) fn members(&self) -> &[JsonField] {
         &self.members
     }
 

@@ -97,7 +97,7 @@ pub(super) fn top_level(name: &str, unknown: &mut Vec<String>) -> Result<(), Req
 impl Known {
     fn look_into(&self, value: Value<'_>, path: &str, unknown: &mut Vec<String>) -> Result<(), RequestError> {
         let mut result = Ok(());
-        value.each_member(|key, kind, span| {
+        value.each_field(|key, kind, span| {
             let name = key.decode(value.body);
             if result.is_err() || kind == Kind::Null {
                 return;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::scan::{Checked, Cursor, Kind};
 
-use super::{Body, Member, ReadLimits, not_json, refuse_duplicates};
+use super::{Body, JsonField, ReadLimits, not_json, refuse_duplicates};
 use crate::model::{
     change::Change,
     error::{ErrorType, RequestError},
@@ -55,7 +55,7 @@ impl Untranslatable {
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
     pub(crate) body: Body,
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: Vec<JsonField>,
 }
 
 impl Source {
@@ -71,13 +71,13 @@ impl Source {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
         }
-        let mut members = Vec::with_capacity(super::USUAL_MEMBERS);
+        let mut members = Vec::with_capacity(super::USUAL_FIELDS);
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
             super::check_field(key, members.len(), &body)?;
             let field = Field::from_name(key.decode(&body).as_bytes());
             let kind = cursor.kind().map_err(not_json)?;
-            members.push(Member { key, value: cursor.skip().map_err(not_json)?, kind, field });
+            members.push(JsonField { key, value: cursor.skip().map_err(not_json)?, kind, field });
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };

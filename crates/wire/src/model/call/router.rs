@@ -14,7 +14,7 @@ pub(super) fn plugin(plugins: Value<'_>) -> Result<Option<String>, RequestError>
         if found.is_none() && kind == Kind::Object {
             let (mut id, mut enabled) = (None, true);
             // This cannot fail, because the body is known to be well-formed.
-            let _ = (Value { span, kind, ..plugins }).each_member(|key, kind, value| match key.inner.of(plugins.body) {
+            let _ = (Value { span, kind, ..plugins }).each_field(|key, kind, value| match key.inner.of(plugins.body) {
                 b"id" if kind == Kind::String => id = Some(text(plugins.body, value)),
                 b"enabled" => enabled = value.of(plugins.body) != b"false",
                 _ => {}

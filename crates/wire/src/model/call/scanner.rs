@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use tidegate_json::scan::{Count, Cursor, Kind, MAX_DEPTH, Span};
 
-use super::{Body, Member, ReadLimits, Source, USUAL_MEMBERS, check_field, refuse_duplicates};
+use super::{Body, JsonField, ReadLimits, Source, USUAL_FIELDS, check_field, refuse_duplicates};
 use crate::model::field::Field;
 
 /// Reads JSON values in order, and checks their types. It stops beyond the given count, because its callers allocate for each value.
@@ -61,14 +61,14 @@ impl<'a> Scanner<'a> {
         require(body.len() <= limits.max_body)?;
         let mut scanner = Self(Cursor::open(body).ok()?.bounded(limits.max_depth.min(MAX_DEPTH - ADDED_DEPTH)), most(limits));
         scanner.0.begin_outline();
-        let mut members = Vec::with_capacity(USUAL_MEMBERS);
+        let mut members = Vec::with_capacity(USUAL_FIELDS);
         let mut object = scanner.0.enter_object().ok()?;
         while let Some(key) = scanner.0.next_key(&mut object).ok()? {
             require(!key.is_escaped())?;
             check_field(key, members.len(), body).ok()?;
             let (name, kind, start) = (key.inner.of(body), scanner.kind()?, scanner.position());
             if kind == Kind::Null { scanner.skip() } else { field(&mut scanner, name) }?;
-            members.push(Member { key, value: Span { start, end: scanner.position() }, kind, field: Field::from_name(name) });
+            members.push(JsonField { key, value: Span { start, end: scanner.position() }, kind, field: Field::from_name(name) });
         }
         limits.check_count(scanner.0.count()).ok()?;
         let body = Body { outline: scanner.0.finish_outline().ok()?, bytes: body.clone() };

@@ -3,7 +3,7 @@
 use tidegate_json::scan::{Cursor, Kind};
 
 use super::{
-    Body, Member, ReadLimits, ResponseFormat, Tools, custom, known, router,
+    Body, JsonField, ReadLimits, ResponseFormat, Tools, custom, known, router,
     settings::{Settings, Text},
     value::Value,
 };
@@ -22,7 +22,7 @@ const MAX_METADATA_PAIRS: usize = 16;
 const MAX_METADATA_KEY: usize = 64;
 const MAX_METADATA_VALUE: usize = 512;
 
-pub(super) fn read_settings(body: &Body, members: &[Member], tools: Tools, limits: &ReadLimits) -> Result<Settings, RequestError> {
+pub(super) fn read_settings(body: &Body, members: &[JsonField], tools: Tools, limits: &ReadLimits) -> Result<Settings, RequestError> {
     let mut settings = Settings { tools, ..Settings::default() };
     for member in members {
         if member.kind == Kind::Null {
@@ -204,7 +204,7 @@ impl Value<'_> {
         self.expect(Kind::Object, "must be an object")?;
         let mut found = false;
         let mut wrong = false;
-        self.each_member(|key, kind, value| {
+        self.each_field(|key, kind, value| {
             if key.is(self.body, name) {
                 wrong = !matches!(kind, Kind::Bool | Kind::Null);
                 found = value.of(self.body) == b"true";
@@ -255,7 +255,7 @@ impl Value<'_> {
     fn response_format(self) -> Result<ResponseFormat, RequestError> {
         self.expect(Kind::Object, "must be an object")?;
         let mut format = None;
-        self.each_member(|key, kind, value| {
+        self.each_field(|key, kind, value| {
             if key.is(self.body, "type") && kind == Kind::String {
                 format = Some(match value.of(self.body) {
                     b"\"text\"" => ResponseFormat::Text,
@@ -275,7 +275,7 @@ impl Value<'_> {
         let mut long = false;
         let mut strings = true;
         let mut user_id = None;
-        self.each_member(|key, kind, value| {
+        self.each_field(|key, kind, value| {
             pairs += 1;
             long |= key.decode(self.body).chars().count() > MAX_METADATA_KEY;
             if kind != Kind::String {

@@ -1,6 +1,6 @@
 //! The value of one known top-level field, and how to iterate over it.
 
-use tidegate_json::scan::{Cursor, Kind, Members, ScanError, Span, StringToken};
+use tidegate_json::scan::{ContainerState, Cursor, Kind, ScanError, Span, StringToken};
 
 use super::Body;
 use crate::model::{error::RequestError, field::Field};
@@ -15,10 +15,10 @@ pub(super) struct Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    pub(super) fn each_member(self, mut visit: impl FnMut(StringToken, Kind, Span)) -> Result<(), RequestError> {
+    pub(super) fn each_field(self, mut visit: impl FnMut(StringToken, Kind, Span)) -> Result<(), RequestError> {
         let mut walk = || -> Result<(), ScanError> {
             let mut cursor = self.cursor();
-            let mut object: Members = cursor.enter_object()?;
+            let mut object: ContainerState = cursor.enter_object()?;
             while let Some(key) = cursor.next_key(&mut object)? {
                 let kind = cursor.kind()?;
                 visit(key, kind, cursor.skip()?);
@@ -31,7 +31,7 @@ impl<'a> Value<'a> {
     pub(super) fn each_element(self, mut visit: impl FnMut(Kind, Span)) -> Result<(), RequestError> {
         let mut walk = || -> Result<(), ScanError> {
             let mut cursor = self.cursor();
-            let mut array: Members = cursor.enter_array()?;
+            let mut array: ContainerState = cursor.enter_array()?;
             while cursor.next_element(&mut array)? {
                 let kind = cursor.kind()?;
                 visit(kind, cursor.skip()?);

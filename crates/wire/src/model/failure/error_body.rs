@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 /// The content of an error body, independent of where a vendor puts it.
 #[derive(Debug, Default)]
-pub(super) struct Said {
+pub(super) struct ErrorFields {
     /// Codes, types and status words, most specific first.
     pub(super) codes: Vec<String>,
     pub(super) message: Option<String>,
@@ -12,7 +12,7 @@ pub(super) struct Said {
     pub(super) retry_delay: Option<String>,
 }
 
-impl Said {
+impl ErrorFields {
     /// Reads any of the known shapes; the result is empty for any other body.
     pub(super) fn read(body: &[u8]) -> Self {
         let mut said = Self::default();

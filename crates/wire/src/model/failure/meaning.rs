@@ -1,6 +1,6 @@
 //! From a vendor's codes and messages to one meaning.
 
-use super::{FailureKind, account, error_body::Said};
+use super::{FailureKind, account, error_body::ErrorFields};
 use crate::model::error::ErrorType;
 
 pub(super) struct Meaning {
@@ -21,7 +21,7 @@ struct Rule {
 /// In order of precedence: first what is most specific and most often hidden behind a misleading status.
 const RULES: &[Rule] = &[
     // openai/codex#3573 on GitHub: Azure and OpenAI can only read what the same account has sealed.
-    Rule { kind: FailureKind::ForeignThoughts, error_type: None, codes: &["invalid_encrypted_content"], phrases: &[] },
+    Rule { kind: FailureKind::ForeignReasoning, error_type: None, codes: &["invalid_encrypted_content"], phrases: &[] },
     Rule {
         kind: FailureKind::ContextLength,
         error_type: None,
@@ -203,7 +203,7 @@ impl Meaning {
     }
 }
 
-pub(super) fn of(status: Option<u16>, said: &Said) -> Meaning {
+pub(super) fn of(status: Option<u16>, said: &ErrorFields) -> Meaning {
     let codes: Vec<String> = said.codes.iter().map(|code| code.to_ascii_lowercase()).collect();
     let message = said.message.as_deref().unwrap_or_default().to_ascii_lowercase();
     if let Some(kind) = account::trouble(status, &codes, &message) {

@@ -75,11 +75,11 @@ impl ModelName<'_> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamePattern {
     text: String,
-    pieces: Vec<Piece>,
+    pieces: Vec<PatternPart>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Piece {
+enum PatternPart {
     Text(String),
     Anything,
     Version { from: Version, to: Version },
@@ -103,10 +103,10 @@ impl FromStr for NamePattern {
         while !rest.is_empty() {
             let plain = rest.find(['*', '{']).unwrap_or(rest.len());
             if plain > 0 {
-                pieces.push(Piece::Text(rest[..plain].to_owned()));
+                pieces.push(PatternPart::Text(rest[..plain].to_owned()));
                 rest = &rest[plain..];
             } else if let Some(after) = rest.strip_prefix('*') {
-                pieces.push(Piece::Anything);
+                pieces.push(PatternPart::Anything);
                 rest = after;
             } else {
                 let end = rest.find('}').map_or(rest.len(), |end| end + 1);
@@ -132,14 +132,14 @@ impl<'de> Deserialize<'de> for NamePattern {
 }
 
 /// `4.6..`, `..4.1`, `5..5.4`. An end without a minor version includes all minor versions.
-fn range(text: &str) -> Option<Piece> {
+fn range(text: &str) -> Option<PatternPart> {
     let (from, to) = text.split_once("..")?;
     let version = |text: &str, open: Version, minor: u8| match text.split_once('.') {
         _ if text.is_empty() => Some(open),
         Some((major, minor)) => Some((major.parse().ok()?, minor.parse().ok()?)),
         None => Some((text.parse().ok()?, minor)),
     };
-    Some(Piece::Version { from: version(from, (0, 0), 0)?, to: version(to, (u8::MAX, u8::MAX), u8::MAX)? })
+    Some(PatternPart::Version { from: version(from, (0, 0), 0)?, to: version(to, (u8::MAX, u8::MAX), u8::MAX)? })
 }
 
 impl NamePattern {
@@ -150,16 +150,18 @@ impl NamePattern {
 }
 
 /// Whether `pieces` match the part of `name` from `at` on.
-fn fits(pieces: &[Piece], name: &[u8], at: usize) -> bool {
+fn fits(pieces: &[PatternPart], name: &[u8], at: usize) -> bool {
     let Some((first, rest)) = pieces.split_first() else { return at == name.len() };
     match first {
-        Piece::Text(text) => {
+        PatternPart::Text(text) => {
             name[at..].get(..text.len()).is_some_and(|part| part.eq_ignore_ascii_case(text.as_bytes())) && fits(rest, name, at + text.len())
         }
-        Piece::Anything => (at..=name.len()).any(|at| fits(rest, name, at)),
+        PatternPart::Anything => (at..=name.len()).any(|at| fits(rest, name, at)),
         // After a number and a separator comes the end of a version, and not the beginning of one.
-        Piece::Version { .. } if matches!(name[..at], [.., b'0'..=b'9', b'.' | b'-' | b'_' | b'p' | b'P'] | [.., b'0'..=b'9']) => false,
-        Piece::Version { from, to } => version(&name[at..])
+        PatternPart::Version { .. } if matches!(name[..at], [.., b'0'..=b'9', b'.' | b'-' | b'_' | b'p' | b'P'] | [.., b'0'..=b'9']) => {
+            false
+        }
+        PatternPart::Version { from, to } => version(&name[at..])
             .is_some_and(|(version, after)| (*from..=*to).contains(&version) && fits(rest, name, name.len() - after.len())),
     }
 }

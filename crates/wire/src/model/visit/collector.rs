@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use tidegate_json::scan::{self, Cursor, Kind, ScanError, Span};
 
 use super::{Entry, TextForm, TextInfo, TextRole, Texts};
-use crate::model::call::{Body, Member};
+use crate::model::call::{Body, JsonField};
 
 /// Collects the texts of one document.
 pub(crate) struct Collector {
@@ -220,7 +220,7 @@ impl<'a> Node<'a> {
 /// The fields of an object.
 pub(crate) struct Object<'a> {
     body: &'a Body,
-    members: SmallVec<[Member; 8]>,
+    members: SmallVec<[JsonField; 8]>,
 }
 
 impl<'a> Object<'a> {

@@ -30,7 +30,7 @@ pub(crate) use self::{
 use crate::model::facts::{Facts, FinishReason};
 
 /// Members of chat completions under the names of this API.
-pub(crate) const MEMBERS: [(&str, &str); 7] = [
+pub(crate) const FIELD_NAMES: [(&str, &str); 7] = [
     ("reasoning", "thinking"),
     ("response_format", "output_config.format"),
     ("verbosity", "output_config.effort"),

@@ -39,7 +39,7 @@ pub(crate) use self::{
 use crate::model::{context::History, facts::FinishReason};
 
 /// Members of chat completions under the names of this API.
-pub(crate) const MEMBERS: [(&str, &str); 22] = [
+pub(crate) const FIELD_NAMES: [(&str, &str); 22] = [
     ("messages", "contents"),
     ("max_tokens", "generationConfig.maxOutputTokens"),
     ("max_completion_tokens", "generationConfig.maxOutputTokens"),

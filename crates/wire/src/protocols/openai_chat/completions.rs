@@ -19,7 +19,7 @@ pub(crate) use self::{
 };
 
 /// Members of chat completions under the names of this API.
-pub(crate) const MEMBERS: [(&str, &str); 2] = [("messages", "prompt"), ("top_logprobs", "logprobs")];
+pub(crate) const FIELD_NAMES: [(&str, &str); 2] = [("messages", "prompt"), ("top_logprobs", "logprobs")];
 
 /// The value of `object`, in whole answers and in chunks.
 const OBJECT: &str = "text_completion";

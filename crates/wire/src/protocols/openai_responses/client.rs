@@ -40,7 +40,7 @@ pub(crate) fn is_taken(call: &RequestFacts, target: &Target<'_>) -> bool {
 }
 
 /// Members of chat completions under the names of this API.
-pub(crate) const MEMBERS: [(&str, &str); 7] = [
+pub(crate) const FIELD_NAMES: [(&str, &str); 7] = [
     ("messages", "input"),
     ("max_tokens", "max_output_tokens"),
     ("max_completion_tokens", "max_output_tokens"),
@@ -60,7 +60,7 @@ fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&
     members.string_at("status", status);
     members.string_at("model", &stamp.model);
     members.string_at("provider", &stamp.provider);
-    members.member_bytes("error", error.unwrap_or(b"null"));
+    members.raw_at("error", error.unwrap_or(b"null"));
     let details = members.key("incomplete_details");
     match incomplete {
         None => details.extend_from_slice(b"null"),
@@ -70,8 +70,8 @@ fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&
             details.push(b'}');
         }
     }
-    members.member_bytes("instructions", b"null");
-    members.member_bytes("previous_response_id", b"null");
-    members.member_bytes("store", b"false");
+    members.raw_at("instructions", b"null");
+    members.raw_at("previous_response_id", b"null");
+    members.raw_at("store", b"false");
     members.key("output");
 }

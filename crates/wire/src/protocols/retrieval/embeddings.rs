@@ -11,4 +11,4 @@ mod vector;
 pub(crate) mod visit;
 
 pub use self::request::EmbeddingsCall;
-pub(crate) use self::{request::read, response::read_answer, upstream::encode};
+pub(crate) use self::{request::read, response::read_response, upstream::encode};

@@ -10,5 +10,5 @@ pub(crate) mod visit;
 pub use self::request::RerankCall;
 pub(crate) use self::{
     request::{encode, read},
-    response::read_answer,
+    response::read_response,
 };

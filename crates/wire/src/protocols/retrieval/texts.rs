@@ -10,15 +10,15 @@ use tidegate_ledger::Usage;
 
 use crate::model::{
     aggregator::provider_constraints,
-    call::{Member, RequestFacts, remove},
+    call::{JsonField, RequestFacts, remove},
     error::RequestError,
     facts::{Closing, Facts},
     field::{Field, Treatment},
     target::{Target, UpstreamRequest},
 };
 
-/// What happens to a member.
-pub(crate) enum Fate {
+/// What happens to a field.
+pub(crate) enum FieldAction {
     Keep,
     /// The same value under another name.
     Key(&'static str),
@@ -35,23 +35,23 @@ pub(crate) fn rewrite(
     call: &RequestFacts,
     target: &Target<'_>,
     path: String,
-    mut fate: impl FnMut(&str, &Member) -> Result<Fate, RequestError>,
+    mut fate: impl FnMut(&str, &JsonField) -> Result<FieldAction, RequestError>,
 ) -> Result<UpstreamRequest, RequestError> {
     let (body, members) = (call.outlined(), call.members());
     let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
     let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(members.len());
     for member in members {
         let fate = match member.field {
-            _ if member.kind == Kind::Null => Fate::Remove,
+            _ if member.kind == Kind::Null => FieldAction::Remove,
             Some(field) => common(field, call, target),
             None => fate(&member.key.decode(body), member)?,
         };
-        removed.push(matches!(fate, Fate::Remove | Fate::Drop(_)));
+        removed.push(matches!(fate, FieldAction::Remove | FieldAction::Drop(_)));
         match fate {
-            Fate::Keep | Fate::Remove => {}
-            Fate::Key(name) => edits.replace(member.key.inner, name),
-            Fate::Value(value) => edits.replace(member.value, value),
-            Fate::Drop(name) => dropped.push(name),
+            FieldAction::Keep | FieldAction::Remove => {}
+            FieldAction::Key(name) => edits.replace(member.key.inner, name),
+            FieldAction::Value(value) => edits.replace(member.value, value),
+            FieldAction::Drop(name) => dropped.push(name),
         }
     }
     remove(members, &removed, &mut edits);
@@ -70,19 +70,19 @@ pub(crate) fn rewrite(
 }
 
 /// What happens to a member that chat completions have too.
-fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> Fate {
+fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> FieldAction {
     match field {
-        Field::Model => Fate::Value(quoted(target.model)),
+        Field::Model => FieldAction::Value(quoted(target.model)),
         Field::User => match target.user {
-            Some(user) if takes_user(target) => Fate::Value(quoted(user)),
-            _ => Fate::Remove,
+            Some(user) if takes_user(target) => FieldAction::Value(quoted(user)),
+            _ => FieldAction::Remove,
         },
         Field::Provider if target.quirks.aggregator => {
-            provider_constraints(call.provider().unwrap_or_default()).map_or(Fate::Remove, Fate::Value)
+            provider_constraints(call.provider().unwrap_or_default()).map_or(FieldAction::Remove, FieldAction::Value)
         }
-        Field::Stream => Fate::Remove,
-        _ if field.treatment() == Treatment::Gateway => Fate::Remove,
-        _ => Fate::Drop(field.name()),
+        Field::Stream => FieldAction::Remove,
+        _ if field.treatment() == Treatment::Gateway => FieldAction::Remove,
+        _ => FieldAction::Drop(field.name()),
     }
 }
 
@@ -90,7 +90,7 @@ fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> Fate {
 pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
     let given = call.members().iter().filter(|member| member.kind != Kind::Null).filter_map(|member| member.field);
     let dropped = given.filter_map(|field| match common(field, call, target) {
-        Fate::Drop(name) => Some(name),
+        FieldAction::Drop(name) => Some(name),
         _ => None,
     });
     dropped.collect()

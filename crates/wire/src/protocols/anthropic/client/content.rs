@@ -79,7 +79,7 @@ pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslat
         let path = At::Element(&At::Top("messages"), index);
         let message: Message<'_> =
             raw.read().map_err(|_| RequestError::invalid(path.to_string(), "a message must be an object with a `role` and `content`"))?;
-        let content = At::Member(&path, "content");
+        let content = At::JsonField(&path, "content");
         match &*message.role {
             "user" => writer.user(message.content, &content)?,
             "assistant" => writer.assistant(message.content, &content)?,
@@ -173,7 +173,7 @@ impl Writer<'_, '_, '_> {
                 match text {
                     Some(text) => text.into_iter().for_each(|text| write_text(text, None, self.json)),
                     None => {
-                        let path = At::Member(path, "content");
+                        let path = At::JsonField(path, "content");
                         for (at, part) in
                             block.content.map(|content| blocks(self.message.part(content), &path)).transpose()?.iter().flatten().enumerate()
                         {
@@ -286,7 +286,7 @@ impl Writer<'_, '_, '_> {
                     return Ok(());
                 }
                 for (at, part) in blocks(self.message.part(content), path)?.iter().enumerate() {
-                    self.part(part, &At::Element(&At::Member(path, "source.content"), at))?;
+                    self.part(part, &At::Element(&At::JsonField(path, "source.content"), at))?;
                 }
                 return Ok(());
             }

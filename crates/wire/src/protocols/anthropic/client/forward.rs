@@ -91,7 +91,7 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
     }
     if !source.has("max_tokens") {
         // The API demands `max_tokens`.
-        members.member_bytes("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
+        members.raw_at("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
     }
     if let (Some(last), false) = (source.members.last(), appended.is_empty()) {
         edits.insert(last.value.end, appended);
@@ -215,14 +215,14 @@ fn start(data: &[u8], stamp: &Stamp) -> Result<Option<BytesMut>, ScanError> {
     let Some(message) = event.iter().find(|member| member.kind == Kind::Object && member.key.is(data, "message")) else { return Ok(None) };
     let mut copy = Vec::with_capacity(data.len() + 256);
     if let Some(usage) = copy_message(data, message.value.start, stamp, &mut copy)? {
-        Json::continuing(&mut copy).member_bytes("usage", usage.of(data));
+        Json::continuing(&mut copy).raw_at("usage", usage.of(data));
     }
     copy.push(b'}');
     let mut out = BytesMut::with_capacity(copy.len() + 64);
     let mut json = Json::new(&mut out);
     json.open_object();
     json.string_at("type", "message_start");
-    json.member_bytes("message", &copy);
+    json.raw_at("message", &copy);
     json.close_object();
     Ok(Some(out))
 }

@@ -7,16 +7,16 @@ use super::{stop_reason, stream::write_citation};
 use crate::{
     model::{
         choice::Choice,
-        content::{Detail, Piece, write_input},
+        content::{Detail, Fragment, write_input},
         facts::{Facts, Stamp},
-        reasoning::Thoughts,
+        reasoning::ReasoningVisibility,
         seal,
     },
     protocols::anthropic::provider::REASONING_FORMAT,
 };
 
 /// The answer up to its usage, without its closing brace. This API has only one choice.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: &[Choice<'_>]) -> Vec<u8> {
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: ReasoningVisibility, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -47,7 +47,7 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: 
 }
 
 /// Writes the thoughts. A seal that came as a block of its own belongs to the summary before it.
-fn write_thoughts(details: &[Detail<'_>], thoughts: Thoughts, json: &mut Json<'_>) {
+fn write_thoughts(details: &[Detail<'_>], thoughts: ReasoningVisibility, json: &mut Json<'_>) {
     let mut text: Vec<JsonStr<'_>> = Vec::new();
     for detail in details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
         text.extend(detail.text());
@@ -58,12 +58,12 @@ fn write_thoughts(details: &[Detail<'_>], thoughts: Thoughts, json: &mut Json<'_
         json.open_object();
         if text.is_empty() && detail.is_encrypted() {
             json.string_at("type", "redacted_thinking");
-            json.member_bytes("data", &sealed);
+            json.raw_at("data", &sealed);
         } else {
             json.string_at("type", "thinking");
             json.key("thinking");
             json.joined(&text);
-            json.member_bytes("signature", &sealed);
+            json.raw_at("signature", &sealed);
         }
         json.close_object();
         text.clear();
@@ -83,7 +83,7 @@ fn write_text(choice: &Choice<'_>, json: &mut Json<'_>) {
         json.open_object();
         json.string_at("type", "text");
         json.key("text");
-        Piece::write_all(&choice.text, json);
+        Fragment::write_all(&choice.text, json);
         if !choice.annotations.is_empty() {
             json.array_at("citations");
             for annotation in &choice.annotations {

@@ -8,7 +8,7 @@ use tidegate_json::{Json, JsonStr};
 use super::{stop_reason, usage};
 use crate::{
     model::{
-        content::{Annotation, Call, Detail, Piece, Source},
+        content::{Annotation, Call, Detail, Fragment, Source},
         delta::{Delta, End},
         facts::Stamp,
         seal,
@@ -33,7 +33,7 @@ enum Open {
     Nothing,
     Text,
     /// The number of the thought's block at the vendor. A thought with another number becomes another block here.
-    Thought(u32),
+    Reasoning(u32),
     /// The number of the call in the upstream's deltas.
     Call(u32),
 }
@@ -52,8 +52,8 @@ impl StreamWriter {
         self.begin(stamp, out);
         match delta {
             Delta::Text(text) => self.text(*text, out),
-            Delta::Refusal(text) => self.text(Piece::Literal(*text), out),
-            Delta::Thought(Some(detail)) => self.thought(detail, out),
+            Delta::Refusal(text) => self.text(Fragment::Literal(*text), out),
+            Delta::Reasoning(Some(detail)) => self.thought(detail, out),
             Delta::CallBegins { index, id, name } => self.call_begins(*index, id, *name, out),
             Delta::CallArguments { index, arguments } => self.call_arguments(*index, *arguments, out),
             Delta::Call { index, call: Call { id, name, arguments } } => {
@@ -63,12 +63,12 @@ impl StreamWriter {
             Delta::Annotations(annotations) => self.citations(annotations, out),
             Delta::Finish { refusal, .. } => {
                 if let Some(refusal) = refusal {
-                    self.text(Piece::Literal(*refusal), out);
+                    self.text(Fragment::Literal(*refusal), out);
                 }
                 self.end_block(out);
             }
             // This API has no place for pictures or probabilities, and the caller does not want to read a hidden thought.
-            Delta::Thought(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
+            Delta::Reasoning(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
         }
     }
 
@@ -84,7 +84,7 @@ impl StreamWriter {
             json.key("stop_sequence");
             json.null();
             json.close_object();
-            json.member_bytes("usage", &counts);
+            json.raw_at("usage", &counts);
         });
         stop(end, out);
     }
@@ -155,7 +155,7 @@ impl StreamWriter {
         }
     }
 
-    fn text(&mut self, text: Piece<'_>, out: &mut BytesMut) {
+    fn text(&mut self, text: Fragment<'_>, out: &mut BytesMut) {
         if self.open != Open::Text {
             self.begin_block(Open::Text, out, |json| {
                 json.string_at("type", "text");
@@ -169,20 +169,20 @@ impl StreamWriter {
     }
 
     fn thought(&mut self, detail: &Detail<'_>, out: &mut BytesMut) {
-        let is_open = self.open == Open::Thought(detail.index);
+        let is_open = self.open == Open::Reasoning(detail.index);
         // A seal that comes as a block of its own belongs to the summary before it.
-        let belongs = matches!(self.open, Open::Thought(_)) && detail.text().is_none();
+        let belongs = matches!(self.open, Open::Reasoning(_)) && detail.text().is_none();
         let mut seal = BytesMut::new();
         let is_sealed = seal::write(detail, REASONING_FORMAT, &mut Json::new(&mut seal));
         if !is_open && !belongs && detail.text().is_none() && is_sealed && detail.is_encrypted() {
-            self.begin_block(Open::Thought(detail.index), out, |json| {
+            self.begin_block(Open::Reasoning(detail.index), out, |json| {
                 json.string_at("type", "redacted_thinking");
-                json.member_bytes("data", &seal);
+                json.raw_at("data", &seal);
             });
             return self.end_block(out);
         }
         if !is_open && !belongs {
-            self.begin_block(Open::Thought(detail.index), out, |json| {
+            self.begin_block(Open::Reasoning(detail.index), out, |json| {
                 json.string_at("type", "thinking");
                 json.string_at("thinking", "");
                 json.string_at("signature", "");
@@ -192,7 +192,7 @@ impl StreamWriter {
             self.delta(out, "thinking_delta", |json| json.literal_at("thinking", text));
         }
         if is_sealed {
-            self.delta(out, "signature_delta", |json| json.member_bytes("signature", &seal));
+            self.delta(out, "signature_delta", |json| json.raw_at("signature", &seal));
             self.end_block(out);
         }
     }
@@ -206,7 +206,7 @@ impl StreamWriter {
         }
     }
 
-    fn call_arguments(&mut self, number: u32, arguments: Piece<'_>, out: &mut BytesMut) {
+    fn call_arguments(&mut self, number: u32, arguments: Fragment<'_>, out: &mut BytesMut) {
         if self.open == Open::Call(number) {
             self.delta(out, "input_json_delta", |json| {
                 json.key("partial_json");

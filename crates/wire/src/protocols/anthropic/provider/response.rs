@@ -17,16 +17,16 @@ use crate::{
         api::Api,
         choice::{Choice, WriteResponse, complete},
         completion::Completion,
-        content::{Annotation, Call, Detail, DetailBody, Piece, Source},
+        content::{Annotation, Call, Detail, DetailBody, Fragment, Source},
         facts::{Facts, FinishReason, Stamp},
         failure::{Failure, FailureKind, classify},
-        response_options::Wanted,
+        response_options::ResponseOptions,
     },
     protocols::anthropic::client,
 };
 
 /// Translates the upstream's answer.
-pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Result<Completion, Failure> {
+pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let message: Message<'_> =
         serde_json::from_slice(&body).map_err(|_| Failure::seen(FailureKind::Malformed, "the upstream's answer is not a message"))?;
     if let Some(error) = &message.error {
@@ -140,7 +140,7 @@ impl<'a> Message<'a> {
                 "text" => {
                     let Some(text) = block.text else { continue };
                     annotate(&mut choice, &mut counted, text, block.citations.as_deref().unwrap_or_default());
-                    choice.text.push(Piece::Literal(text));
+                    choice.text.push(Fragment::Literal(text));
                 }
                 "thinking" => {
                     let signature = block.signature.filter(|signature| !signature.is_empty());
@@ -154,13 +154,13 @@ impl<'a> Message<'a> {
                 }
                 "tool_use" if block.is_answer() => {
                     answered = true;
-                    choice.text.extend(block.input.map(|input| Piece::Json(input.get())));
+                    choice.text.extend(block.input.map(|input| Fragment::Json(input.get())));
                 }
                 "tool_use" => {
                     let (Some(id), Some(name)) = (&block.id, block.name) else {
                         continue;
                     };
-                    let arguments = Piece::Json(block.input.map_or("{}", RawValue::get));
+                    let arguments = Fragment::Json(block.input.map_or("{}", RawValue::get));
                     choice.calls.push(Call { id: Cow::clone(&id.0), name, arguments });
                 }
                 // Tools that the upstream ran itself, and their results: the text after them says what was found.
@@ -193,10 +193,10 @@ fn annotate<'a>(choice: &mut Choice<'a>, counted: &mut Counted, text: JsonStr<'a
     if citations.is_empty() {
         return;
     }
-    let characters = |piece: &Piece<'_>| piece.decode().chars().count() as u64;
+    let characters = |piece: &Fragment<'_>| piece.decode().chars().count() as u64;
     let start = counted.characters + choice.text[counted.pieces..].iter().map(characters).sum::<u64>();
     *counted = Counted { pieces: choice.text.len(), characters: start };
-    let end = start + characters(&Piece::Literal(text));
+    let end = start + characters(&Fragment::Literal(text));
     choice.annotations.extend(citations.iter().filter_map(|citation| citation.annotation((start, end))));
 }
 

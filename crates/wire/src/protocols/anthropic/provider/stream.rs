@@ -10,7 +10,7 @@ use super::{
     usage::{Counts, Reported},
 };
 use crate::model::{
-    content::{Detail, DetailBody, Piece},
+    content::{Detail, DetailBody, Fragment},
     delta::Position,
     failure::{Failure, FailureKind},
     sse_decoder::{DecodeEvents, SseDecoder},
@@ -41,7 +41,7 @@ enum Open {
     #[default]
     Plain,
     /// A thought with this index.
-    Thought(u32),
+    Reasoning(u32),
     /// A call, or the structured answer if `index` is `None`. `whole` is written at the end if no delta of the arguments came: a call without
     /// arguments still has `{}`, and some vendors send all arguments at the start.
     Arguments { index: Option<u32>, begun: bool, whole: Box<str> },
@@ -145,15 +145,15 @@ impl DecodeEvents for EventDecoder {
 impl EventDecoder {
     fn delta(&mut self, at: &mut Position<'_>, delta: &Delta<'_>) {
         if let Some(text) = delta.text {
-            at.text(Piece::Literal(text));
+            at.text(Fragment::Literal(text));
         }
         if let Some(json) = delta.partial_json.filter(|json| !json.is_empty())
             && let Open::Arguments { index, begun, .. } = &mut self.block
         {
             *begun = true;
             match *index {
-                Some(index) => at.call_arguments(index, Piece::Literal(json)),
-                None => at.text(Piece::Literal(json)),
+                Some(index) => at.call_arguments(index, Fragment::Literal(json)),
+                None => at.text(Fragment::Literal(json)),
             }
         }
         let thinking = delta.thinking.filter(|text| !text.is_empty());
@@ -167,7 +167,7 @@ impl EventDecoder {
     }
 
     fn thought(&mut self, at: &mut Position<'_>, text: Option<JsonStr<'_>>, signature: Option<JsonStr<'_>>) {
-        let Open::Thought(index) = self.block else {
+        let Open::Reasoning(index) = self.block else {
             return;
         };
         let body = DetailBody::Text { text, signature };
@@ -179,11 +179,11 @@ impl EventDecoder {
         match &*block.kind {
             "text" => {
                 if let Some(text) = block.text {
-                    at.text(Piece::Literal(text));
+                    at.text(Fragment::Literal(text));
                 }
             }
             "thinking" => {
-                self.block = Open::Thought(self.next_detail());
+                self.block = Open::Reasoning(self.next_detail());
                 let thinking = block.thinking.filter(|text| !text.is_empty());
                 let signature = block.signature.filter(|signature| !signature.is_empty());
                 if thinking.is_some() || signature.is_some() {
@@ -218,8 +218,8 @@ impl EventDecoder {
     fn block_stops(&mut self, at: &mut Position<'_>) {
         if let Open::Arguments { index, begun: false, whole } = std::mem::take(&mut self.block) {
             match index {
-                Some(index) => at.call_arguments(index, Piece::Json(&whole)),
-                None => at.text(Piece::Json(&whole)),
+                Some(index) => at.call_arguments(index, Fragment::Json(&whole)),
+                None => at.text(Fragment::Json(&whole)),
             }
         }
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use tidegate_json::{Json, JsonStr, scan::Checked};
 
 use super::object::{members, string};
-use crate::model::{at::At, call::Untranslatable, content::Piece, error::RequestError, facts::OWN_CALL_ID, keyed_queue::KeyedQueue};
+use crate::model::{at::At, call::Untranslatable, content::Fragment, error::RequestError, facts::OWN_CALL_ID, keyed_queue::KeyedQueue};
 
 /// A call that the model made.
 pub(super) struct Call<'a> {
@@ -20,7 +20,7 @@ pub(super) struct Call<'a> {
 pub(super) struct Response<'a> {
     pub(super) id: Option<Cow<'a, str>>,
     pub(super) name: Option<Cow<'a, str>>,
-    pub(super) output: Piece<'a>,
+    pub(super) output: Fragment<'a>,
     /// Pictures and files, as a JSON list.
     pub(super) parts: Option<Checked<'a>>,
 }
@@ -30,14 +30,14 @@ pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, los
     let (mut id, mut name, mut arguments) = (None, None, "{}");
     for (member, value) in members(raw, at)? {
         match &*member {
-            "id" => id = Some(string(value, &At::Member(at, "id"))?.decode()),
-            "name" => name = Some(string(value, &At::Member(at, "name"))?),
+            "id" => id = Some(string(value, &At::JsonField(at, "id"))?.decode()),
+            "name" => name = Some(string(value, &At::JsonField(at, "name"))?),
             "args" if value.starts_with('{') => arguments = value.get(),
-            "args" => return Err(At::Member(at, "args").invalid("must be an object")),
+            "args" => return Err(At::JsonField(at, "args").invalid("must be an object")),
             _ => lost.note("contents"),
         }
     }
-    let name = name.ok_or_else(|| At::Member(at, "name").invalid("is required"))?;
+    let name = name.ok_or_else(|| At::JsonField(at, "name").invalid("is required"))?;
     let id = id.filter(|id| !id.is_empty());
     // The id is the same in every turn, so that the beginning of the prompt does not change and the prompt cache can be used.
     let id = id.map_or_else(|| format!("{OWN_CALL_ID}{}_{}", place.0, place.1), Cow::into_owned);
@@ -46,12 +46,12 @@ pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, los
 
 /// Reads a result.
 pub(super) fn read_response<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Result<Response<'a>, RequestError> {
-    let mut response = Response { id: None, name: None, output: Piece::Json("{}"), parts: None };
+    let mut response = Response { id: None, name: None, output: Fragment::Json("{}"), parts: None };
     for (member, value) in members(raw, at)? {
         match &*member {
-            "id" => response.id = Some(string(value, &At::Member(at, "id"))?.decode()),
-            "name" => response.name = Some(string(value, &At::Member(at, "name"))?.decode()),
-            "response" => response.output = output(value, &At::Member(at, "response"))?,
+            "id" => response.id = Some(string(value, &At::JsonField(at, "id"))?.decode()),
+            "name" => response.name = Some(string(value, &At::JsonField(at, "name"))?.decode()),
+            "response" => response.output = output(value, &At::JsonField(at, "response"))?,
             "parts" => response.parts = Some(value),
             _ => lost.note("contents"),
         }
@@ -60,13 +60,13 @@ pub(super) fn read_response<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untran
 }
 
 /// The result as the text that other APIs expect. An object whose only member is the text `output` stands for that text.
-fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Piece<'a>, RequestError> {
+fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fragment<'a>, RequestError> {
     let members = members(raw, at)?;
     let text = match members.as_slice() {
         [(name, text)] if name == "output" => JsonStr::of(text.get()),
         _ => None,
     };
-    Ok(text.map_or(Piece::Json(raw.get()), Piece::Literal))
+    Ok(text.map_or(Fragment::Json(raw.get()), Fragment::Literal))
 }
 
 /// The calls of the model's latest turn, which the following results answer.

@@ -43,13 +43,13 @@ enum Data<'a> {
 struct Turn<'a> {
     has_begun: bool,
     text: Vec<JsonStr<'a>>,
-    thoughts: Vec<Thought<'a>>,
+    thoughts: Vec<Reasoning<'a>>,
     /// Thoughts for which a signature may still follow.
     thinking: Vec<JsonStr<'a>>,
     calls: Vec<Call<'a>>,
 }
 
-struct Thought<'a> {
+struct Reasoning<'a> {
     text: Vec<JsonStr<'a>>,
     signature: Option<JsonStr<'a>>,
     /// The call that the signature came with.
@@ -76,7 +76,7 @@ pub(super) fn write_system(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Unt
     let top = At::Top("systemInstruction");
     let mut texts = Vec::new();
     for (name, parts) in members(raw, &top)?.iter().filter(|(name, _)| name == "parts") {
-        let at = At::Member(&top, name);
+        let at = At::JsonField(&top, name);
         for (index, part) in elements(*parts, &at)?.enumerate() {
             let part = read_part(part, &At::Element(&at, index), lost)?;
             if matches!(part.data, Data::Nothing) {
@@ -109,7 +109,7 @@ impl<'a> Messages<'_, '_, 'a> {
     fn content(&mut self, raw: Checked<'a>, index: usize, at: &At<'_>) -> Result<(), RequestError> {
         let (mut of_model, mut parts) = (false, SmallVec::<[Part<'a>; 2]>::new());
         for (name, value) in members(raw, at)? {
-            let at = At::Member(at, &name);
+            let at = At::JsonField(at, &name);
             match &*name {
                 "role" => {
                     of_model = match &*string(value, &at)?.decode() {
@@ -132,7 +132,7 @@ impl<'a> Messages<'_, '_, 'a> {
             self.history.has_call = true;
             self.history.has_unsigned_call |= first.signature.is_none();
         }
-        let at = At::Member(at, "parts");
+        let at = At::JsonField(at, "parts");
         if of_model { self.model(&parts, index, &at) } else { self.user(&parts, &at) }
     }
 
@@ -142,7 +142,7 @@ impl<'a> Messages<'_, '_, 'a> {
         let is_result = |part: &Part<'_>| matches!(part.data, Data::Response(_));
         for (index, part) in parts.iter().enumerate() {
             if let Data::Response(response) = part.data {
-                self.result(response, &At::Member(&At::Element(at, index), "functionResponse"))?;
+                self.result(response, &At::JsonField(&At::Element(at, index), "functionResponse"))?;
             }
         }
         if parts.iter().all(is_result) && !parts.is_empty() {
@@ -158,9 +158,11 @@ impl<'a> Messages<'_, '_, 'a> {
                     let at = At::Element(at, index);
                     match part.data {
                         Data::Nothing => part.text.into_iter().for_each(|text| media::write_text(text, self.json)),
-                        Data::Inline(data) => media::write_inline(data, &At::Member(&at, "inlineData"), self.json)?,
-                        Data::File(data) => media::write_file(data, &At::Member(&at, "fileData"), self.json, self.lost)?,
-                        Data::Call(_) => return Err(At::Member(&at, "functionCall").invalid("belongs to a content with the role `model`")),
+                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json)?,
+                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost)?,
+                        Data::Call(_) => {
+                            return Err(At::JsonField(&at, "functionCall").invalid("belongs to a content with the role `model`"));
+                        }
                         Data::Response(_) => {}
                     }
                 }
@@ -192,12 +194,12 @@ impl<'a> Messages<'_, '_, 'a> {
                 self.json.key("text");
                 output.write(self.json);
                 self.json.close_object();
-                let at = At::Member(at, "parts");
+                let at = At::JsonField(at, "parts");
                 for (index, part) in elements(parts, &at)?.enumerate() {
                     let at = At::Element(&at, index);
                     match read_part(part, &at, self.lost)?.data {
-                        Data::Inline(data) => media::write_inline(data, &At::Member(&at, "inlineData"), self.json)?,
-                        Data::File(data) => media::write_file(data, &At::Member(&at, "fileData"), self.json, self.lost)?,
+                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json)?,
+                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost)?,
                         Data::Nothing | Data::Call(_) | Data::Response(_) => self.lost.note("contents"),
                     }
                 }
@@ -221,13 +223,13 @@ impl<'a> Messages<'_, '_, 'a> {
             match part.data {
                 Data::Nothing => {}
                 Data::Call(call) => {
-                    let call = calls::read(call, (index, number), &At::Member(&At::Element(at, number), "functionCall"), self.lost)?;
+                    let call = calls::read(call, (index, number), &At::JsonField(&At::Element(at, number), "functionCall"), self.lost)?;
                     called = Some(call.id.clone());
                     self.turn.calls.push(call);
                 }
                 Data::Response(_) => {
                     return Err(
-                        At::Member(&At::Element(at, number), "functionResponse").invalid("belongs to a content with the role `user`")
+                        At::JsonField(&At::Element(at, number), "functionResponse").invalid("belongs to a content with the role `user`")
                     );
                 }
                 // Chat completions have no place for pictures that the model itself has made.
@@ -235,7 +237,7 @@ impl<'a> Messages<'_, '_, 'a> {
             }
             if let Some(signature) = part.signature.filter(|signature| !signature.is_empty() && signature.inner() != FOREIGN_CALL) {
                 let text = std::mem::take(&mut self.turn.thinking);
-                self.turn.thoughts.push(Thought { text, signature: Some(signature), call: called });
+                self.turn.thoughts.push(Reasoning { text, signature: Some(signature), call: called });
             }
         }
         Ok(())
@@ -248,7 +250,7 @@ impl<'a> Messages<'_, '_, 'a> {
             return;
         }
         if !thinking.is_empty() {
-            thoughts.push(Thought { text: thinking, signature: None, call: None });
+            thoughts.push(Reasoning { text: thinking, signature: None, call: None });
         }
         let json = &mut *self.json;
         json.open_object();
@@ -274,7 +276,7 @@ impl<'a> Messages<'_, '_, 'a> {
     }
 }
 
-impl Thought<'_> {
+impl Reasoning<'_> {
     /// Writes the entries of `reasoning_details` for this thought.
     fn write(&self, index: usize, json: &mut Json<'_>) {
         let Some(signature) = self.signature else { return seal::unsealed(&self.text, index, json) };
@@ -302,11 +304,11 @@ fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Re
     for (name, value) in members(raw, at)? {
         let data = match &*name {
             "text" => {
-                part.text = Some(string(value, &At::Member(at, &name))?);
+                part.text = Some(string(value, &At::JsonField(at, &name))?);
                 continue;
             }
             "thoughtSignature" => {
-                part.signature = Some(string(value, &At::Member(at, &name))?);
+                part.signature = Some(string(value, &At::JsonField(at, &name))?);
                 continue;
             }
             "thought" => {

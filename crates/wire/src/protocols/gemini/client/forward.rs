@@ -220,7 +220,7 @@ impl Forwarder {
     fn write(&mut self, piece: Last, out: &mut BytesMut) {
         let Last { mut answer, usage } = piece;
         if let Some(usage) = usage {
-            Json::continuing(&mut answer).member_bytes("usageMetadata", &usage);
+            Json::continuing(&mut answer).raw_at("usageMetadata", &usage);
         }
         answer.push(b'}');
         self.frames.write(&answer, out);

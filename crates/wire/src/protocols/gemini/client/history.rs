@@ -14,7 +14,7 @@ use tidegate_json::{
 use super::{object::camel, signature};
 use crate::{
     model::{
-        call::{Body, Member},
+        call::{Body, JsonField},
         context::History,
         quirks::{CallIds, Quirks},
     },
@@ -29,7 +29,7 @@ impl History {
 }
 
 /// Changes `contents`, a member of `body`, so that Google accepts it.
-pub(super) fn fit(body: &Body, contents: &Member, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
+pub(super) fn fit(body: &Body, contents: &JsonField, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
     let found = starts(body, contents)?.into_iter().map(|at| Content::read(body, at)).collect::<Result<Vec<_>, _>>()?;
     // Where the current turn begins; Google demands no signatures before it.
     let current = found.iter().rposition(|content| content.begins_turn).unwrap_or(0);
@@ -47,12 +47,12 @@ pub(super) fn fit(body: &Body, contents: &Member, quirks: &Quirks, edits: &mut E
 }
 
 /// Where the objects of a list begin. A single object counts as a list, too.
-fn starts(body: &Body, list: &Member) -> Result<SmallVec<[usize; 8]>, ScanError> {
+fn starts(body: &Body, list: &JsonField) -> Result<SmallVec<[usize; 8]>, ScanError> {
     if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
 }
 
 /// The members of the object at `at` that are not null. To Google, a member that is null is one that is not there.
-fn given(body: &Body, at: usize) -> Result<SmallVec<[Member; 8]>, ScanError> {
+fn given(body: &Body, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
     let mut members = body.members(at)?;
     members.retain(|member| member.kind != Kind::Null);
     Ok(members)
@@ -108,7 +108,7 @@ impl Content {
                 out.copy_raw(member.key.outer().of(body), member.value.of(body));
             }
         }
-        out.member_bytes("parts", &[b"[".as_slice(), &parts.join(&b','), b"]"].concat());
+        out.raw_at("parts", &[b"[".as_slice(), &parts.join(&b','), b"]"].concat());
         content.push(b'}');
         Ok(Some(Cow::Owned(content)))
     }

@@ -25,7 +25,7 @@ pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
 pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
     let (mut media_type, mut data, mut name) = (None, None, None);
     for (member, value) in members(raw, at)? {
-        let at = At::Member(at, &member);
+        let at = At::JsonField(at, &member);
         match &*member {
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "data" => data = Some(string(value, &at)?),
@@ -33,11 +33,11 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
             _ => return Err(at.invalid("is not known here")),
         }
     }
-    let media_type = media_type.ok_or_else(|| At::Member(at, "mimeType").invalid("is required"))?;
-    let data = data.ok_or_else(|| At::Member(at, "data").invalid("is required"))?;
+    let media_type = media_type.ok_or_else(|| At::JsonField(at, "mimeType").invalid("is required"))?;
+    let data = data.ok_or_else(|| At::JsonField(at, "data").invalid("is required"))?;
     let (kind, subtype) = media_type.split_once('/').unwrap_or((&media_type, ""));
     if kind == "text" {
-        let text = decode(&data.decode()).ok_or_else(|| At::Member(at, "data").invalid("must be base64"))?;
+        let text = decode(&data.decode()).ok_or_else(|| At::JsonField(at, "data").invalid("must be base64"))?;
         json.open_object();
         json.string_at("type", "text");
         json.string_at("text", &String::from_utf8_lossy(&text));
@@ -70,7 +70,7 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
 pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let (mut media_type, mut address, mut name) = (None, None, None);
     for (member, value) in members(raw, at)? {
-        let at = At::Member(at, &member);
+        let at = At::JsonField(at, &member);
         match &*member {
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "fileUri" => address = Some(string(value, &at)?),
@@ -78,7 +78,7 @@ pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, los
             _ => return Err(at.invalid("is not known here")),
         }
     }
-    let address = address.ok_or_else(|| At::Member(at, "fileUri").invalid("is required"))?;
+    let address = address.ok_or_else(|| At::JsonField(at, "fileUri").invalid("is required"))?;
     match kind_of_file(&address.decode(), media_type.as_deref()) {
         Ok(kind) => {
             json.open_object();

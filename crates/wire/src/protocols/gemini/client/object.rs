@@ -8,12 +8,12 @@ use tidegate_json::{JsonStr, scan::Checked};
 use crate::model::{at::At, error::RequestError};
 
 /// Members with their names in `camelCase`, and their values as JSON.
-pub(super) type Members<'a> = SmallVec<[(Cow<'a, str>, Checked<'a>); 4]>;
+pub(super) type Fields<'a> = SmallVec<[(Cow<'a, str>, Checked<'a>); 4]>;
 
 /// The members of the object `raw` that are not null.
-pub(super) fn members<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Members<'a>, RequestError> {
-    let mut members = Members::new();
-    let given = raw.each_member(|name, value| {
+pub(super) fn members<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fields<'a>, RequestError> {
+    let mut members = Fields::new();
+    let given = raw.each_field(|name, value| {
         if value != "null" {
             members.push((camel(name), value));
         }
@@ -23,7 +23,7 @@ pub(super) fn members<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Members<'a>, 
     let mut names: SmallVec<[&str; 4]> = members.iter().map(|(name, _)| &**name).collect();
     names.sort_unstable();
     if let Some([name, _]) = names.array_windows().find(|[one, next]| one == next) {
-        return Err(At::Member(at, name).invalid("is given twice"));
+        return Err(At::JsonField(at, name).invalid("is given twice"));
     }
     drop(names);
     Ok(members)

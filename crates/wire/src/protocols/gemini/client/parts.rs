@@ -5,15 +5,15 @@ use serde::Deserialize;
 use tidegate_json::{Json, JsonStr};
 
 use crate::model::{
-    content::{Annotation, Media, Piece, Source, write_input},
+    content::{Annotation, Fragment, Media, Source, write_input},
     facts::Stamp,
 };
 
 /// Writes texts as one part.
-pub(super) fn text(pieces: &[Piece<'_>], json: &mut Json<'_>) {
+pub(super) fn text(pieces: &[Fragment<'_>], json: &mut Json<'_>) {
     json.open_object();
     json.key("text");
-    Piece::write_all(pieces, json);
+    Fragment::write_all(pieces, json);
     json.close_object();
 }
 
@@ -35,13 +35,13 @@ pub(super) fn empty(of_thought: bool, signature: Option<&[u8]>, json: &mut Json<
         json.boolean(true);
     }
     if let Some(signature) = signature {
-        json.member_bytes("thoughtSignature", signature);
+        json.raw_at("thoughtSignature", signature);
     }
     json.close_object();
 }
 
 /// A call; `name` is a JSON string.
-pub(super) fn call(id: &str, name: &str, arguments: Piece<'_>, signature: Option<&[u8]>, json: &mut Json<'_>) {
+pub(super) fn call(id: &str, name: &str, arguments: Fragment<'_>, signature: Option<&[u8]>, json: &mut Json<'_>) {
     let mut object = BytesMut::new();
     write_input(arguments, &mut Json::new(&mut object));
     // The call is written within one line; in JSON a line break can only be white space.
@@ -51,10 +51,10 @@ pub(super) fn call(id: &str, name: &str, arguments: Piece<'_>, signature: Option
     json.string_at("id", id);
     json.key("name");
     json.raw(name);
-    json.member_bytes("args", &object);
+    json.raw_at("args", &object);
     json.close_object();
     if let Some(signature) = signature {
-        json.member_bytes("thoughtSignature", signature);
+        json.raw_at("thoughtSignature", signature);
     }
     json.close_object();
 }

@@ -9,7 +9,7 @@ use tidegate_json::{
 };
 
 use super::{
-    History, MEMBERS, content,
+    FIELD_NAMES, History, content,
     object::{camel, elements, members, number, string},
     schema, tools,
 };
@@ -120,7 +120,7 @@ impl<'a> Writer<'_, 'a> {
             }
             "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
             _ => {
-                if let Some((_, instead)) = MEMBERS.iter().find(|(other, _)| *other == name) {
+                if let Some((_, instead)) = FIELD_NAMES.iter().find(|(other, _)| *other == name) {
                     let message = format!("`{name}` belongs to POST /v1/chat/completions; in this API it is `{instead}`");
                     return Err(RequestError::invalid(name, message));
                 }
@@ -162,7 +162,7 @@ impl<'a> Writer<'_, 'a> {
         let top = At::Top("generationConfig");
         let (mut media_type, mut answer_schema) = (None, None);
         for (name, value) in members(raw, &top)? {
-            let at = At::Member(&top, &name);
+            let at = At::JsonField(&top, &name);
             if let Some((_, chat)) = NUMBERS.iter().find(|(own, _)| *own == name) {
                 self.json.key(chat);
                 self.json.raw(number(&value));
@@ -243,7 +243,7 @@ impl<'a> Writer<'_, 'a> {
     fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         let (mut budget, mut level) = (None, None);
         for (name, value) in members(raw, at)? {
-            let at = At::Member(at, &name);
+            let at = At::JsonField(at, &name);
             match &*name {
                 "includeThoughts" => self.shows_thoughts = value == "true",
                 "thinkingBudget" => {
@@ -305,7 +305,7 @@ impl<'a> Writer<'_, 'a> {
 /// Names the members in an error as the caller wrote them, and not as chat completions name them.
 fn in_own_words(mut error: RequestError) -> RequestError {
     let param = error.param.clone().unwrap_or_default();
-    if let Some((chat, own)) = MEMBERS.iter().find(|(chat, _)| *chat == param) {
+    if let Some((chat, own)) = FIELD_NAMES.iter().find(|(chat, _)| *chat == param) {
         error.message = error.message.replace(&format!("`{chat}`"), &format!("`{own}`"));
         error.param = Some((*own).to_owned());
     }

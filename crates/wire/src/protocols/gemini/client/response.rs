@@ -9,13 +9,13 @@ use super::{
 };
 use crate::model::{
     choice::Choice,
-    content::{DetailBody, Piece},
+    content::{DetailBody, Fragment},
     facts::{Facts, FinishReason, Stamp},
-    reasoning::Thoughts,
+    reasoning::ReasoningVisibility,
 };
 
 /// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: &[Choice<'_>]) -> Vec<u8> {
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: ReasoningVisibility, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -42,7 +42,7 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: Thoughts, choices: 
     out.into()
 }
 
-fn write_parts(choice: &Choice<'_>, thoughts: Thoughts, json: &mut Json<'_>) {
+fn write_parts(choice: &Choice<'_>, thoughts: ReasoningVisibility, json: &mut Json<'_>) {
     let mut seals = Vec::new();
     for detail in choice.details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
         if let Some(text) = detail.text().filter(|text| !text.is_empty()) {
@@ -60,7 +60,7 @@ fn write_parts(choice: &Choice<'_>, thoughts: Thoughts, json: &mut Json<'_>) {
         parts::text(&choice.text, json);
     }
     if let Some(refusal) = choice.refusal.filter(|_| !is_filtered(choice)) {
-        parts::text(&[Piece::Literal(refusal)], json);
+        parts::text(&[Fragment::Literal(refusal)], json);
     }
     choice.media.iter().for_each(|media| parts::media(media, json));
     for (call, seal) in choice.calls.iter().zip(&seals_of_calls) {
@@ -78,5 +78,5 @@ fn is_filtered(choice: &Choice<'_>) -> bool {
 }
 
 fn text_of(choice: &Choice<'_>) -> String {
-    choice.text.iter().map(Piece::decode).collect()
+    choice.text.iter().map(Fragment::decode).collect()
 }

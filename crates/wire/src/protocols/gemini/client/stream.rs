@@ -13,7 +13,7 @@ use tidegate_json::{Json, JsonStr};
 use super::{finish_reason, frames::Frames, parts, signature, usage};
 use crate::model::{
     api::Framing,
-    content::{Call, Detail, DetailBody, Piece},
+    content::{Call, Detail, DetailBody, Fragment},
     delta::{Delta, End},
     error::ErrorBody,
     facts::{FinishReason, Stamp},
@@ -64,8 +64,8 @@ impl StreamWriter {
     pub(crate) fn write(&mut self, stamp: &Stamp, choice: u32, delta: &Delta<'_>, out: &mut BytesMut) {
         match delta {
             Delta::Text(text) => self.part(stamp, choice, out, |json| parts::text(&[*text], json)),
-            Delta::Refusal(text) => self.part(stamp, choice, out, |json| parts::text(&[Piece::Literal(*text)], json)),
-            Delta::Thought(Some(detail)) => self.thought(stamp, choice, detail, out),
+            Delta::Refusal(text) => self.part(stamp, choice, out, |json| parts::text(&[Fragment::Literal(*text)], json)),
+            Delta::Reasoning(Some(detail)) => self.thought(stamp, choice, detail, out),
             Delta::Media { media, .. } => self.part(stamp, choice, out, |json| parts::media(media, json)),
             Delta::CallBegins { index, id, name } => self.call_begins(choice, *index, id, *name),
             Delta::CallArguments { index, arguments } => self.call_arguments(choice, *index, *arguments),
@@ -86,7 +86,7 @@ impl StreamWriter {
                 candidate.message = candidate.message.take().or_else(|| refusal.map(|refusal| refusal.literal().to_owned()));
             }
             // The caller does not want to read this thought.
-            Delta::Thought(None) => {}
+            Delta::Reasoning(None) => {}
         }
     }
 
@@ -186,7 +186,7 @@ impl StreamWriter {
         self.candidate(choice).calls.insert(number, OpenCall { id: id.to_owned(), name: name.literal().to_owned(), arguments });
     }
 
-    fn call_arguments(&mut self, choice: u32, number: u32, arguments: Piece<'_>) {
+    fn call_arguments(&mut self, choice: u32, number: u32, arguments: Fragment<'_>) {
         if let Some(call) = self.candidate(choice).calls.get_mut(&number) {
             arguments.write_inner(&mut Json::new(&mut call.arguments));
         }
@@ -231,7 +231,7 @@ impl OpenCall {
         self.arguments.extend_from_slice(b"\"");
         // The arguments are joined from strings that were read as JSON.
         let arguments = std::str::from_utf8(&self.arguments).ok().and_then(JsonStr::of);
-        let arguments = arguments.map_or(Piece::Json("{}"), Piece::Literal);
+        let arguments = arguments.map_or(Fragment::Json("{}"), Fragment::Literal);
         parts::call(&self.id, &self.name, arguments, signature, json);
     }
 }

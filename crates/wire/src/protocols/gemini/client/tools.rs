@@ -35,9 +35,9 @@ pub(super) fn read_config<'a>(raw: Checked<'a>, lost: &mut Untranslatable) -> Re
             lost.note("toolConfig");
             continue;
         }
-        let config = At::Member(&top, &name);
+        let config = At::JsonField(&top, &name);
         for (name, value) in members(value, &config)? {
-            let at = At::Member(&config, &name);
+            let at = At::JsonField(&config, &name);
             match &*name {
                 "mode" => {
                     choice.mode = string(value, &at)?.decode().to_ascii_uppercase();
@@ -74,7 +74,7 @@ pub(super) fn write(
         for (index, tool) in elements(raw, &top)?.enumerate() {
             let at = At::Element(&top, index);
             for (name, value) in members(tool, &at)? {
-                let at = At::Member(&at, &name);
+                let at = At::JsonField(&at, &name);
                 match &*name {
                     "functionDeclarations" => {
                         for (index, function) in elements(value, &at)?.enumerate() {
@@ -123,7 +123,7 @@ fn write_function(
 ) -> Result<(), RequestError> {
     let (mut name, mut description, mut parameters) = (None, None, None);
     for (member, value) in members(raw, at)? {
-        let at = At::Member(at, &member);
+        let at = At::JsonField(at, &member);
         match &*member {
             "name" => name = Some(string(value, &at)?),
             "description" => description = Some(string(value, &at)?),
@@ -134,7 +134,7 @@ fn write_function(
             _ => lost.note("tools"),
         }
     }
-    let name = name.ok_or_else(|| At::Member(at, "name").invalid("is required"))?;
+    let name = name.ok_or_else(|| At::JsonField(at, "name").invalid("is required"))?;
     if !is_offered(&name.decode()) {
         return Ok(());
     }

@@ -14,17 +14,17 @@ use crate::{
         api::Api,
         choice::{Choice, WriteResponse, complete},
         completion::Completion,
-        content::{Call, Detail, DetailBody, Media, Piece},
+        content::{Call, Detail, DetailBody, Fragment, Media},
         facts::{Facts, FinishReason, Stamp, own_call_id},
         failure::{Failure, FailureKind, classify},
-        response_options::Wanted,
+        response_options::ResponseOptions,
     },
     protocols::gemini::client,
 };
 
 /// Translates the upstream's answer.
-pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Result<Completion, Failure> {
-    let answer = Answer::parse(&body)?;
+pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
+    let answer = GenerateContentResponse::parse(&body)?;
     let mut facts = Facts { upstream_id: answer.response_id.as_deref().map(str::to_owned), ..Facts::default() };
     let mut choices: Vec<Choice<'_>> = Vec::with_capacity(answer.candidates.len());
     for (index, candidate) in answer.candidates.iter().enumerate() {
@@ -53,7 +53,7 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write
 /// `GenerateContentResponse`: an answer, or one chunk of it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Answer<'a> {
+pub(super) struct GenerateContentResponse<'a> {
     #[serde(borrow, default)]
     pub(super) candidates: Vec<Candidate<'a>>,
     #[serde(borrow, default)]
@@ -146,12 +146,12 @@ struct InlineData<'a> {
     data: JsonStr<'a>,
 }
 
-impl<'a> Answer<'a> {
+impl<'a> GenerateContentResponse<'a> {
     /// Parses an answer. An error may come inside an array, and may come with status 200.
-    pub(super) fn parse(body: &'a [u8]) -> Result<Answer<'a>, Failure> {
+    pub(super) fn parse(body: &'a [u8]) -> Result<GenerateContentResponse<'a>, Failure> {
         let malformed = |_| Failure::seen(FailureKind::Malformed, "the upstream's answer is not of the Gemini dialect");
-        let answer: Answer<'a> = if body.trim_ascii_start().starts_with(b"[") {
-            let mut answers: Vec<Answer<'a>> = serde_json::from_slice(body).map_err(malformed)?;
+        let answer: GenerateContentResponse<'a> = if body.trim_ascii_start().starts_with(b"[") {
+            let mut answers: Vec<GenerateContentResponse<'a>> = serde_json::from_slice(body).map_err(malformed)?;
             if answers.is_empty() {
                 return Err(Failure::seen(FailureKind::Empty, "the upstream's answer had nothing in it"));
             }
@@ -189,7 +189,7 @@ impl<'a> Candidate<'a> {
                     let index = next_detail(&choice);
                     choice.details.push(Detail { body, format: REASONING_FORMAT, index });
                 } else {
-                    choice.text.push(Piece::Literal(text));
+                    choice.text.push(Fragment::Literal(text));
                 }
             }
             if let Some(function) = &part.function_call {
@@ -210,7 +210,7 @@ impl<'a> Candidate<'a> {
         choice.refusal = self.finish_message.filter(|_| choice.finish == Some(FinishReason::ContentFilter));
         choice.logprobs = self.logprobs_result.as_ref().and_then(Logprobs::to_json);
         if let Some(grounding) = &self.grounding_metadata {
-            let text: String = choice.text.iter().map(Piece::decode).collect();
+            let text: String = choice.text.iter().map(Fragment::decode).collect();
             choice.annotations = grounding.annotations(&text);
         }
         choice
@@ -224,7 +224,7 @@ impl<'a> FunctionCall<'a> {
             Some(id) if !id.is_empty() => Cow::clone(&id.0),
             _ => Cow::Owned(own_call_id(stamp, choice, number)),
         };
-        Call { id, name: self.name, arguments: Piece::Json(self.args.map_or("{}", RawValue::get)) }
+        Call { id, name: self.name, arguments: Fragment::Json(self.args.map_or("{}", RawValue::get)) }
     }
 }
 

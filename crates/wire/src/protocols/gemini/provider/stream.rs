@@ -6,10 +6,10 @@ use tidegate_json::sse;
 use super::{
     REASONING_FORMAT, finish_reason,
     logprobs::Logprobs,
-    response::{Answer, Candidate, Part},
+    response::{Candidate, GenerateContentResponse, Part},
 };
 use crate::model::{
-    content::{Detail, DetailBody, Piece},
+    content::{Detail, DetailBody, Fragment},
     delta::Position,
     facts::FinishReason,
     failure::Failure,
@@ -45,7 +45,7 @@ impl DecodeEvents for EventDecoder {
             self.ended = true;
             return Ok(());
         }
-        let answer = Answer::parse(event.data)?;
+        let answer = GenerateContentResponse::parse(event.data)?;
         if at.facts.upstream_id.is_none() {
             at.facts.upstream_id = answer.response_id.as_deref().map(str::to_owned);
         }
@@ -112,7 +112,7 @@ impl EventDecoder {
                 at.detail(&Detail { body, format: REASONING_FORMAT, index: state.details - 1 });
             } else {
                 state.in_thought = false;
-                at.text(Piece::Literal(text));
+                at.text(Fragment::Literal(text));
             }
         }
         let call = part.function_call.as_ref().map(|function| function.call(at.stamp, at.choice, state.calls));

@@ -7,7 +7,7 @@ use tidegate_json::{Json, JsonStr};
 
 use super::stream::{StreamWriter, UNFINISHED, close_call, open_call};
 use crate::model::{
-    content::{Call, Piece},
+    content::{Call, Fragment},
     custom::{InputReader, is_in},
     delta::Delta,
     facts::Stamp,
@@ -89,7 +89,7 @@ impl StreamWriter {
         out.extend_from_slice(UNFINISHED);
     }
 
-    fn continue_custom(&mut self, stamp: &Stamp, choice: u32, index: u32, arguments: Piece<'_>, out: &mut BytesMut) -> bool {
+    fn continue_custom(&mut self, stamp: &Stamp, choice: u32, index: u32, arguments: Fragment<'_>, out: &mut BytesMut) -> bool {
         let Some(input) = self.custom.open.get_mut(&(choice, index)) else { return false };
         let mut text = BytesMut::new();
         input.push(arguments, &mut text);

@@ -6,10 +6,10 @@ use tidegate_json::Json;
 use super::{COMPLETION, custom, parts};
 use crate::model::{
     choice::Choice,
-    content::Piece,
+    content::Fragment,
     custom::is_in,
     facts::{Facts, Stamp},
-    response_options::Wanted,
+    response_options::ResponseOptions,
 };
 
 /// The members that say who answers, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
@@ -22,7 +22,7 @@ pub(crate) fn preamble(stamp: &Stamp, object: &str, out: &mut Vec<u8>) {
 }
 
 /// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &Wanted, choices: &[Choice<'_>]) -> Vec<u8> {
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -43,7 +43,7 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &Wanted, choices: &[C
     out.into()
 }
 
-fn write_choice(choice: &Choice<'_>, index: usize, wanted: &Wanted, json: &mut Json<'_>) {
+fn write_choice(choice: &Choice<'_>, index: usize, wanted: &ResponseOptions, json: &mut Json<'_>) {
     json.open_object();
     json.key("index");
     json.integer(index);
@@ -68,13 +68,13 @@ fn write_choice(choice: &Choice<'_>, index: usize, wanted: &Wanted, json: &mut J
     json.close_object();
 }
 
-fn write_message(choice: &Choice<'_>, wanted: &Wanted, json: &mut Json<'_>) {
+fn write_message(choice: &Choice<'_>, wanted: &ResponseOptions, json: &mut Json<'_>) {
     json.string_at("role", "assistant");
     json.key("content");
     if choice.text.is_empty() {
         json.null();
     } else {
-        Piece::write_all(&choice.text, json);
+        Fragment::write_all(&choice.text, json);
     }
     json.key("refusal");
     match choice.refusal {

@@ -7,7 +7,7 @@ use super::{CHUNK, NO_CHOICE, custom::CustomCalls, parts, preamble, write_closin
 use crate::model::{
     delta::{Delta, End},
     facts::Stamp,
-    response_options::Wanted,
+    response_options::ResponseOptions,
 };
 
 /// Writes the chunks of one stream. Holds what repeats in every chunk, already encoded.
@@ -24,7 +24,7 @@ pub(crate) struct StreamWriter {
 }
 
 impl StreamWriter {
-    pub(crate) fn new(wanted: &Wanted) -> Self {
+    pub(crate) fn new(wanted: &ResponseOptions) -> Self {
         Self { head: Vec::new(), introduced: 0, usage_apart: wanted.usage_apart, custom: CustomCalls::of(&wanted.custom) }
     }
 
@@ -70,7 +70,7 @@ impl StreamWriter {
         let mut members = Json::continuing(&mut chunk);
         members.integer_at("created", end.created);
         members.optional_string_at("service_tier", end.facts.service_tier.as_deref());
-        members.member_bytes("choices", if self.usage_apart { b"[]" } else { NO_CHOICE });
+        members.raw_at("choices", if self.usage_apart { b"[]" } else { NO_CHOICE });
         write_closing(&mut chunk, end.facts.usage.as_ref(), end.upstream_usage, end.closing);
         chunk.extend_from_slice(b"}\n\ndata: [DONE]\n\n");
         out.put_slice(&chunk);
@@ -101,8 +101,8 @@ fn write_members(delta: &Delta<'_>, json: &mut Json<'_>) {
             text.write(json);
         }
         Delta::Refusal(text) => json.literal_at("refusal", *text),
-        Delta::Thought(None) | Delta::Logprobs(_) | Delta::Finish { .. } => {}
-        Delta::Thought(Some(detail)) => {
+        Delta::Reasoning(None) | Delta::Logprobs(_) | Delta::Finish { .. } => {}
+        Delta::Reasoning(Some(detail)) => {
             if let Some(text) = detail.text() {
                 json.literal_at("reasoning", text);
             }
@@ -172,7 +172,7 @@ pub fn write_echo(stamp: &Stamp, body: &[u8], out: &mut BytesMut) {
     members.integer_at("created", stamp.created);
     members.string_at("model", &stamp.model);
     members.string_at("provider", &stamp.provider);
-    members.member_bytes("choices", NO_CHOICE);
+    members.raw_at("choices", NO_CHOICE);
     let debug = members.key("debug");
     debug.extend_from_slice(b"{\"echo_upstream_body\":");
     // A line break inside a `data:` line would end the line; in JSON it can only be white space.

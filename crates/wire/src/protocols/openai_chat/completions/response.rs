@@ -4,10 +4,10 @@ use bytes::BytesMut;
 use tidegate_json::Json;
 
 use super::{OBJECT, logprobs};
-use crate::model::{choice::Choice, facts::Stamp, response_options::Wanted};
+use crate::model::{choice::Choice, facts::Stamp, response_options::ResponseOptions};
 
 /// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, wanted: &Wanted, choices: &[Choice<'_>]) -> Vec<u8> {
+pub(crate) fn answer(stamp: &Stamp, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(1024);
     let mut json = Json::new(&mut out);
     json.open_object();

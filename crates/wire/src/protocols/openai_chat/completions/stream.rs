@@ -11,7 +11,7 @@ use crate::{
         delta::{Delta, End},
         error::ErrorBody,
         facts::Stamp,
-        response_options::Wanted,
+        response_options::ResponseOptions,
     },
     protocols::openai_chat::client,
 };
@@ -28,7 +28,7 @@ pub(crate) struct StreamWriter {
 }
 
 impl StreamWriter {
-    pub(crate) fn new(wanted: &Wanted) -> Self {
+    pub(crate) fn new(wanted: &ResponseOptions) -> Self {
         Self { echo: wanted.echo.clone(), usage_apart: wanted.usage_apart, described: BTreeMap::new() }
     }
 

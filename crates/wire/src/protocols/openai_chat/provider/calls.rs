@@ -16,9 +16,9 @@ use crate::model::{
     facts::{Facts, Stamp, own_call_id},
 };
 
-/// The calls that an answer has begun, over all chunks of a stream.
+/// The tool calls that a response has started, over all chunks of a stream.
 #[derive(Debug, Default)]
-pub(super) struct Begun {
+pub(super) struct StartedCalls {
     calls: Vec<Call>,
     /// Positions in `calls`.
     index: BTreeMap<Key, usize>,
@@ -49,14 +49,14 @@ struct Call {
 
 /// Whether calls come whole or in deltas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pieces {
+pub(super) enum Delivery {
     Whole,
     Streamed,
 }
 
 /// One element of `tool_calls`: a whole call, or a delta of one.
 #[derive(Debug, Default)]
-struct Piece {
+struct CallDelta {
     /// Offset after its opening brace.
     start: usize,
     /// Whether it has no member.
@@ -72,14 +72,14 @@ struct Piece {
     arguments: Option<(Span, Kind)>,
 }
 
-impl Begun {
+impl StartedCalls {
     /// Consumes the array at the cursor, and corrects what callers could not use. Returns the text of the arguments, if the array only
     /// continues those of one call.
     pub(super) fn read(
         &mut self,
         cursor: &mut Cursor<'_>,
         choice: u32,
-        pieces: Pieces,
+        pieces: Delivery,
         stamp: &Stamp,
         facts: &mut Facts,
         edits: &mut Edits,
@@ -93,14 +93,14 @@ impl Begun {
                 cursor.skip()?;
                 continue;
             }
-            let piece = Piece::read(cursor, facts)?;
+            let piece = CallDelta::read(cursor, facts)?;
             if piece.is_empty {
                 continue;
             }
             facts.content_seen = true;
             let at = match pieces {
-                Pieces::Whole => None,
-                Pieces::Streamed => self.known(&piece, choice, bytes, before),
+                Delivery::Whole => None,
+                Delivery::Streamed => self.known(&piece, choice, bytes, before),
             };
             let at = at.unwrap_or_else(|| self.begin(choice, piece.index.and_then(|index| index.text(bytes).parse().ok())));
             let number = self.calls[at].number;
@@ -109,7 +109,7 @@ impl Begun {
             let is_taken = !id.is_empty() && !self.calls[at].has_id && self.register_id(at, choice, id);
             let mut missing = Vec::new();
             let call = &mut self.calls[at];
-            if pieces == Pieces::Streamed && call.theirs != u64::try_from(number).ok() {
+            if pieces == Delivery::Streamed && call.theirs != u64::try_from(number).ok() {
                 put(piece.index, "index", number.to_string().into_bytes(), &mut missing, edits);
             }
             let was_known = call.has_id || call.has_name;
@@ -171,7 +171,7 @@ impl Begun {
     }
 
     /// The call that the delta continues, if any. Calls from index `before` on began in the same array.
-    fn known(&self, piece: &Piece, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
+    fn known(&self, piece: &CallDelta, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
         let theirs: Option<u64> = piece.index.and_then(|index| index.text(bytes).parse().ok());
         let (id, is_named) = (string_in(piece.id, bytes), !string_in(piece.name, bytes).is_empty());
         let key = match theirs {
@@ -186,7 +186,7 @@ impl Begun {
     }
 }
 
-impl Piece {
+impl CallDelta {
     fn read(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<Self, ScanError> {
         let bytes = cursor.bytes();
         let mut piece = Self { is_empty: true, ..Self::default() };
@@ -236,15 +236,15 @@ impl Piece {
         Ok(())
     }
 
-    fn correct_arguments(&self, pieces: Pieces, bytes: &[u8], edits: &mut Edits) {
+    fn correct_arguments(&self, pieces: Delivery, bytes: &[u8], edits: &mut Edits) {
         match self.arguments {
             Some((span, Kind::Object | Kind::Array)) => {
                 let mut text = Vec::new();
                 Json::new(&mut text).string(span.text(bytes));
                 edits.push(replace(span, text));
             }
-            Some((span, Kind::Null)) if pieces == Pieces::Whole => edits.push(replace(span, NO_ARGUMENTS.to_vec())),
-            None if pieces == Pieces::Whole && self.name.is_some() => {
+            Some((span, Kind::Null)) if pieces == Delivery::Whole => edits.push(replace(span, NO_ARGUMENTS.to_vec())),
+            None if pieces == Delivery::Whole && self.name.is_some() => {
                 if let Some(at) = self.function {
                     let text = [b"\"arguments\":", NO_ARGUMENTS, b","].concat();
                     edits.push(replace(Span { start: at, end: at }, text));

@@ -7,14 +7,14 @@ use tidegate_json::{
 };
 
 use super::{
-    calls::{Begun, Pieces},
+    calls::{Delivery, StartedCalls},
     parts::Parts,
 };
 use crate::{
     model::{
         facts::{Facts, FinishReason, Stamp},
-        reasoning::Thoughts,
-        usage::{self, VendorMembers},
+        reasoning::ReasoningVisibility,
+        usage::{self, VendorFields},
     },
     protocols::openai_chat::client::NO_CHOICE,
 };
@@ -24,12 +24,12 @@ pub(super) type Edits = SmallVec<[Edit; 2]>;
 
 /// What is needed to read an answer.
 pub(super) struct Reading<'r> {
-    pub(super) pieces: Pieces,
+    pub(super) pieces: Delivery,
     pub(super) stamp: &'r Stamp,
-    pub(super) thoughts: Thoughts,
+    pub(super) thoughts: ReasoningVisibility,
     pub(super) facts: &'r mut Facts,
     /// The calls of earlier chunks.
-    pub(super) begun: &'r mut Begun,
+    pub(super) begun: &'r mut StartedCalls,
 }
 
 /// One insertion or replacement.
@@ -61,7 +61,7 @@ struct Native {
 /// What was found in the array.
 #[derive(Debug, Default)]
 pub(super) struct Choices {
-    thoughts: Thoughts,
+    thoughts: ReasoningVisibility,
     pub(super) count: usize,
     pub(super) edits: Edits,
     /// The generated text without its quotes, if there is exactly one piece of it and nothing else was generated.
@@ -69,7 +69,7 @@ pub(super) struct Choices {
     /// Whether there is something that the next chunk will not repeat: an end, the beginning of a tool call, usage.
     pub(super) special: bool,
     /// A usage object inside a choice, as Moonshot sends it.
-    pub(super) usage: Option<(Span, VendorMembers)>,
+    pub(super) usage: Option<(Span, VendorFields)>,
     /// The last `tool_calls` array.
     pub(super) calls: Option<Span>,
 }
@@ -148,7 +148,7 @@ impl Choices {
             let number = format!("\"index\":{},", self.count - 1);
             self.edits.push(replace(Span { start: first, end: first }, number));
         }
-        if reading.pieces == Pieces::Streamed && !has_message && !is_empty {
+        if reading.pieces == Delivery::Streamed && !has_message && !is_empty {
             self.edits.push(replace(Span { start: first, end: first }, *b"\"delta\":{},"));
             self.special = true;
         }
@@ -259,7 +259,7 @@ impl Choices {
         {
             self.generated(token, facts);
             let name = reasoning.is_none();
-            if self.thoughts == Thoughts::Shown && (name || !details) {
+            if self.thoughts == ReasoningVisibility::Shown && (name || !details) {
                 let end = token.outer().end;
                 let text = Replacement::Reasoning { text: token, name, details: !details };
                 self.edits.push(Edit { span: Span { start: end, end }, text });
@@ -271,7 +271,7 @@ impl Choices {
     /// If details are hidden, their readable text is removed. What only the vendor can read is kept, because it must be sent back to the vendor in
     /// the next turn.
     fn read_details(&mut self, cursor: &mut Cursor<'_>) -> Result<Span, ScanError> {
-        if self.thoughts == Thoughts::Shown {
+        if self.thoughts == ReasoningVisibility::Shown {
             return cursor.skip();
         }
         let bytes = cursor.bytes();
@@ -305,7 +305,7 @@ impl Choices {
     }
 
     fn hide(&mut self, span: Span) {
-        if self.thoughts == Thoughts::Hidden {
+        if self.thoughts == ReasoningVisibility::Hidden {
             self.edits.push(Edit { span, text: Replacement::Own(b"null".to_vec()) });
         }
     }

@@ -14,17 +14,17 @@ use crate::model::{
     canonical::{DataUrl, ReasoningDetail},
     choice::{Choice, WriteResponse},
     completion::Completion,
-    content::{Annotation, Call, Detail, DetailBody, Media, Piece, Source},
+    content::{Annotation, Call, Detail, DetailBody, Fragment, Media, Source},
     delta::{Delta, WriteDelta},
     facts::{Facts, FinishReason, Stamp},
     failure::{Failure, FailureKind},
     limits::MAX_CHOICES,
-    response_options::Wanted,
+    response_options::ResponseOptions,
     seal::format_of,
 };
 
 #[derive(Deserialize)]
-struct Answer<'a> {
+struct ChatResponse<'a> {
     #[serde(borrow, default)]
     choices: Vec<UpstreamChoice<'a>>,
 }
@@ -121,7 +121,7 @@ struct Page<'a> {
 pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelta, out: &mut BytesMut) -> Result<(), Failure> {
     for chunk in chunks.split(|byte| *byte == b'\n').filter_map(|line| line.strip_prefix(b"data: ")) {
         // A chunk that still cannot be read has unknown members that were not corrected; it is skipped.
-        let Ok(answer) = serde_json::from_slice::<Answer<'_>>(chunk) else { continue };
+        let Ok(answer) = serde_json::from_slice::<ChatResponse<'_>>(chunk) else { continue };
         for choice in &answer.choices {
             // Writers keep state for every choice up to the highest index.
             if choice.index >= MAX_CHOICES {
@@ -134,9 +134,9 @@ pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelt
 }
 
 /// Writes a whole answer for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.
-pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Completion {
+pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Completion {
     let whole = [answer, b"}"].concat();
-    let answer: Answer<'_> = serde_json::from_slice(&whole).unwrap_or(Answer { choices: Vec::new() });
+    let answer: ChatResponse<'_> = serde_json::from_slice(&whole).unwrap_or(ChatResponse { choices: Vec::new() });
     let choices = answer.choices.iter().map(UpstreamChoice::choice).collect::<Vec<_>>();
     let head = write(wanted, stamp, &facts, &choices);
     Completion::new(wanted.api, facts, head, None)
@@ -146,10 +146,10 @@ impl<'a> UpstreamChoice<'a> {
     fn for_each(&self, mut write: impl FnMut(&Delta<'_>)) {
         if let Some(message) = &self.message {
             for detail in message.details() {
-                write(&Delta::Thought(Some(&detail)));
+                write(&Delta::Reasoning(Some(&detail)));
             }
             if let Some(text) = message.content.filter(|text| !text.is_empty()) {
-                write(&Delta::Text(Piece::Literal(text)));
+                write(&Delta::Text(Fragment::Literal(text)));
             }
             if let Some(refusal) = message.refusal.filter(|text| !text.is_empty()) {
                 write(&Delta::Refusal(refusal));
@@ -179,14 +179,14 @@ impl<'a> UpstreamChoice<'a> {
             (choice.finish, choice.native_finish) = (Some(reason), Some(native));
         }
         let Some(message) = &self.message else { return choice };
-        choice.text.extend(message.content.filter(|text| !text.is_empty()).map(Piece::Literal));
+        choice.text.extend(message.content.filter(|text| !text.is_empty()).map(Fragment::Literal));
         choice.refusal = message.refusal.filter(|text| !text.is_empty());
         choice.details.extend(message.details());
         choice.media = message.media();
         choice.annotations.extend(message.annotations());
         for call in message.tool_calls.iter().flatten() {
             if let (Some(id), Some(name)) = (&call.id, call.name()) {
-                let arguments = call.said().unwrap_or(Piece::Json("{}"));
+                let arguments = call.said().unwrap_or(Fragment::Json("{}"));
                 choice.calls.push(Call { id: id.0.clone(), name, arguments });
             }
         }
@@ -248,8 +248,8 @@ impl<'a> ToolCall<'a> {
     }
 
     /// The arguments, or the text for a custom tool.
-    fn said(&self) -> Option<Piece<'a>> {
-        let arguments = self.function.as_ref().and_then(|function| function.arguments).map(Piece::Literal);
-        arguments.or_else(|| self.custom.as_ref()?.input.map(Piece::Input))
+    fn said(&self) -> Option<Fragment<'a>> {
+        let arguments = self.function.as_ref().and_then(|function| function.arguments).map(Fragment::Literal);
+        arguments.or_else(|| self.custom.as_ref()?.input.map(Fragment::Input))
     }
 }

@@ -7,12 +7,12 @@ use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 use super::choices::{self, Choices, Reading, Replacement};
 use crate::model::{
     facts::Facts,
-    usage::{self, VendorMembers},
+    usage::{self, VendorFields},
 };
 
-/// An answer or a chunk that was read. Spans lie in `bytes`.
+/// The top level of a response or a chunk. Spans lie in `bytes`.
 #[derive(Debug)]
-pub(super) struct Answer<'a> {
+pub(super) struct Envelope<'a> {
     bytes: &'a [u8],
     /// Members that are copied as they came, `choices` among them.
     kept: SmallVec<[Span; 8]>,
@@ -20,7 +20,7 @@ pub(super) struct Answer<'a> {
     pub(super) created: Option<u64>,
     pub(super) choices: Choices,
     /// The top-level usage object, and those of its members that we copy.
-    pub(super) usage: Option<(Span, VendorMembers)>,
+    pub(super) usage: Option<(Span, VendorFields)>,
     /// A top-level `error` that is not null, or a body that is an error as a whole.
     pub(super) error: Option<Span>,
     /// Whether there is a `system_fingerprint`.
@@ -33,7 +33,7 @@ pub(super) struct Answer<'a> {
     pub(super) has_choices: bool,
 }
 
-impl<'a> Answer<'a> {
+impl<'a> Envelope<'a> {
     /// Reads one JSON object, and stores its facts in `facts`.
     pub(super) fn read(bytes: &'a [u8], reading: &mut Reading<'_>) -> Result<Self, ScanError> {
         let mut answer = Self {
@@ -112,7 +112,7 @@ impl<'a> Answer<'a> {
     }
 
     /// The upstream's usage object, at the top level or in a choice.
-    pub(super) fn take_usage(&mut self) -> Option<(&'a [u8], VendorMembers)> {
+    pub(super) fn take_usage(&mut self) -> Option<(&'a [u8], VendorFields)> {
         let (span, theirs) = self.usage.take().or_else(|| self.choices.usage.take())?;
         Some((span.of(self.bytes), theirs))
     }

@@ -12,11 +12,11 @@ use tidegate_json::{
 };
 
 use crate::model::{
-    call::{Body, ChatCall, Member, fold, is_empty, remove},
+    call::{Body, ChatCall, JsonField, fold, is_empty, remove},
     canonical::Function,
     error::RequestError,
     field::Field,
-    quirks::{CallIds, Quirks, ResultMedia, ThoughtsMember},
+    quirks::{CallIds, Quirks, ReasoningField, ResultMedia},
     schema::without_choice,
 };
 
@@ -32,14 +32,14 @@ const NO_THOUGHTS: &str = " ";
 pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
     let messages = call.messages();
     let as_it_is = quirks.message_rejects.is_empty()
-        && quirks.thoughts == ThoughtsMember::AsSent
+        && quirks.thoughts == ReasoningField::AsSent
         && quirks.call_ids == CallIds::Any
         && !quirks.reads_arguments;
     if as_it_is && !messages.empty_calls {
         return Ok(());
     }
     let mut history = History { body: call.outlined(), quirks, edits };
-    if quirks.thoughts == ThoughtsMember::ReasoningContentAlways {
+    if quirks.thoughts == ReasoningField::ReasoningContentAlways {
         for message in call.outlined().objects(messages.span.start)? {
             history.message(message)?;
         }
@@ -203,8 +203,8 @@ impl History<'_> {
                 self.change_id(member)?;
             }
         }
-        let is_assistant = |member: &Member| member.key.is(body, "role") && member.value.of(body) == b"\"assistant\"";
-        if self.quirks.thoughts != ThoughtsMember::AsSent && members.iter().any(is_assistant) {
+        let is_assistant = |member: &JsonField| member.key.is(body, "role") && member.value.of(body) == b"\"assistant\"";
+        if self.quirks.thoughts != ReasoningField::AsSent && members.iter().any(is_assistant) {
             self.move_thoughts(&members, &mut removed);
         }
         remove(&members, &removed, self.edits);
@@ -212,11 +212,11 @@ impl History<'_> {
     }
 
     /// Puts the thoughts under the one name that the vendor reads, wherever the caller had them.
-    fn move_thoughts(&mut self, members: &[Member], removed: &mut Removed) {
+    fn move_thoughts(&mut self, members: &[JsonField], removed: &mut Removed) {
         let (wanted, other) = match self.quirks.thoughts {
-            ThoughtsMember::AsSent => return,
-            ThoughtsMember::Reasoning => (REASONING, REASONING_CONTENT),
-            ThoughtsMember::ReasoningContent | ThoughtsMember::ReasoningContentAlways => (REASONING_CONTENT, REASONING),
+            ReasoningField::AsSent => return,
+            ReasoningField::Reasoning => (REASONING, REASONING_CONTENT),
+            ReasoningField::ReasoningContent | ReasoningField::ReasoningContentAlways => (REASONING_CONTENT, REASONING),
         };
         let body = self.body;
         let place = |name: &str| members.iter().position(|member| member.key.is(body, name));
@@ -232,7 +232,7 @@ impl History<'_> {
             return;
         }
         let details = place(REASONING_DETAILS).and_then(|at| thoughts_of(members[at].value.of(body)));
-        let always = self.quirks.thoughts == ThoughtsMember::ReasoningContentAlways;
+        let always = self.quirks.thoughts == ReasoningField::ReasoningContentAlways;
         let thoughts = details.or_else(|| always.then(|| NO_THOUGHTS.to_owned()));
         if let (Some(thoughts), Some(last)) = (thoughts, members.last()) {
             // The member `role` is always kept, so the new member can follow another one.
@@ -272,7 +272,7 @@ impl History<'_> {
 
     /// Gives a call another id if the vendor does not accept this one. The new id is calculated from the old one, so that a call and its result
     /// get the same.
-    fn change_id(&mut self, member: &Member) -> Result<(), ScanError> {
+    fn change_id(&mut self, member: &JsonField) -> Result<(), ScanError> {
         if member.kind != Kind::String {
             return Ok(());
         }
@@ -290,7 +290,7 @@ impl History<'_> {
         Ok(())
     }
 
-    fn refused(&self, members: &[Member]) -> Removed {
+    fn refused(&self, members: &[JsonField]) -> Removed {
         let refused = &self.quirks.message_rejects;
         members.iter().map(|member| refused.iter().any(|name| member.key.is(self.body, name))).collect()
     }

@@ -2,7 +2,7 @@
 
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
-use crate::model::reasoning::Thoughts;
+use crate::model::reasoning::ReasoningVisibility;
 
 /// The content of the parts. Texts are as written in JSON, without quotes.
 #[derive(Debug, Default)]
@@ -62,9 +62,9 @@ impl Parts {
     }
 
     /// The value of `content`, followed by the members for everything else.
-    pub(super) fn write(&self, bytes: &[u8], thoughts: Thoughts) -> Vec<u8> {
+    pub(super) fn write(&self, bytes: &[u8], thoughts: ReasoningVisibility) -> Vec<u8> {
         let mut out = quoted(&self.text);
-        if !self.thoughts.is_empty() && thoughts == Thoughts::Shown {
+        if !self.thoughts.is_empty() && thoughts == ReasoningVisibility::Shown {
             let text = quoted(&self.thoughts);
             for piece in [
                 &b",\"reasoning\":"[..],

@@ -9,7 +9,7 @@ use tidegate_json::{
 use super::{history, reasoning, turns};
 use crate::model::{
     aggregator::provider_constraints,
-    call::{ChatCall, Member, ResponseFormat, remove},
+    call::{ChatCall, JsonField, ResponseFormat, remove},
     canonical::{OutputFormat, OutputShape, in_words},
     change::Change,
     error::RequestError,
@@ -84,8 +84,8 @@ struct Writer<'a> {
     changed: SmallVec<[Change; 2]>,
 }
 
-/// What happens to one member.
-enum Fate {
+/// What happens to one field.
+enum FieldAction {
     Keep,
     Remove,
     /// A new value under the same key.
@@ -99,12 +99,12 @@ impl Writer<'_> {
         let members = self.call.members();
         let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
         for member in members {
-            let fate = if member.kind == Kind::Null { Fate::Remove } else { self.fate(member) };
-            removed.push(matches!(fate, Fate::Remove));
+            let fate = if member.kind == Kind::Null { FieldAction::Remove } else { self.fate(member) };
+            removed.push(matches!(fate, FieldAction::Remove));
             match fate {
-                Fate::Keep | Fate::Remove => {}
-                Fate::Value(value) => self.edits.replace(member.value, value),
-                Fate::Key(name) => self.edits.replace(member.key.inner, name),
+                FieldAction::Keep | FieldAction::Remove => {}
+                FieldAction::Value(value) => self.edits.replace(member.value, value),
+                FieldAction::Key(name) => self.edits.replace(member.key.inner, name),
             }
         }
         remove(members, &removed, &mut self.edits);
@@ -115,11 +115,11 @@ impl Writer<'_> {
         }
     }
 
-    fn fate(&mut self, member: &Member) -> Fate {
+    fn fate(&mut self, member: &JsonField) -> FieldAction {
         let Some(field) = member.field else {
             // Unknown fields pass, unless this vendor is known to refuse them.
             let refused = !self.quirks.rejects.is_empty() && self.rejects(&member.key.decode(self.call.body()));
-            return if refused { Fate::Remove } else { Fate::Keep };
+            return if refused { FieldAction::Remove } else { FieldAction::Keep };
         };
         match field.treatment() {
             Treatment::Core => self.core(field, member),
@@ -127,13 +127,13 @@ impl Writer<'_> {
             Treatment::Reasoning => self.reasoning(field),
             Treatment::Parameter => self.parameter(field, member),
             Treatment::Extra if self.rejects(field.name()) => self.drop(field),
-            Treatment::Extra => Fate::Keep,
+            Treatment::Extra => FieldAction::Keep,
         }
     }
 
-    fn core(&mut self, field: Field, member: &Member) -> Fate {
+    fn core(&mut self, field: Field, member: &JsonField) -> FieldAction {
         match field {
-            Field::Model => Fate::Value(quoted(self.target.model)),
+            Field::Model => FieldAction::Value(quoted(self.target.model)),
             Field::Messages => {
                 // If the vendor accepts only one system message, `history::one_system` sets the roles.
                 if !self.quirks.developer_role && !self.quirks.one_system {
@@ -141,25 +141,25 @@ impl Writer<'_> {
                         self.edits.replace(*role, *b"\"system\"");
                     }
                 }
-                Fate::Keep
+                FieldAction::Keep
             }
-            Field::Stream if self.call.stream() == self.target.stream => Fate::Keep,
-            Field::Stream => Fate::Value(self.target.stream.to_string().into_bytes()),
+            Field::Stream if self.call.stream() == self.target.stream => FieldAction::Keep,
+            Field::Stream => FieldAction::Value(self.target.stream.to_string().into_bytes()),
             Field::StreamOptions => self.stream_options(member),
             Field::User => match self.target.user {
-                Some(user) if self.quirks.user && !self.rejects("user") => Fate::Value(quoted(user)),
-                _ => Fate::Remove,
+                Some(user) if self.quirks.user && !self.rejects("user") => FieldAction::Value(quoted(user)),
+                _ => FieldAction::Remove,
             },
             Field::MaxTokens | Field::MaxCompletionTokens => self.output_limit(field),
-            _ => Fate::Keep,
+            _ => FieldAction::Keep,
         }
     }
 
     /// Vendors refuse the two names together, so only one limit is sent: the lower one, under the name that the vendor knows.
-    fn output_limit(&mut self, field: Field) -> Fate {
+    fn output_limit(&mut self, field: Field) -> FieldAction {
         let both = self.call.raw(Field::MaxTokens).is_some() && self.call.raw(Field::MaxCompletionTokens).is_some();
         if both && field == Field::MaxTokens {
-            return Fate::Remove;
+            return FieldAction::Remove;
         }
         let name = match self.quirks.max_tokens_field {
             MaxTokensField::AsSent => field.name(),
@@ -169,54 +169,56 @@ impl Writer<'_> {
         match self.call.max_output() {
             Some(limit) if both => {
                 self.append(name, limit.to_string().as_bytes());
-                Fate::Remove
+                FieldAction::Remove
             }
-            _ if name == field.name() => Fate::Keep,
-            _ => Fate::Key(name),
+            _ if name == field.name() => FieldAction::Keep,
+            _ => FieldAction::Key(name),
         }
     }
 
-    fn stream_options(&mut self, member: &Member) -> Fate {
+    fn stream_options(&mut self, member: &JsonField) -> FieldAction {
         if !self.target.stream || !self.quirks.stream_options {
-            return Fate::Remove;
+            return FieldAction::Remove;
         }
         let raw = member.value.of(self.call.body());
         let mut options: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(raw).unwrap_or_default();
         if options.get("include_usage") == Some(&serde_json::Value::Bool(true)) {
-            return Fate::Keep;
+            return FieldAction::Keep;
         }
         options.insert("include_usage".to_owned(), true.into());
-        Fate::Value(serde_json::Value::Object(options).to_string().into_bytes())
+        FieldAction::Value(serde_json::Value::Object(options).to_string().into_bytes())
     }
 
-    fn gateway(&mut self, field: Field) -> Fate {
+    fn gateway(&mut self, field: Field) -> FieldAction {
         if !self.quirks.aggregator || self.rejects(field.name()) {
-            return Fate::Remove;
+            return FieldAction::Remove;
         }
         match field {
             // Which model to use, and what to echo, has been decided here.
-            Field::Models | Field::Route | Field::Preset | Field::Debug => Fate::Remove,
-            Field::Provider => provider_constraints(self.call.provider().unwrap_or_default()).map_or(Fate::Remove, Fate::Value),
-            _ => Fate::Keep,
+            Field::Models | Field::Route | Field::Preset | Field::Debug => FieldAction::Remove,
+            Field::Provider => {
+                provider_constraints(self.call.provider().unwrap_or_default()).map_or(FieldAction::Remove, FieldAction::Value)
+            }
+            _ => FieldAction::Keep,
         }
     }
 
-    fn reasoning(&mut self, field: Field) -> Fate {
+    fn reasoning(&mut self, field: Field) -> FieldAction {
         if self.unthinking.is_some() {
-            return Fate::Remove;
+            return FieldAction::Remove;
         }
         let supported = (self.target.supports)("reasoning") && !self.rejects(field.name());
         let first =
             [Field::Reasoning, Field::ReasoningEffort, Field::IncludeReasoning].into_iter().find(|field| self.call.raw(*field).is_some());
         if supported {
             match reasoning::keep(self.call, field, self.quirks) {
-                reasoning::Keep::AsSent => return Fate::Keep,
+                reasoning::Keep::AsSent => return FieldAction::Keep,
                 reasoning::Keep::Replaced => {
                     // The several spellings become the one of the vendor, which is written once, at the end.
                     if first == Some(field) {
                         self.tell(self.call.thinking());
                     }
-                    return Fate::Remove;
+                    return FieldAction::Remove;
                 }
                 reasoning::Keep::Unknown => {}
             }
@@ -224,12 +226,12 @@ impl Writer<'_> {
         self.drop(field)
     }
 
-    fn parameter(&mut self, field: Field, member: &Member) -> Fate {
+    fn parameter(&mut self, field: Field, member: &JsonField) -> FieldAction {
         let name = field.name();
         // Without tools, an empty list of tools and settings for their use have no meaning, and several vendors refuse them.
         let of_tools = matches!(field, Field::Tools | Field::ToolChoice | Field::ParallelToolCalls);
         if of_tools && !self.call.has_tools() {
-            return Fate::Remove;
+            return FieldAction::Remove;
         }
         let orphan = of_tools && !(self.target.supports)("tools");
         if orphan || self.rejects(name) || !(self.target.supports)(name) {
@@ -240,27 +242,27 @@ impl Writer<'_> {
             let beyond = matches!(member.value.of(self.call.body()), b"\"xhigh\"" | b"\"max\"");
             if beyond {
                 self.change(name, "the answer is as long as the model can be told");
-                return Fate::Value(quoted("high"));
+                return FieldAction::Value(quoted("high"));
             }
         }
         if field == Field::Stop && self.quirks.stop_as_list && member.kind == Kind::String {
-            return Fate::Value([b"[", member.value.of(self.call.body()), b"]"].concat());
+            return FieldAction::Value([b"[", member.value.of(self.call.body()), b"]"].concat());
         }
         if field == Field::Temperature && self.quirks.temperature_to_one {
             let temperature = member.value.text(self.call.body()).parse::<f64>();
             if temperature.is_ok_and(|temperature| temperature > 1.0) {
                 self.change(name, "the highest that the model takes is 1");
-                return Fate::Value(b"1".to_vec());
+                return FieldAction::Value(b"1".to_vec());
             }
         }
         if field == Field::ToolChoice && self.quirks.forced_tools == ForcedTools::Never && self.call.forces_tool() {
             self.change(name, "the model is left to choose, because it cannot be made to call a tool");
-            return Fate::Value(quoted("auto"));
+            return FieldAction::Value(quoted("auto"));
         }
         if field == Field::ResponseFormat && self.call.response_format() == Some(ResponseFormat::JsonSchema) && !self.takes_schemas() {
             return self.schema_in_words(member);
         }
-        Fate::Keep
+        FieldAction::Keep
     }
 
     fn takes_schemas(&self) -> bool {
@@ -269,7 +271,7 @@ impl Writer<'_> {
     }
 
     /// Asks for any JSON by the vendor's own setting, and puts the schema into a system message before the conversation.
-    fn schema_in_words(&mut self, member: &Member) -> Fate {
+    fn schema_in_words(&mut self, member: &JsonField) -> FieldAction {
         let raw = member.value.text(self.call.body());
         let format: Option<OutputFormat<'_>> = serde_json::from_str(raw).ok();
         if let Some(OutputShape::Schema(schema)) = format.as_ref().and_then(|format| format.shape().ok()) {
@@ -279,7 +281,7 @@ impl Writer<'_> {
             self.edits.insert(self.call.messages().span.start + 1, message);
         }
         self.change(Field::ResponseFormat.name(), "the answer is JSON, and its schema is told in words");
-        Fate::Value(b"{\"type\":\"json_object\"}".to_vec())
+        FieldAction::Value(b"{\"type\":\"json_object\"}".to_vec())
     }
 
     /// Tells the vendor how hard to think.
@@ -327,11 +329,11 @@ impl Writer<'_> {
     }
 
     /// Leaves a field out, and reports that unless it makes no difference.
-    fn drop(&mut self, field: Field) -> Fate {
+    fn drop(&mut self, field: Field) -> FieldAction {
         if !self.call.raw(field).is_some_and(|value| is_usual(field, value)) {
             self.dropped.push(field.name());
         }
-        Fate::Remove
+        FieldAction::Remove
     }
 
     fn change(&mut self, field: &'static str, instead: &'static str) {

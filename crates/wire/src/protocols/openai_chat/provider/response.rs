@@ -4,10 +4,10 @@ use bytes::Bytes;
 use tidegate_json::{Json, scan::Span};
 
 use super::{
-    calls::{Begun, Pieces},
+    calls::{Delivery, StartedCalls},
     choices::Reading,
     deltas,
-    envelope::{Answer, Template},
+    envelope::{Envelope, Template},
 };
 use crate::{
     model::{
@@ -16,8 +16,8 @@ use crate::{
         completion::Completion,
         facts::{Facts, Stamp},
         failure::{self, Failure, FailureKind},
-        reasoning::Thoughts,
-        response_options::Wanted,
+        reasoning::ReasoningVisibility,
+        response_options::ResponseOptions,
         usage::RawUsage,
     },
     protocols::openai_chat::client,
@@ -27,20 +27,21 @@ use crate::{
 pub(crate) fn calls_of(answer: &[u8]) -> Option<Span> {
     let stamp = Stamp { generation_id: "".into(), model: "".into(), provider: "".into(), created: 0 };
     let mut reading = Reading {
-        pieces: Pieces::Whole,
+        pieces: Delivery::Whole,
         stamp: &stamp,
-        thoughts: Thoughts::Shown,
+        thoughts: ReasoningVisibility::Shown,
         facts: &mut Facts::default(),
-        begun: &mut Begun::default(),
+        begun: &mut StartedCalls::default(),
     };
-    Answer::read(answer, &mut reading).ok()?.choices.calls
+    Envelope::read(answer, &mut reading).ok()?.choices.calls
 }
 
 /// Reads an answer that came with a success status. Some vendors send their errors that way too.
-pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Result<Completion, Failure> {
+pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let mut facts = Facts::default();
-    let mut reading = Reading { pieces: Pieces::Whole, stamp, thoughts: wanted.thoughts, facts: &mut facts, begun: &mut Begun::default() };
-    let mut answer = match Answer::read(&body, &mut reading) {
+    let mut reading =
+        Reading { pieces: Delivery::Whole, stamp, thoughts: wanted.thoughts, facts: &mut facts, begun: &mut StartedCalls::default() };
+    let mut answer = match Envelope::read(&body, &mut reading) {
         Ok(answer) => answer,
         Err(error) => {
             return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {error}")));
@@ -62,7 +63,7 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write
     }
     if !answer.fingerprint {
         // Clients that check a schema need the member, and hosts other than OpenAI often leave it out.
-        Json::continuing(&mut head).member_bytes("system_fingerprint", b"null");
+        Json::continuing(&mut head).raw_at("system_fingerprint", b"null");
     }
     // The template is used only once, so the text is copied with everything around it.
     answer.choices.text = None;

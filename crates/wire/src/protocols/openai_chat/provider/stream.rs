@@ -6,10 +6,10 @@ use bytes::{Bytes, BytesMut};
 use tidegate_json::sse::Event;
 
 use super::{
-    calls::{Begun, Pieces},
+    calls::{Delivery, StartedCalls},
     choices::Reading,
     deltas,
-    envelope::Answer,
+    envelope::Envelope,
     form::Form,
 };
 use crate::{
@@ -30,7 +30,7 @@ pub(crate) type StreamDecoder = SseDecoder<EventDecoder>;
 #[derive(Debug, Default)]
 pub(crate) struct EventDecoder {
     done: bool,
-    begun: Begun,
+    begun: StartedCalls,
     created: Option<u64>,
     /// `data: {` and the members that say who answers.
     preamble: Vec<u8>,
@@ -98,8 +98,8 @@ impl EventDecoder {
         }
         let Position { stamp, facts, writer, out, .. } = at;
         let (was_finished, counted_before) = (facts.finish_reason.is_some(), facts.output_bytes);
-        let mut reading = Reading { pieces: Pieces::Streamed, stamp, thoughts: writer.thoughts, facts, begun: &mut self.begun };
-        let mut chunk = Answer::read(data, &mut reading).map_err(|error| {
+        let mut reading = Reading { pieces: Delivery::Streamed, stamp, thoughts: writer.thoughts, facts, begun: &mut self.begun };
+        let mut chunk = Envelope::read(data, &mut reading).map_err(|error| {
             Failure::seen(FailureKind::Malformed, format!("the upstream's stream holds a chunk that is not valid: {error}"))
         })?;
         if let Some(error) = chunk.error {
@@ -160,13 +160,13 @@ mod tests {
         delta::DeltaWriter,
         dialect::Dialect,
         facts::{Facts, Stamp},
-        response_options::Wanted,
+        response_options::ResponseOptions,
     };
 
     /// Whether the second of two chunks needs no parsing. They differ where `chunk` has a `$`.
     fn is_recognised(chunk: &str) -> bool {
         let stamp = Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "P".into(), created: 7 };
-        let writer = &mut DeltaWriter::new(&Wanted::default(), Dialect::OpenaiChat);
+        let writer = &mut DeltaWriter::new(&ResponseOptions::default(), Dialect::OpenaiChat);
         let at = &mut Position { choice: 0, stamp: &stamp, facts: &mut Facts::default(), writer, out: &mut BytesMut::new() };
         let mut decoder = EventDecoder::default();
         decoder

@@ -12,7 +12,7 @@ pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
     error.string_at("type", kind(body.code));
     match body.param {
         Some(param) => error.string_at("param", param),
-        None => error.member_bytes("param", b"null"),
+        None => error.raw_at("param", b"null"),
     }
     error.string_at("code", code(body));
     body.write_details(&mut error);

@@ -121,14 +121,14 @@ impl Writer<'_> {
             appended.string_at("model", self.target.model);
         }
         if !stores {
-            appended.member_bytes("store", b"false");
+            appended.raw_at("store", b"false");
         }
         if let Some(user) = self.target.user.filter(|_| self.target.quirks.user && !names_user) {
             appended.string_at("user", user);
         }
         if self.able && !includes {
             // The vendor stores nothing, so a thought without a seal could not be sent back to it.
-            appended.member_bytes("include", format!("[\"{SEALED}\"]").as_bytes());
+            appended.raw_at("include", format!("[\"{SEALED}\"]").as_bytes());
         }
         if let (Some(last), false) = (members.last(), self.appended.is_empty()) {
             self.edits.insert(last.value.end, std::mem::take(&mut self.appended));
@@ -353,7 +353,7 @@ impl Forwarder {
         event.string_at("type", std::str::from_utf8(name).unwrap_or_default());
         event.key("sequence_number");
         event.integer(number);
-        event.member_bytes("response", response);
+        event.raw_at("response", response);
         event.close_object();
         event::write(out, name, &data);
     }

@@ -107,13 +107,13 @@ struct Part<'a> {
 /// What the assistant has said since somebody else last spoke.
 #[derive(Default)]
 struct Turn<'a> {
-    thoughts: Vec<Thought<'a>>,
+    thoughts: Vec<Reasoning<'a>>,
     parts: Vec<Part<'a>>,
     calls: Vec<Call<'a>>,
     has_begun: bool,
 }
 
-struct Thought<'a> {
+struct Reasoning<'a> {
     text: Vec<JsonStr<'a>>,
     seal: Option<JsonStr<'a>>,
     id: Option<JsonStr<'a>>,
@@ -175,13 +175,13 @@ impl<'a> Messages<'_, '_, 'a> {
                 self.json.open_object();
                 self.json.string_at("role", "tool");
                 self.json.literal_at("tool_call_id", id);
-                self.content(output, &At::Member(&place, "output"))?;
+                self.content(output, &At::JsonField(&place, "output"))?;
                 self.json.close_object();
             }
             "reasoning" => {
                 let parts = |raw: Option<&'a RawValue>| raw.and_then(|raw| self.input.part(raw).read::<Vec<Part<'a>>>().ok());
                 let text = parts(item.summary).into_iter().chain(parts(item.content)).flatten().filter_map(|part| part.text).collect();
-                self.turn.thoughts.push(Thought { text, seal: item.encrypted_content.filter(|seal| !seal.is_empty()), id: item.id });
+                self.turn.thoughts.push(Reasoning { text, seal: item.encrypted_content.filter(|seal| !seal.is_empty()), id: item.id });
                 self.turn.has_begun = true;
             }
             // The tools of an agent may change in the middle of a conversation. Those at the end are offered.
@@ -192,7 +192,7 @@ impl<'a> Messages<'_, '_, 'a> {
             // A message from another agent to this one.
             "agent_message" => {
                 let content = item.content.ok_or_else(|| required("content"))?;
-                let path = At::Member(&place, "content");
+                let path = At::JsonField(&place, "content");
                 self.end_turn();
                 self.json.open_object();
                 self.json.string_at("role", "user");
@@ -223,7 +223,7 @@ impl<'a> Messages<'_, '_, 'a> {
     }
 
     fn message(&mut self, place: &At<'_>, role: &str, content: &'a RawValue) -> Result<(), RequestError> {
-        let path = At::Member(place, "content");
+        let path = At::JsonField(place, "content");
         if role == "assistant" {
             self.turn.has_begun = true;
             match JsonStr::from_raw(content) {
@@ -365,7 +365,7 @@ impl<'a> Messages<'_, '_, 'a> {
     }
 }
 
-impl Thought<'_> {
+impl Reasoning<'_> {
     fn write(&self, index: usize, json: &mut Json<'_>) {
         let Some(seal) = self.seal else {
             if !self.text.is_empty() {

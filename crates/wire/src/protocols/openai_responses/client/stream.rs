@@ -15,12 +15,12 @@ use super::{Context, begin, error};
 use crate::{
     model::{
         choice::Choice,
-        content::{Annotation, Call, Detail, Media, Piece, Source},
+        content::{Annotation, Call, Detail, Fragment, Media, Source},
         custom::{InputReader, is_in},
         delta::{Delta, End},
         error::ErrorBody,
         facts::{Facts, FinishReason, Stamp},
-        response_options::Wanted,
+        response_options::ResponseOptions,
         seal,
     },
     protocols::openai_responses::provider::REASONING_FORMAT,
@@ -52,7 +52,7 @@ struct Events {
 enum Open {
     Nothing,
     Message(Message),
-    Thought(Thought),
+    Reasoning(Reasoning),
     Calls(BTreeMap<u32, OpenCall>),
 }
 
@@ -76,7 +76,7 @@ struct Message {
 }
 
 #[derive(Debug)]
-struct Thought {
+struct Reasoning {
     place: OutputItem,
     text: Option<BytesMut>,
     /// The number of the thought's block at the vendor. A thought with another number becomes another item here.
@@ -133,11 +133,11 @@ impl StreamWriter {
     pub(crate) fn buffered(&self) -> usize {
         match &self.open {
             Open::Message(message) => self.output.len() + message.annotations.len() + message.logprobs.len(),
-            Open::Nothing | Open::Thought(_) | Open::Calls(_) => self.output.len(),
+            Open::Nothing | Open::Reasoning(_) | Open::Calls(_) => self.output.len(),
         }
     }
 
-    pub(crate) fn new(wanted: &Wanted) -> Self {
+    pub(crate) fn new(wanted: &ResponseOptions) -> Self {
         Self {
             events: Events { wanted: true, sequence: 0 },
             context: wanted.context.clone().unwrap_or_default(),
@@ -154,7 +154,7 @@ impl StreamWriter {
         match delta {
             Delta::Text(text) => self.text(stamp, *text, out),
             Delta::Refusal(text) => self.refusal(stamp, *text, out),
-            Delta::Thought(Some(detail)) => self.thought(stamp, detail, out),
+            Delta::Reasoning(Some(detail)) => self.thought(stamp, detail, out),
             Delta::CallBegins { index, id, name } => self.call_begins(stamp, *index, id, *name, out),
             Delta::CallArguments { index, arguments } => self.call_arguments(*index, *arguments, out),
             Delta::Call { index, call: Call { id, name, arguments } } => {
@@ -172,7 +172,7 @@ impl StreamWriter {
                 self.finish = self.finish.or(Some(*reason));
             }
             // The caller does not want to read this thought.
-            Delta::Thought(None) => {}
+            Delta::Reasoning(None) => {}
         }
     }
 
@@ -189,7 +189,7 @@ impl StreamWriter {
             "failed" => "response.failed",
             _ => "response.completed",
         };
-        self.events.write(out, name, |json| json.member_bytes("response", &response));
+        self.events.write(out, name, |json| json.raw_at("response", &response));
     }
 
     /// Ends a stream that failed: writes the items so far, and why there are no more.
@@ -201,7 +201,7 @@ impl StreamWriter {
         response.extend_from_slice(b",\"usage\":null");
         body.write_siblings(&mut Json::continuing(&mut response));
         response.push(b'}');
-        self.events.write(out, "response.failed", |json| json.member_bytes("response", &response));
+        self.events.write(out, "response.failed", |json| json.raw_at("response", &response));
     }
 
     /// The answer up to its usage, without its closing brace.
@@ -232,7 +232,7 @@ impl StreamWriter {
         self.end_response(&mut response);
         response.extend_from_slice(b",\"usage\":null}");
         for name in ["response.created", "response.in_progress"] {
-            self.events.write(out, name, |json| json.member_bytes("response", &response));
+            self.events.write(out, name, |json| json.raw_at("response", &response));
         }
     }
 
@@ -265,7 +265,7 @@ impl StreamWriter {
         }
     }
 
-    fn text(&mut self, stamp: &Stamp, text: Piece<'_>, out: &mut BytesMut) {
+    fn text(&mut self, stamp: &Stamp, text: Fragment<'_>, out: &mut BytesMut) {
         // Parts are numbered in the order in which they begin, and the text must be the first. So a text after a refusal begins a new message.
         if matches!(&self.open, Open::Message(Message { text: None, refusal: Some(_), .. })) {
             self.end_item(out);
@@ -337,7 +337,7 @@ impl StreamWriter {
                 message.place.write_part(0, json);
                 json.key("annotation_index");
                 json.integer(message.annotated);
-                json.member_bytes("annotation", written);
+                json.raw_at("annotation", written);
             });
             message.annotated += 1;
         }
@@ -356,8 +356,8 @@ impl StreamWriter {
 
     fn thought(&mut self, stamp: &Stamp, detail: &Detail<'_>, out: &mut BytesMut) {
         // A seal that comes as a block of its own belongs to the summary before it.
-        let continues = |thought: &Thought| thought.seal.is_empty() && (thought.block == detail.index || detail.text().is_none());
-        if !matches!(&self.open, Open::Thought(thought) if continues(thought)) {
+        let continues = |thought: &Reasoning| thought.seal.is_empty() && (thought.block == detail.index || detail.text().is_none());
+        if !matches!(&self.open, Open::Reasoning(thought) if continues(thought)) {
             self.end_item(out);
             let place = self.place(stamp, "rs");
             self.events.write(out, "response.output_item.added", |json| {
@@ -370,11 +370,11 @@ impl StreamWriter {
                 json.close_array();
                 json.close_object();
             });
-            self.open = Open::Thought(Thought { place, text: None, block: detail.index, seal: BytesMut::new() });
+            self.open = Open::Reasoning(Reasoning { place, text: None, block: detail.index, seal: BytesMut::new() });
         }
-        let Self { events, open: Open::Thought(thought), .. } = self else { return };
+        let Self { events, open: Open::Reasoning(thought), .. } = self else { return };
         if let Some(text) = detail.text() {
-            let Thought { place, text: whole, .. } = thought;
+            let Reasoning { place, text: whole, .. } = thought;
             let whole = whole.get_or_insert_with(|| {
                 events.write(out, "response.reasoning_summary_part.added", |json| {
                     place.write_summary(json);
@@ -428,7 +428,7 @@ impl StreamWriter {
         }
     }
 
-    fn call_arguments(&mut self, number: u32, arguments: Piece<'_>, out: &mut BytesMut) {
+    fn call_arguments(&mut self, number: u32, arguments: Fragment<'_>, out: &mut BytesMut) {
         let Self { events, open: Open::Calls(calls), .. } = self else { return };
         let Some(call) = calls.get_mut(&number) else { return };
         let start = call.said.len();
@@ -462,7 +462,7 @@ impl StreamWriter {
 }
 
 /// A whole answer up to its usage, without its closing brace. This API has only one choice.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &Wanted, choices: &[Choice<'_>]) -> Vec<u8> {
+pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut writer = StreamWriter::new(wanted);
     writer.events.wanted = false;
     let nowhere = &mut BytesMut::new();
@@ -539,7 +539,7 @@ impl Events {
         self.write(out, name, |json| {
             json.key("output_index");
             json.integer(place.index);
-            json.member_bytes("item", item);
+            json.raw_at("item", item);
         });
     }
 }

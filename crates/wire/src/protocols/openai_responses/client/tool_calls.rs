@@ -4,7 +4,7 @@ use serde::Deserialize;
 use tidegate_json::{JsonStr, Text};
 
 use super::tools::flat_name;
-use crate::model::{content::Piece, tools::ToolCalls};
+use crate::model::{content::Fragment, tools::ToolCalls};
 
 /// Adds the tool calls of `body` to `calls`. A body that cannot be parsed has none.
 pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
@@ -12,8 +12,8 @@ pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
     for (index, item) in (0..).zip(&items) {
         let Some(name) = item.name else { continue };
         let arguments = match &*item.kind {
-            "function_call" => item.arguments.map_or(Piece::Json("{}"), Piece::Literal),
-            "custom_tool_call" => Piece::Input(JsonStr::EMPTY),
+            "function_call" => item.arguments.map_or(Fragment::Json("{}"), Fragment::Literal),
+            "custom_tool_call" => Fragment::Input(JsonStr::EMPTY),
             _ => continue,
         };
         match item.namespace {

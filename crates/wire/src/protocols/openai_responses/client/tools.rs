@@ -139,12 +139,12 @@ impl<'a> Writer<'_, '_, 'a> {
                 let name = tool.name.ok_or_else(|| RequestError::invalid(format!("{path}.name"), "a namespace needs a `name`"))?;
                 if name.inner().len() > MAX_REPEATED_NAME {
                     return Err(
-                        At::Member(path, "name").invalid(format_args!("is longer than {MAX_REPEATED_NAME} bytes. Shorten the name"))
+                        At::JsonField(path, "name").invalid(format_args!("is longer than {MAX_REPEATED_NAME} bytes. Shorten the name"))
                     );
                 }
                 self.lost.for_openai = true;
                 for (index, inner) in tool.tools.into_iter().flatten().enumerate() {
-                    self.tool(raw.part(inner), named(Some(name)), &At::Element(&At::Member(path, "tools"), index))?;
+                    self.tool(raw.part(inner), named(Some(name)), &At::Element(&At::JsonField(path, "tools"), index))?;
                 }
             }
             "web_search" | "web_search_2025_08_26" | "web_search_preview" | "web_search_preview_2025_03_11"

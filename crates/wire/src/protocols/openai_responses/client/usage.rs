@@ -19,7 +19,7 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Op
             }
             out.push(b'}');
         }
-        None if closing.cost.is_none() => members.member_bytes("usage", b"null"),
+        None if closing.cost.is_none() => members.raw_at("usage", b"null"),
         usage => write_usage(members.key("usage"), &usage.copied().unwrap_or_default(), closing),
     }
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {

@@ -13,17 +13,17 @@ use crate::{
         api::Api,
         choice::{Choice, WriteResponse, complete},
         completion::Completion,
-        content::{Annotation, Call, Detail, DetailBody, Piece, Source},
+        content::{Annotation, Call, Detail, DetailBody, Fragment, Source},
         facts::{Facts, FinishReason, Stamp},
         failure::{Failure, FailureKind, reported_in_body},
-        response_options::Wanted,
+        response_options::ResponseOptions,
         usage,
     },
     protocols::openai_responses::client,
 };
 
 /// Translates the upstream's answer.
-pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &Wanted, write: WriteResponse) -> Result<Completion, Failure> {
+pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let response: Response<'_> =
         serde_json::from_slice(&body).map_err(|_| Failure::seen(FailureKind::Malformed, "the upstream's answer is not a response"))?;
     if let Some(failure) = response.failure() {
@@ -136,9 +136,9 @@ impl<'a> Item<'a> {
     /// The item as a call, if it is one.
     pub(super) fn call(&self) -> Option<Call<'a>> {
         let arguments = match (&*self.kind, self.arguments) {
-            ("function_call", Some(arguments)) if !arguments.is_empty() => Piece::Literal(arguments),
-            ("function_call", _) => Piece::Json("{}"),
-            ("custom_tool_call", _) => Piece::Input(self.input.unwrap_or(JsonStr::EMPTY)),
+            ("function_call", Some(arguments)) if !arguments.is_empty() => Fragment::Literal(arguments),
+            ("function_call", _) => Fragment::Json("{}"),
+            ("custom_tool_call", _) => Fragment::Input(self.input.unwrap_or(JsonStr::EMPTY)),
             _ => return None,
         };
         let id = self.call_id.as_ref().or(self.id.as_ref())?;
@@ -200,7 +200,7 @@ impl<'a> Response<'a> {
                 }
                 "message" => {
                     for part in item.content.iter().flatten() {
-                        choice.text.extend(part.text.map(Piece::Literal));
+                        choice.text.extend(part.text.map(Fragment::Literal));
                         choice.refusal = choice.refusal.or(part.refusal);
                         choice.annotations.extend(part.annotations.iter().flatten().filter_map(Citation::annotation));
                         choice.logprobs = choice.logprobs.take().or_else(|| part.logprobs.and_then(logprobs));

@@ -12,7 +12,7 @@ use super::{
     response::{Citation, Item, Response, logprobs},
 };
 use crate::model::{
-    content::{Detail, DetailBody, Piece},
+    content::{Detail, DetailBody, Fragment},
     delta::Position,
     failure::{Failure, FailureKind, reported_in_body},
     keyed_queue::KeyedQueue,
@@ -78,7 +78,7 @@ impl DecodeEvents for EventDecoder {
             "response.output_text.delta" => {
                 if let Some(text) = delta {
                     self.note_delta(place);
-                    at.text(Piece::Literal(text));
+                    at.text(Fragment::Literal(text));
                 }
                 if let Some(logprobs) = event.logprobs.and_then(logprobs) {
                     at.logprobs(&logprobs);
@@ -90,7 +90,7 @@ impl DecodeEvents for EventDecoder {
                 {
                     call.said = true;
                     let is_function = kind == "response.function_call_arguments.delta";
-                    at.call_arguments(call.index, if is_function { Piece::Literal(said) } else { Piece::Input(said) });
+                    at.call_arguments(call.index, if is_function { Fragment::Literal(said) } else { Fragment::Input(said) });
                 }
             }
             "response.reasoning_summary_text.delta" => {
@@ -181,7 +181,7 @@ impl EventDecoder {
             "message" if !said => {
                 for part in item.content.iter().flatten() {
                     if let Some(text) = part.text {
-                        at.text(Piece::Literal(text));
+                        at.text(Fragment::Literal(text));
                     }
                     if let Some(refusal) = part.refusal {
                         at.refusal(refusal);

@@ -5,7 +5,7 @@ use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
 use crate::model::{
     api::Api,
-    call::{InputSize, Member, ReadLimits, RequestFacts, Source},
+    call::{InputSize, JsonField, ReadLimits, RequestFacts, Source},
     error::RequestError,
 };
 
@@ -59,7 +59,7 @@ pub(super) enum Format {
 }
 
 impl Options {
-    fn of(body: &[u8], members: &[Member]) -> Result<Self, RequestError> {
+    fn of(body: &[u8], members: &[JsonField]) -> Result<Self, RequestError> {
         let (mut input, mut dimensions, mut format, mut input_type) = (None, None, Format::default(), None);
         for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
             let value = member.value.text(body);

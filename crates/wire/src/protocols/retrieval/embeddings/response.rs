@@ -75,7 +75,7 @@ impl<'a> ProviderResponse<'a> {
 }
 
 /// Reads an answer that came with a success status.
-pub(crate) fn read_answer(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
+pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
     let mut answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {

@@ -15,7 +15,7 @@ use crate::{
         quirks::{DimensionsField, EmbeddingsApi},
         target::{Target, UpstreamRequest, google_path},
     },
-    protocols::retrieval::texts::{self, Fate, rejects},
+    protocols::retrieval::texts::{self, FieldAction, rejects},
 };
 
 /// Writes the request that `target` understands.
@@ -35,16 +35,16 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embeddings".to_owned());
     texts::rewrite(&call.facts, target, path, |name, _| {
         Ok(match name {
-            INPUT => Fate::Keep,
+            INPUT => FieldAction::Keep,
             DIMENSIONS => match target.quirks.dimensions_field {
-                DimensionsField::Dimensions => Fate::Keep,
-                DimensionsField::OutputDimension => Fate::Key("output_dimension"),
+                DimensionsField::Dimensions => FieldAction::Keep,
+                DimensionsField::OutputDimension => FieldAction::Key("output_dimension"),
             },
             // The answer is converted into the caller's form.
-            ENCODING_FORMAT if rejects(target, name) => Fate::Remove,
-            INPUT_TYPE if !(target.quirks.input_type || target.quirks.aggregator) => Fate::Drop(INPUT_TYPE),
-            _ if rejects(target, name) => Fate::Remove,
-            _ => Fate::Keep,
+            ENCODING_FORMAT if rejects(target, name) => FieldAction::Remove,
+            INPUT_TYPE if !(target.quirks.input_type || target.quirks.aggregator) => FieldAction::Drop(INPUT_TYPE),
+            _ if rejects(target, name) => FieldAction::Remove,
+            _ => FieldAction::Keep,
         })
     })
 }

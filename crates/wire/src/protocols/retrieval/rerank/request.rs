@@ -11,12 +11,12 @@ use tidegate_json::{
 use crate::{
     model::{
         api::Api,
-        call::{InputSize, Member, ReadLimits, RequestFacts, Source},
+        call::{InputSize, JsonField, ReadLimits, RequestFacts, Source},
         dialect::Dialect,
         error::RequestError,
         target::{Target, UpstreamRequest},
     },
-    protocols::retrieval::texts::{self, Fate, rejects},
+    protocols::retrieval::texts::{self, FieldAction, rejects},
 };
 
 const QUERY: &str = "query";
@@ -83,7 +83,7 @@ struct Object<'a> {
 }
 
 impl<'a> Fields<'a> {
-    fn of(body: &'a [u8], members: &[Member]) -> Result<Self, RequestError> {
+    fn of(body: &'a [u8], members: &[JsonField]) -> Result<Self, RequestError> {
         let (mut query, mut documents, mut top, mut returns_documents) = (None, None, None, true);
         for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
             let value = member.value.text(body);
@@ -139,12 +139,12 @@ pub(crate) fn encode(call: &RerankCall, target: &Target<'_>) -> Result<UpstreamR
 
     texts::rewrite(&call.facts, target, path, |name, _| {
         Ok(match name {
-            DOCUMENTS if call.documents.iter().any(|document| document.object.is_some()) => Fate::Value(as_texts(call)),
-            QUERY | DOCUMENTS => Fate::Keep,
+            DOCUMENTS if call.documents.iter().any(|document| document.object.is_some()) => FieldAction::Value(as_texts(call)),
+            QUERY | DOCUMENTS => FieldAction::Keep,
             // The answer gets the documents here, not from the provider.
-            RETURN_DOCUMENTS => Fate::Remove,
-            _ if rejects(target, name) => Fate::Remove,
-            _ => Fate::Keep,
+            RETURN_DOCUMENTS => FieldAction::Remove,
+            _ if rejects(target, name) => FieldAction::Remove,
+            _ => FieldAction::Keep,
         })
     })
 }

@@ -44,7 +44,7 @@ impl Ranked<'_> {
 }
 
 /// Reads an answer that came with a success status.
-pub(crate) fn read_answer(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Result<Completion, Failure> {
+pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
     let answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {
@@ -84,10 +84,10 @@ pub(crate) fn read_answer(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Resu
         list.push(b'{');
         let mut result = Json::new(list);
         result.integer_at("index", ranked.index as u64);
-        result.member_bytes("relevance_score", ranked.relevance_score.get().as_bytes());
+        result.raw_at("relevance_score", ranked.relevance_score.get().as_bytes());
         let document = call.documents[ranked.index];
         match document.object.filter(|_| call.returns_documents) {
-            Some(object) => result.member_bytes("document", object.of(request)),
+            Some(object) => result.raw_at("document", object.of(request)),
             None if call.returns_documents => {
                 let text = result.key("document");
                 text.extend_from_slice(b"{\"text\":");
@@ -102,7 +102,7 @@ pub(crate) fn read_answer(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Resu
     if let Some(searches) = facts.usage.map(|usage| usage.search_units).filter(|searches| *searches > 0) {
         // Cohere's own clients look for the count here.
         let mut members = Json::continuing(&mut head);
-        members.member_bytes("meta", format!("{{\"billed_units\":{{\"search_units\":{searches}}}}}").as_bytes());
+        members.raw_at("meta", format!("{{\"billed_units\":{{\"search_units\":{searches}}}}}").as_bytes());
     }
     Ok(Completion::new(Api::Rerank, facts, head, None))
 }

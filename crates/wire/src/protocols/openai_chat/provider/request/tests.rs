@@ -473,8 +473,8 @@ proptest! {
 
     #[test]
     fn refused_members_leave_whole_messages_behind(
-        messages in prop::collection::vec((prop::sample::subsequence(MEMBERS.to_vec(), 0..MEMBERS.len()).prop_shuffle(), 0..8_usize), 1..5),
-        refused in prop::sample::subsequence(MEMBERS.to_vec(), 1..MEMBERS.len()),
+        messages in prop::collection::vec((prop::sample::subsequence(FIELD_NAMES.to_vec(), 0..FIELD_NAMES.len()).prop_shuffle(), 0..8_usize), 1..5),
+        refused in prop::sample::subsequence(FIELD_NAMES.to_vec(), 1..FIELD_NAMES.len()),
         pretty: bool,
     ) {
         let messages: Vec<Value> = messages
@@ -503,7 +503,7 @@ proptest! {
     }
 }
 
-const MEMBERS: [&str; 7] = ["reasoning", "refusal", "name", "audio", "images", "odd", "cache_control"];
+const FIELD_NAMES: [&str; 7] = ["reasoning", "refusal", "name", "audio", "images", "odd", "cache_control"];
 
 #[test]
 fn samplers_go_out_while_the_model_is_told_not_to_reason() {

@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 use tidegate_json::Json;
 
-use super::{Message, Open, OpenCall, StreamWriter, Thought};
+use super::{Message, Open, OpenCall, Reasoning, StreamWriter};
 
 impl StreamWriter {
     /// Ends the item that is growing.
@@ -11,7 +11,7 @@ impl StreamWriter {
         match std::mem::replace(&mut self.open, Open::Nothing) {
             Open::Nothing => {}
             Open::Message(message) => self.end_message(&message, out),
-            Open::Thought(thought) => self.end_thought(&thought, out),
+            Open::Reasoning(thought) => self.end_thought(&thought, out),
             Open::Calls(calls) => calls.into_values().for_each(|call| self.end_call(call, out)),
         }
     }
@@ -34,7 +34,7 @@ impl StreamWriter {
             });
             self.events.write(out, "response.content_part.done", |json| {
                 place.write_part(0, json);
-                json.member_bytes("part", &content);
+                json.raw_at("part", &content);
             });
         }
         if let Some(refusal) = refusal {
@@ -50,7 +50,7 @@ impl StreamWriter {
             let written = content[start..].strip_prefix(b",").unwrap_or(&content[start..]);
             self.events.write(out, "response.content_part.done", |json| {
                 place.write_part(part, json);
-                json.member_bytes("part", written);
+                json.raw_at("part", written);
             });
         }
         let mut item = BytesMut::with_capacity(content.len() + 128);
@@ -68,8 +68,8 @@ impl StreamWriter {
         self.keep(&item);
     }
 
-    fn end_thought(&mut self, thought: &Thought, out: &mut BytesMut) {
-        let Thought { place, text, seal, .. } = thought;
+    fn end_thought(&mut self, thought: &Reasoning, out: &mut BytesMut) {
+        let Reasoning { place, text, seal, .. } = thought;
         if let Some(text) = text {
             self.events.write(out, "response.reasoning_summary_text.done", |json| {
                 place.write_summary(json);
@@ -95,7 +95,7 @@ impl StreamWriter {
         }
         json.close_array();
         if !seal.is_empty() {
-            json.member_bytes("encrypted_content", seal);
+            json.raw_at("encrypted_content", seal);
         }
         json.close_object();
         self.events.write_item(out, "response.output_item.done", place, &item);
