@@ -23,10 +23,10 @@ use crate::error::{BackupError, ChangeError, ProposeError, ReadError, StartError
 use crate::log_store::LogStore;
 use crate::member::{Instance, Role, Status};
 use crate::metrics::Metrics;
-use crate::network::{RaftService, Served};
 use crate::node::{Life, Node, Running, flush_time, instance_uuid, log_file, tail_limits};
+use crate::service::{RaftService, Served};
 use crate::space::{Ballast, Room, Space};
-use crate::state_store::{Directory, Offload, Shelf, StateStore};
+use crate::state_store::{Directory, Offload, SnapshotStore, StateStore};
 
 /// A committed and applied proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,10 +88,10 @@ impl Consensus {
         let room = room_to_start(config, &ballast).map_err(storage("the data directory"))?;
         let Opened { instance, log, writer } = open(config, &metrics).map_err(|(what, error)| storage(what)(error))?;
         let cluster_id = log.identity().map_or_else(String::new, |own| own.cluster_id);
-        let shelf = Directory::open(&directory.join("snapshots")).map(|directory| Shelf::new(Box::new(directory)));
+        let snapshots = Directory::open(&directory.join("snapshots")).map(|directory| SnapshotStore::new(Box::new(directory)));
         let counted = metrics.clone();
-        let state = shelf.and_then(|shelf| {
-            StateStore::open(application, shelf, cluster_id, Offload::Threads, Box::new(move |what| counted.applied(what)))
+        let state = snapshots.and_then(|snapshots| {
+            StateStore::open(application, snapshots, cluster_id, Offload::Threads, Box::new(move |what| counted.applied(what)))
         });
         let state = match state {
             Ok(state) => state,
@@ -157,8 +157,8 @@ impl Consensus {
     }
 
     async fn reach(&self, running: &Running) -> Result<u64, ReadError> {
-        let patience = self.node.config.timing.election_max * 2 + Duration::from_secs(1);
-        let deadline = Instant::now() + patience;
+        let timeout = self.node.config.timing.election_max * 2 + Duration::from_secs(1);
+        let deadline = Instant::now() + timeout;
         let index = loop {
             match running.read_index_anywhere().await {
                 Ok(index) => break index,
@@ -169,7 +169,7 @@ impl Consensus {
         };
         let mut applied = self.node.state.applied();
         let reached = applied.wait_for(|applied| *applied >= index);
-        match tokio::time::timeout(patience, reached).await {
+        match tokio::time::timeout(timeout, reached).await {
             Ok(Ok(_)) => Ok(index),
             Ok(Err(_)) => Err(ReadError::Stopped(self.node.why_not())),
             Err(_) => Err(ReadError::Behind { applied: *self.node.state.applied().borrow(), wanted: index }),

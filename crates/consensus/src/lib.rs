@@ -25,13 +25,13 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod application;
+mod bootstrap;
 #[cfg(test)]
 mod cluster_tests;
 mod config;
 mod consensus;
 mod departure;
 mod error;
-mod found;
 mod known_bugs;
 mod log_store;
 mod member;
@@ -44,6 +44,7 @@ mod placement;
 mod removal;
 #[cfg(test)]
 mod seeds;
+mod service;
 #[cfg(test)]
 mod sim;
 mod snapshot;
@@ -54,12 +55,12 @@ mod timing;
 mod types;
 
 pub use application::{Application, Frozen, RestoreError};
+pub use bootstrap::{PeerAnswer, PeerMembership};
 pub use config::ConsensusConfig;
 pub use consensus::{Committed, Consensus, LARGEST_PAYLOAD};
 pub use error::{BackupError, ChangeError, InitError, ProposeError, ReadError, StartError};
-pub use found::{PeerAnswer, PeerMembership};
 pub use member::{Instance, Member, MemberStatus, Role, Status, Uuid};
-pub use network::{RaftService, Served};
 pub use placement::PlacementRule;
+pub use service::{RaftService, Served};
 pub use space::Room;
 pub use timing::Timing;

@@ -41,11 +41,11 @@ impl Running {
     }
 
     /// Waits until the learner has caught up and makes it a voter; `instead` leaves in the same change.
-    pub(crate) async fn promote(&self, id: u64, instead: Option<u64>, patience: Duration) -> Result<(), ChangeError> {
-        let deadline = Instant::now() + patience;
+    pub(crate) async fn promote(&self, id: u64, instead: Option<u64>, timeout: Duration) -> Result<(), ChangeError> {
+        let deadline = Instant::now() + timeout;
         loop {
             if timeout_at(deadline, self.caught_up(id)).await.is_err() {
-                return Err(ChangeError::Unfinished(format!("node {id} has not caught up within {} s", patience.as_secs())));
+                return Err(ChangeError::Unfinished(format!("node {id} has not caught up within {} s", timeout.as_secs())));
             }
             let _one = self.changes.lock().await;
             let membership = self.membership();

@@ -4,15 +4,13 @@ mod bucket;
 mod client;
 mod contact;
 pub(crate) mod hello;
-mod leash;
 mod links;
+mod request_guard;
 pub(crate) mod requests;
-mod service;
 mod snapshot;
 
 pub(crate) use self::client::Network;
+pub(crate) use self::links::{LARGEST_MESSAGE, Lane, Links, Outcome, client, expect};
 #[cfg(test)]
-pub(crate) use self::leash::leash;
-pub(crate) use self::links::{Lane, Links, Outcome, client, expect};
-pub use self::service::{RaftService, Served};
-pub(crate) use self::snapshot::Partial;
+pub(crate) use self::request_guard::guard_requests;
+pub(crate) use self::snapshot::{Announced, Partial};

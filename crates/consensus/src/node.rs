@@ -26,9 +26,9 @@ use crate::log_store::{LogStore, TailLimits};
 use crate::member::{Instance, Member, MemberStatus, Role, Status, Uuid};
 use crate::metrics::Metrics;
 use crate::network::{Links, Network};
+use crate::placement::Survey;
 use crate::space::Room;
 use crate::state_store::StateStore;
-use crate::survey::Survey;
 use crate::timing::Timing;
 use crate::types::Tokio;
 

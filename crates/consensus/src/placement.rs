@@ -20,7 +20,7 @@ pub struct PlacementRule {
     /// The round trip must also be shorter by at least this; less is not noticeable.
     pub gain: Duration,
     /// How long the other place must be better without a break.
-    pub patience: Duration,
+    pub stable_for: Duration,
     /// Shortest time between two moves.
     pub rest: Duration,
 }
@@ -32,7 +32,7 @@ impl Default for PlacementRule {
             look: Duration::from_secs(60),
             share: 0.75,
             gain: Duration::from_millis(2),
-            patience: Duration::from_secs(600),
+            stable_for: Duration::from_secs(600),
             rest: Duration::from_secs(1_800),
         }
     }
@@ -54,6 +54,20 @@ impl Samples {
     /// The shortest measurement: what is longer comes from queues and busy machines, not from distance.
     pub(crate) fn shortest(&self) -> Option<Duration> {
         self.0.iter().flatten().min().copied()
+    }
+}
+
+/// Round trips that this node has measured, and those that the other voters reported.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    pub(crate) own: BTreeMap<u64, Samples>,
+    pub(crate) reported: RoundTrips,
+}
+
+impl Survey {
+    /// This node's own measurements, for others.
+    pub(crate) fn row(&self) -> BTreeMap<u64, Duration> {
+        self.own.iter().filter_map(|(voter, samples)| Some((*voter, samples.shortest()?))).collect()
     }
 }
 
@@ -125,7 +139,7 @@ impl Placement {
         let kept = self.better.filter(|(voter, _)| better().any(|(_, other)| other == *voter));
         self.better = kept.or_else(|| better().min().map(|(_, voter)| (voter, now)));
         let (voter, since) = self.better?;
-        let settled = now.saturating_sub(since) >= self.rule.patience && now.saturating_sub(moved) >= self.rule.rest;
+        let settled = now.saturating_sub(since) >= self.rule.stable_for && now.saturating_sub(moved) >= self.rule.rest;
         if !settled || view.lags.get(&voter) != Some(&0) {
             return None;
         }

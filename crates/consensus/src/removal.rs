@@ -57,8 +57,8 @@ impl Running {
     }
 
     async fn ask_whether_removed(&self, uuid: Uuid) {
-        let patience = self.links.timing().election_max;
-        let hears = self.heard.lock().is_some_and(|at| at.elapsed() < patience * 2);
+        let timeout = self.links.timing().election_max;
+        let hears = self.heard.lock().is_some_and(|at| at.elapsed() < timeout * 2);
         if hears || self.raft.is_leader() {
             return;
         }
@@ -66,7 +66,7 @@ impl Running {
         for (id, node) in known.membership().nodes().filter(|(id, _)| **id != self.own.sender) {
             let mut client = self.links.client(*id, node, Lane::Urgent);
             let asked = client.identify(RaftIdentifyRequest { uuid: Bytes::copy_from_slice(&uuid.0) });
-            let Ok(Ok(answer)) = tokio::time::timeout(patience, asked).await else { continue };
+            let Ok(Ok(answer)) = tokio::time::timeout(timeout, asked).await else { continue };
             let answer = answer.into_inner();
             // Only the leader knows this for certain: other members may not have heard yet that this node was taken in.
             if answer.cluster_id == self.own.cluster_id && answer.leader == answer.node_id {

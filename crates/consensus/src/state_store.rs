@@ -4,7 +4,7 @@
 
 mod files;
 mod machine;
-mod shelf;
+mod snapshots;
 
 use std::io;
 use std::marker::PhantomData;
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::files::{Directory, Files};
 pub(crate) use self::machine::Machine;
-pub(crate) use self::shelf::Shelf;
+pub(crate) use self::snapshots::SnapshotStore;
 
 use crate::application::Application;
 use crate::member::Uuid;
@@ -40,7 +40,7 @@ impl<C> Clone for StateStore<C> {
 
 struct Shared {
     machine: Mutex<Machine>,
-    shelf: Shelf,
+    snapshots: SnapshotStore,
     /// Empty as long as the node belongs to no cluster; then nothing is applied either.
     cluster_id: Mutex<String>,
     applied: watch::Sender<u64>,
@@ -70,13 +70,13 @@ impl<C: Types> StateStore<C> {
     /// Brings the application to the newest snapshot.
     pub(crate) fn open(
         application: Box<dyn Application>,
-        shelf: Shelf,
+        snapshots: SnapshotStore,
         cluster_id: String,
         offload: Offload,
         on_applied: OnApplied,
     ) -> io::Result<Self> {
         let mut machine = Machine::new(application);
-        if let Some((_, snapshot)) = shelf.newest()? {
+        if let Some((_, snapshot)) = snapshots.newest()? {
             if !cluster_id.is_empty() && snapshot.cluster_id != cluster_id {
                 let text = format!("the snapshot is of cluster `{}`, the log of cluster `{cluster_id}`", snapshot.cluster_id);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
@@ -84,7 +84,7 @@ impl<C: Types> StateStore<C> {
             machine.restore(snapshot).map_err(io::Error::other)?;
         }
         let applied = watch::Sender::new(machine.last_applied().map_or(0, |last| last.index));
-        let shared = Shared { machine: Mutex::new(machine), shelf, cluster_id: Mutex::new(cluster_id), applied, on_applied, offload };
+        let shared = Shared { machine: Mutex::new(machine), snapshots, cluster_id: Mutex::new(cluster_id), applied, on_applied, offload };
         Ok(Self { shared: Arc::new(shared), _types: PhantomData })
     }
 
@@ -95,7 +95,7 @@ impl<C: Types> StateStore<C> {
 
     /// Puts a foreign state in place, before openraft is started. Durable when it returns.
     pub(crate) fn seed(&self, snapshot: Snapshot) -> io::Result<()> {
-        self.shared.shelf.put(snapshot.last_log_id, &snapshot.encode()?)?;
+        self.shared.snapshots.put(snapshot.last_log_id, &snapshot.encode()?)?;
         let mut machine = self.shared.machine.lock();
         machine.restore(snapshot).map_err(io::Error::other)?;
         self.shared.applied.send_replace(machine.last_applied().map_or(0, |last| last.index));
@@ -112,7 +112,7 @@ impl<C: Types> StateStore<C> {
         self.shared.machine.lock().allocated(uuid)
     }
 
-    /// The agreed state as a snapshot, without putting it on the shelf.
+    /// The agreed state as a snapshot, without storing it.
     pub(crate) async fn export(&self) -> io::Result<Snapshot> {
         let frozen = self.freeze();
         self.blocking(move |_| Ok(frozen.into_snapshot())).await
@@ -152,7 +152,7 @@ impl<C: Types> RaftSnapshotBuilder<C> for Builder<C> {
                 let last = frozen.last_log_id();
                 let snapshot = frozen.into_snapshot();
                 let file = snapshot.encode()?;
-                shared.shelf.put(last, &file)?;
+                shared.snapshots.put(last, &file)?;
                 Ok((snapshot, file))
             })
             .await?;
@@ -203,7 +203,7 @@ impl<C: Types> RaftStateMachine<C> for StateStore<C> {
             if snapshot.last_log_id != meta.last_log_id || snapshot.membership != meta.last_membership {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "a snapshot of another point of the log than announced"));
             }
-            shared.shelf.put(snapshot.last_log_id, &file)?;
+            shared.snapshots.put(snapshot.last_log_id, &file)?;
             let mut machine = shared.machine.lock();
             machine.restore(snapshot).map_err(io::Error::other)?;
             shared.applied.send_replace(machine.last_applied().map_or(0, |last| last.index));
@@ -214,7 +214,7 @@ impl<C: Types> RaftStateMachine<C> for StateStore<C> {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<OpenraftSnapshot>> {
         self.blocking(|shared| {
-            let newest = shared.shelf.newest()?;
+            let newest = shared.snapshots.newest()?;
             Ok(newest.map(|(file, snapshot)| OpenraftSnapshot { meta: meta(snapshot.last_log_id, snapshot.membership), snapshot: file }))
         })
         .await

@@ -16,21 +16,7 @@ use tokio::time::Instant;
 use crate::member::Member;
 use crate::network::{Lane, Outcome};
 use crate::node::{Node, Running};
-use crate::placement::{Placement, PlacementRule, RoundTrips, Samples, View};
-
-/// What a node has measured, and what the others have told.
-#[derive(Debug, Default)]
-pub(crate) struct Survey {
-    own: BTreeMap<u64, Samples>,
-    reported: RoundTrips,
-}
-
-impl Survey {
-    /// This node's own measurements, for others.
-    pub(crate) fn row(&self) -> BTreeMap<u64, Duration> {
-        self.own.iter().filter_map(|(voter, samples)| Some((*voter, samples.shortest()?))).collect()
-    }
-}
+use crate::placement::{Placement, PlacementRule, View};
 
 /// Measures, and looks whether another voter is better placed, until the node is gone or stops.
 pub(crate) async fn watch(node: Weak<Node>, rule: PlacementRule, shutdown: Shutdown) {

@@ -93,8 +93,8 @@ impl Edges {
     }
 
     /// Waits until every live edge (see [`Confirmed`]) has what was revoked at an index, or says which have not.
-    pub async fn confirmed(&self, index: u64, patience: Duration) -> Confirmed {
-        let deadline = Instant::now() + patience;
+    pub async fn confirmed(&self, index: u64, limit: Duration) -> Confirmed {
+        let deadline = Instant::now() + limit;
         let mut news = self.followers.watch();
         loop {
             news.mark_unchanged();

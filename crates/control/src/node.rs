@@ -2,19 +2,19 @@
 
 mod applied;
 mod archive;
-mod belong;
 mod config;
 mod connections;
 mod health;
 mod leave;
+mod membership;
 mod mount;
 mod overrides;
 mod presence;
 mod views;
 
-pub use belong::{Belonging, FOUNDING_PATIENCE, LEAVE_AFTER};
 pub use config::{ControlConfig, NodeBound, NodeError, NodeServices};
 pub use health::take_report;
+pub use membership::{AutoJoin, BOOTSTRAP_DELAY, LEAVE_AFTER};
 pub use views::run as tell_edges;
 
 use std::sync::{Arc, OnceLock};
@@ -63,7 +63,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Takes the addresses, opens the data directory and serves. A node that belongs to no cluster yet finds its place as `belonging` says, or
+    /// Takes the addresses, opens the data directory and serves. A node that belongs to no cluster yet finds its place as `auto_join` says, or
     /// waits for `init` or `join`.
     ///
     /// # Errors
@@ -171,8 +171,8 @@ impl Node {
         tasks.spawn("sync-listener", mount::serve(SyncServer::from_arc(sync_service), sync_door, tasks.shutdown().clone()));
 
         let (waits, waits_for) = watch::channel(String::new());
-        if let Some(wish) = config.belonging {
-            tasks.spawn("find-place", belong::find_place(consensus.clone(), wish, waits, tasks.shutdown().clone()));
+        if let Some(wish) = config.auto_join {
+            tasks.spawn("find-place", membership::find_place(consensus.clone(), wish, waits, tasks.shutdown().clone()));
         }
 
         let lease = config.consensus.timing.election_max;
@@ -243,8 +243,8 @@ impl Node {
 
     /// Leaves the cluster before a permanent stop, so that the other nodes do not wait for this one. A log message says whether it has left in time.
     /// Call [`Self::shutdown`] afterwards.
-    pub async fn leave(&self, patience: Duration) {
-        leave::leave(&self.consensus, &self.peers, patience).await;
+    pub async fn leave(&self, timeout: Duration) {
+        leave::leave(&self.consensus, &self.peers, timeout).await;
     }
 
     /// Hands leadership over, sends edges elsewhere, and ends within `deadline`.

@@ -19,7 +19,7 @@ use crate::published::Published;
 use crate::relay::Peers;
 
 /// Longest time for one command: two elections of the continental profile.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time that this node waits to have applied what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(2);
 /// Pause before a command is tried again while nothing changed.
@@ -89,7 +89,7 @@ impl Proposer {
     /// See [`SubmitError`]; a command without a request id that met `Unknown` must not be tried again.
     pub async fn submit(&self, command: Command) -> Result<Applied, SubmitError> {
         let command = packing::pack(command).map_err(|TooLarge { bytes }| SubmitError::TooLarge { bytes })?;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut status = self.agreement.watch_status();
         let repeatable = !command.request_id.is_empty();
         let mut unknown = false;

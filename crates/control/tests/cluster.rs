@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Role, openapi_document};
 use tidegate_control::shares::Declared;
-use tidegate_control::{Belonging, ControlConfig, Node, NodeServices};
+use tidegate_control::{AutoJoin, ControlConfig, Node, NodeServices};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::relay_client::RelayClient;
 use tidegate_proto::v1::shares_client::SharesClient;
@@ -44,7 +44,7 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
     consensus.ballast = 1 << 20;
     ControlConfig {
         consensus,
-        belonging: None,
+        auto_join: None,
         raft_listen: local,
         sync_listen: local,
         admin_listen: local,
@@ -165,11 +165,11 @@ async fn free_addresses<const N: usize>() -> [SocketAddr; N] {
 }
 
 /// The node `a`, `b` or `c` of a mesh that finds itself; `a` founds it.
-fn by_itself(directory: &Path, index: usize, raft: &[SocketAddr; 3], patience: Duration) -> ControlConfig {
+fn by_itself(directory: &Path, index: usize, raft: &[SocketAddr; 3], bootstrap_delay: Duration) -> ControlConfig {
     let peers: Vec<String> = raft.iter().map(SocketAddr::to_string).collect();
     let mut config = config(directory, ["a", "b", "c"][index], &peers);
     (config.raft_listen, config.consensus.address) = (raft[index], peers[index].clone());
-    config.belonging = Some(Belonging { cluster_id: "mesh".into(), founds: index == 0, patience });
+    config.auto_join = Some(AutoJoin { cluster_id: "mesh".into(), may_bootstrap: index == 0, bootstrap_delay });
     config
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Certificate, Role, Token};
-use tidegate_control::{Belonging, ControlConfig, FOUNDING_PATIENCE};
+use tidegate_control::{AutoJoin, BOOTSTRAP_DELAY, ControlConfig};
 use tidegate_runtime::logging::LogConfig;
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::sealing::PublicKeyring;
@@ -106,10 +106,10 @@ impl Lowering<'_> {
                 preferred_regions: file.raft.preferred_regions.clone(),
                 ..ConsensusConfig::new(&file.data_dir, &file.name, raft)
             },
-            belonging: file.cluster.as_ref().map(|cluster| Belonging {
+            auto_join: file.cluster.as_ref().map(|cluster| AutoJoin {
                 cluster_id: cluster.id.clone(),
-                founds: cluster.founder == file.name,
-                patience: FOUNDING_PATIENCE,
+                may_bootstrap: cluster.founder == file.name,
+                bootstrap_delay: BOOTSTRAP_DELAY,
             }),
             raft_listen: file.raft.listen.0,
             sync_listen: file.sync.listen.0,
@@ -268,7 +268,7 @@ mod tests {
             "name: c1\ndata_dir: data\nraft: { listen: 127.0.0.1:7201, peers: [c1:7201, c2:7201] }\ncluster: { id: mesh, founder: c1 }\n";
         let founds = |text: &str, environment: &Environment| {
             let (control, report) = control_node("control.yaml", text, environment, Secrets::Required);
-            control.unwrap_or_else(|| panic!("{}", report.render(false))).node.belonging.map(|wish| wish.founds)
+            control.unwrap_or_else(|| panic!("{}", report.render(false))).node.auto_join.map(|wish| wish.may_bootstrap)
         };
         assert_eq!(founds(text, &Environment::default()), Some(true));
         let mut second = Environment::default();

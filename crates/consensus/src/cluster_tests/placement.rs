@@ -10,7 +10,7 @@ async fn a_leader_far_from_the_others_hands_over_to_one_that_is_near_and_leaders
         config.placement = Some(PlacementRule {
             measure: Duration::from_millis(100),
             look: Duration::from_millis(200),
-            patience: Duration::from_millis(600),
+            stable_for: Duration::from_millis(600),
             rest: Duration::from_millis(1_500),
             gain: Duration::from_millis(20),
             ..PlacementRule::default()

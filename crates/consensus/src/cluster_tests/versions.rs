@@ -55,8 +55,8 @@ async fn a_snapshot_of_a_newer_format_keeps_the_node_from_starting_and_stays_as_
     propose(&hosts, "one").await;
     hosts[0].up().snapshot_now().await.unwrap();
     hosts[0].kill().await;
-    let shelf = hosts[0].directory.path().join("snapshots");
-    let path = std::fs::read_dir(&shelf).unwrap().next().unwrap().unwrap().path();
+    let snapshots = hosts[0].directory.path().join("snapshots");
+    let path = std::fs::read_dir(&snapshots).unwrap().next().unwrap().unwrap().path();
     let good = std::fs::read(&path).unwrap();
     let mut newer = good.clone();
     newer[8] += 1;

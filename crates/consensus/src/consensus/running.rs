@@ -72,11 +72,11 @@ impl Running {
         }
         let mut client = self.links.client(leader.id, &leader.instance, Lane::Urgent);
         let request = RaftReadIndexRequest { hello: Some(self.links.hello(leader.id)) };
-        let patience = self.links.timing().election_max;
-        match tokio::time::timeout(patience, client.read_index(request)).await {
+        let timeout = self.links.timing().election_max;
+        match tokio::time::timeout(timeout, client.read_index(request)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner().index),
             Ok(Err(status)) => Err(ReadError::NoLeader(format!("node {}: {}", leader.id, status.message()))),
-            Err(_) => Err(ReadError::NoLeader(format!("node {} has not answered within {patience:?}", leader.id))),
+            Err(_) => Err(ReadError::NoLeader(format!("node {} has not answered within {timeout:?}", leader.id))),
         }
     }
 }

@@ -15,7 +15,7 @@ use self::script::{Model, Script};
 use super::*;
 use crate::seeds;
 use crate::state_store::tests::Kept;
-use crate::state_store::{Directory, Offload, Shelf, StateStore};
+use crate::state_store::{Directory, Offload, SnapshotStore, StateStore};
 use crate::types::{Command, LeaderId, Tokio};
 
 const CRASHES: u64 = 40;
@@ -51,8 +51,8 @@ where
         let directory = tempfile::tempdir().unwrap();
         let (backend, lossy) = (self.0)(directory.path());
         let (log, _writer) = LogStore::open(backend, TailLimits { entries: 3, bytes: 1 << 20 }, Box::new(|_| {})).unwrap();
-        let shelf = Shelf::new(Box::new(Directory::open(&directory.path().join("snapshots")).unwrap()));
-        let state = StateStore::open(Box::new(Kept::default()), shelf, String::new(), Offload::Threads, Box::new(|_| {})).unwrap();
+        let snapshots = SnapshotStore::new(Box::new(Directory::open(&directory.path().join("snapshots")).unwrap()));
+        let state = StateStore::open(Box::new(Kept::default()), snapshots, String::new(), Offload::Threads, Box::new(|_| {})).unwrap();
         Ok((Ground { _directory: directory, lossy }, log, state))
     }
 }

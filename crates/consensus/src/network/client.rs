@@ -14,8 +14,8 @@ use tidegate_proto::v1;
 use tidegate_runtime::backoff::BackoffBounds;
 use tonic::{Response, Status};
 
-use super::leash::leash;
 use super::links::{Lane, Links, Outcome};
+use super::request_guard::guard_requests;
 use super::requests;
 use crate::member::Instance;
 use crate::message::Malformed;
@@ -109,7 +109,7 @@ impl Connection {
         let counted = Arc::clone(&under_way);
         let mut hello = Some(self.links.hello(self.target));
         let links = self.links.clone();
-        let (leash, input) = leash(input);
+        let (guard, input) = guard_requests(input);
         let messages = input.map(move |request| {
             counted.fetch_add(1, Ordering::Relaxed);
             v1::RaftAppendRequest { hello: hello.take(), quorum_age_ms: links.quorum_age(), ..requests::append(&request) }
@@ -121,10 +121,10 @@ impl Connection {
             Ok(Err(status)) => return Err(self.links.error(self.target, Lane::Append, &status)),
             Err(_) => return Err(self.links.timeout(self.target, Lane::Append, RPCTypes::AppendEntries, stall)),
         };
-        let results = stream::unfold(Some((answers, leash)), move |answers| {
+        let results = stream::unfold(Some((answers, guard)), move |answers| {
             let under_way = Arc::clone(&under_way);
             async move {
-                let (mut answers, leash) = answers?;
+                let (mut answers, guard) = answers?;
                 loop {
                     // Dropping the wait loses nothing: an answer that comes later is still in the stream.
                     let result = match tokio::time::timeout(stall, answers.next()).await {
@@ -132,7 +132,7 @@ impl Connection {
                             under_way.fetch_sub(1, Ordering::Relaxed);
                             self.links.report(self.target, Lane::Append, Outcome::Answered);
                             let result = requests::read_appended(answer).map_err(malformed);
-                            return Some((result, Some((answers, leash))));
+                            return Some((result, Some((answers, guard))));
                         }
                         Ok(Some(Err(status))) => Err(self.links.error(self.target, Lane::Append, &status)),
                         Ok(None) => return None,

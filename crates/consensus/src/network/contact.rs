@@ -24,12 +24,12 @@ struct Silence {
 
 impl Contact {
     /// Notes that a call has failed. Returns how long the member has been silent, when that is to be logged now.
-    pub(super) fn failed(&mut self, lane: Lane, now: Instant, patience: Duration) -> Option<Duration> {
+    pub(super) fn failed(&mut self, lane: Lane, now: Instant, timeout: Duration) -> Option<Duration> {
         let silence = self.silence.get_or_insert_with(|| Silence { since: now, logged: false, failing: Vec::new() });
         silence.failing.retain(|(failing, _)| *failing != lane);
         silence.failing.push((lane, now));
         let silent = now - silence.since;
-        if silence.logged || silent < patience {
+        if silence.logged || silent < timeout {
             return None;
         }
         silence.logged = true;
@@ -37,11 +37,11 @@ impl Contact {
     }
 
     /// Notes that a call was answered. Returns how long the member was silent, when its return is to be logged now.
-    pub(super) fn answered(&mut self, lane: Lane, now: Instant, patience: Duration) -> Option<Duration> {
+    pub(super) fn answered(&mut self, lane: Lane, now: Instant, timeout: Duration) -> Option<Duration> {
         let silence = self.silence.as_mut()?;
         // A lane that is in use and fails is tried again all the time. A lane that was not tried lately is no longer in use: this node may have led
         // until then.
-        silence.failing.retain(|(failing, last)| *failing != lane && now - *last < patience * UNUSED);
+        silence.failing.retain(|(failing, last)| *failing != lane && now - *last < timeout * UNUSED);
         if !silence.failing.is_empty() {
             return None;
         }
@@ -50,14 +50,14 @@ impl Contact {
     }
 }
 
-/// A lane that was not tried for this many times the patience is no longer in use.
+/// A lane that was not tried for this many times the timeout is no longer in use.
 const UNUSED: u32 = 4;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(2);
+    const TIMEOUT: Duration = Duration::from_secs(2);
 
     /// What was told, by second: `-` for going, `+` for coming back.
     fn logged(calls: &[(u64, Lane, bool)]) -> Vec<(u64, char)> {
@@ -65,8 +65,8 @@ mod tests {
         let line = |(second, lane, answered): &(u64, Lane, bool)| {
             let now = start + Duration::from_secs(*second);
             match answered {
-                true => contact.answered(*lane, now, PATIENCE).map(|_| (*second, '+')),
-                false => contact.failed(*lane, now, PATIENCE).map(|_| (*second, '-')),
+                true => contact.answered(*lane, now, TIMEOUT).map(|_| (*second, '+')),
+                false => contact.failed(*lane, now, TIMEOUT).map(|_| (*second, '-')),
             }
         };
         calls.iter().filter_map(line).collect()

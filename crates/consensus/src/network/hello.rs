@@ -3,14 +3,9 @@
 //! The same address may come to mean another machine: a pod is rescheduled, a cluster is made anew. A node that is called by mistake must say so
 //! instead of voting.
 
-use std::time::Duration;
-
 use tidegate_proto::v1::RaftHello;
 use tidegate_runtime::mesh::{Peer, Role};
-use tokio::time::Instant;
 use tonic::Status;
-
-use crate::node::Running;
 
 /// A greeting from this node to another.
 pub(crate) fn to(own: &RaftHello, receiver: u64) -> RaftHello {
@@ -23,7 +18,7 @@ pub(crate) fn identity(cluster_id: &str, node_id: u64) -> RaftHello {
 }
 
 /// Whether the greeting is for this node.
-fn check(own: &RaftHello, greeting: Option<&RaftHello>) -> Result<(), Status> {
+pub(crate) fn check(own: &RaftHello, greeting: Option<&RaftHello>) -> Result<(), Status> {
     let Some(greeting) = greeting else {
         return Err(Status::invalid_argument("the first message has no greeting"));
     };
@@ -40,22 +35,6 @@ fn check(own: &RaftHello, greeting: Option<&RaftHello>) -> Result<(), Status> {
     Err(Status::failed_precondition(reason))
 }
 
-impl Running {
-    /// Whether the greeting is for this node. A node that calls by mistake goes on calling, so this is logged only now and then.
-    pub(super) fn check(&self, greeting: Option<&RaftHello>) -> Result<(), Status> {
-        let checked = check(&self.own, greeting);
-        if let Err(status) = &checked {
-            let (mut strangers, now) = (self.strangers.lock(), Instant::now());
-            strangers.retain(|_, logged| now - *logged < TELL_AGAIN);
-            if strangers.len() < STRANGERS && !strangers.contains_key(status.message()) {
-                tracing::error!(reason = status.message(), "refused a node that called this one by mistake");
-                strangers.insert(status.message().to_owned(), now);
-            }
-        }
-        checked
-    }
-}
-
 /// Whether the other side of the connection may speak this protocol.
 pub(crate) fn check_role<T>(request: &tonic::Request<T>) -> Result<(), Status> {
     match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
@@ -69,9 +48,6 @@ pub(crate) fn check_role<T>(request: &tonic::Request<T>) -> Result<(), Status> {
 }
 
 const FORMAT: u32 = 1;
-const TELL_AGAIN: Duration = Duration::from_secs(600);
-/// How many different mistakes are logged in that time.
-const STRANGERS: usize = 16;
 
 #[cfg(test)]
 mod tests {

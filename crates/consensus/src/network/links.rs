@@ -138,11 +138,11 @@ impl Links {
     fn tell(&self, target: u64, node: &Instance, lane: Lane, outcome: Outcome<'_>) {
         let mut contacts = self.shared.contacts.lock();
         let contact = contacts.entry(target).or_default();
-        let (now, patience) = (Instant::now(), self.shared.timing.election_max);
+        let (now, timeout) = (Instant::now(), self.shared.timing.election_max);
         let (name, address) = (&node.name, &node.address);
         let reason = match outcome {
             Outcome::Answered => {
-                if let Some(silent) = contact.answered(lane, now, patience) {
+                if let Some(silent) = contact.answered(lane, now, timeout) {
                     tracing::info!(node = target, name, address, silent_s = silent.as_secs(), "the control node answers again");
                 }
                 return;
@@ -150,7 +150,7 @@ impl Links {
             Outcome::Failed(reason) => reason,
             Outcome::TimedOut => "no answer in time",
         };
-        if let Some(silent) = contact.failed(lane, now, patience) {
+        if let Some(silent) = contact.failed(lane, now, timeout) {
             tracing::warn!(node = target, name, address, silent_s = silent.as_secs(), reason, "a control node does not answer");
         }
     }

@@ -47,7 +47,7 @@ impl Connection {
         &self,
         vote: Vote,
         snapshot: Snapshot<LeaderId, u64, Instance, SnapshotFile>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<SnapshotResponse<Tokio>, StreamingError<Tokio>> {
         let Some(_permit) = self.links.snapshot_permit().await else {
             return Err(StreamingError::Closed(ReplicationClosed::new("this node stops")));
@@ -72,9 +72,9 @@ impl Connection {
         let gone = || StreamingError::Network(NetworkError::from_string("the receiver of the snapshot has hung up"));
         frames.send(frame(v1::raft_snapshot_frame::Body::Begin(begin))).await.map_err(|_| gone())?;
         let mut client = self.links.client(self.target, &self.node, Lane::Snapshot);
-        let opened = self.in_time(patience, client.snapshot(ReceiverStream::new(outgoing))).await?;
+        let opened = self.in_time(timeout, client.snapshot(ReceiverStream::new(outgoing))).await?;
         let mut replies = opened.into_inner();
-        let have = match self.reply(patience, &mut replies).await? {
+        let have = match self.reply(timeout, &mut replies).await? {
             v1::raft_snapshot_reply::Body::Have(have) => usize::try_from(have).unwrap_or(usize::MAX).min(file.len()),
             v1::raft_snapshot_reply::Body::Done(vote) => return done(vote),
         };
@@ -90,15 +90,15 @@ impl Connection {
             let chunk = v1::RaftSnapshotChunk { offset: offset as u64, checksum: checksum(&data), data };
             offset += chunk.data.len();
             let sending = frames.send(frame(v1::raft_snapshot_frame::Body::Chunk(chunk)));
-            match tokio::time::timeout(patience, sending).await {
+            match tokio::time::timeout(timeout, sending).await {
                 Ok(Ok(())) => {}
                 // The receiver has ended the call; its answer says why.
                 Ok(Err(_)) => break,
-                Err(_) => return Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, patience).into()),
+                Err(_) => return Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, timeout).into()),
             }
         }
         drop(frames);
-        match self.reply(patience, &mut replies).await? {
+        match self.reply(timeout, &mut replies).await? {
             v1::raft_snapshot_reply::Body::Done(vote) => {
                 self.links.report(self.target, Lane::Snapshot, Outcome::Answered);
                 done(vote)
@@ -107,20 +107,20 @@ impl Connection {
         }
     }
 
-    async fn in_time<T>(&self, patience: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, StreamingError<Tokio>> {
-        match tokio::time::timeout(patience, call).await {
+    async fn in_time<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, StreamingError<Tokio>> {
+        match tokio::time::timeout(timeout, call).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(status)) => Err(self.links.error(self.target, Lane::Snapshot, &status).into()),
-            Err(_) => Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, patience).into()),
+            Err(_) => Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, timeout).into()),
         }
     }
 
     async fn reply(
         &self,
-        patience: Duration,
+        timeout: Duration,
         replies: &mut Streaming<v1::RaftSnapshotReply>,
     ) -> Result<v1::raft_snapshot_reply::Body, StreamingError<Tokio>> {
-        let reply = self.in_time(patience, replies.message()).await?;
+        let reply = self.in_time(timeout, replies.message()).await?;
         let missing = || StreamingError::Network(NetworkError::from_string("the receiver of the snapshot has said nothing"));
         reply.and_then(|reply| reply.body).ok_or_else(missing)
     }
@@ -133,16 +133,16 @@ fn done(vote: v1::RaftVote) -> Result<SnapshotResponse<Tokio>, StreamingError<To
 
 /// What is announced of a snapshot.
 #[derive(Debug, Clone)]
-pub(super) struct Announced {
-    pub(super) vote: Vote,
-    pub(super) last_log_id: Option<v1::RaftLogId>,
-    pub(super) membership: Option<v1::RaftStoredMembership>,
+pub(crate) struct Announced {
+    pub(crate) vote: Vote,
+    pub(crate) last_log_id: Option<v1::RaftLogId>,
+    pub(crate) membership: Option<v1::RaftStoredMembership>,
     length: u64,
     digest: Bytes,
 }
 
 impl Announced {
-    pub(super) fn read(begin: v1::RaftSnapshotBegin) -> Result<Self, Status> {
+    pub(crate) fn read(begin: v1::RaftSnapshotBegin) -> Result<Self, Status> {
         let malformed = |error: crate::message::Malformed| Status::invalid_argument(error.to_string());
         if begin.length > LARGEST_SNAPSHOT {
             return Err(Status::invalid_argument(format!("a snapshot of {} bytes is larger than any can be", begin.length)));
@@ -168,7 +168,7 @@ pub(crate) struct Partial {
 
 impl Partial {
     /// Makes ready for the announced snapshot and says how much of it is here.
-    pub(super) fn resume(&mut self, announced: &Announced) -> u64 {
+    pub(crate) fn resume(&mut self, announced: &Announced) -> u64 {
         if self.digest != announced.digest || self.length != announced.length {
             *self = Self { digest: announced.digest.clone(), length: announced.length, data: BytesMut::new() };
         }
@@ -176,7 +176,7 @@ impl Partial {
     }
 
     /// Takes the next piece. True when it was the last.
-    pub(super) fn push(&mut self, chunk: &v1::RaftSnapshotChunk) -> Result<(), Status> {
+    pub(crate) fn push(&mut self, chunk: &v1::RaftSnapshotChunk) -> Result<(), Status> {
         if chunk.offset != self.data.len() as u64 || chunk.offset + chunk.data.len() as u64 > self.length {
             return Err(Status::invalid_argument(format!("a piece at {} where {} is due", chunk.offset, self.data.len())));
         }
@@ -187,12 +187,12 @@ impl Partial {
         Ok(())
     }
 
-    pub(super) fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.data.len() as u64 == self.length
     }
 
     /// The whole file, when it is the announced one. Nothing is left here.
-    pub(super) fn finish(&mut self) -> Result<Bytes, Status> {
+    pub(crate) fn finish(&mut self) -> Result<Bytes, Status> {
         let this = std::mem::take(self);
         if blake3::hash(&this.data).as_bytes() != this.digest.as_ref() {
             return Err(Status::data_loss("the snapshot is not the one that was announced: its digest does not match"));

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::Sim;
 use super::linearizable::Event;
-use super::registers::{Answer, Operation};
+use super::registers::{CommandResult, Operation};
 use super::world::{World, now};
 use crate::types::{Applied, Command};
 
@@ -31,7 +31,7 @@ impl History {
 
 /// How a try went.
 enum Tried {
-    Done(Answer),
+    Done(CommandResult),
     /// It certainly had no effect.
     Nothing,
     /// It is not known whether it had an effect.
@@ -89,13 +89,13 @@ async fn write(world: &World, history: &History, target: u64, operation: Operati
         return Tried::Nothing;
     };
     let writing = raft.client_write(Command::Application(operation.command(key)));
-    match Sim::timeout(PATIENCE, writing).await {
+    match Sim::timeout(TIMEOUT, writing).await {
         Ok(Ok(written)) => {
             let Applied::Application(bytes) = written.data else {
                 return Tried::Unknown;
             };
             history.acknowledged.lock().push((now(), written.log_id.index));
-            Tried::Done(Answer::read(&bytes))
+            Tried::Done(CommandResult::read(&bytes))
         }
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Tried::Nothing,
         Ok(Err(_)) | Err(_) => Tried::Unknown,
@@ -107,16 +107,16 @@ async fn read(world: &World, leader: u64, up: &[u64], key: u8, random: &mut fast
     let Some(raft) = world.raft(leader) else {
         return Tried::Nothing;
     };
-    let barrier = match Sim::timeout(PATIENCE, raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
+    let barrier = match Sim::timeout(TIMEOUT, raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
         Ok(Ok(linearizer)) => linearizer.read_log_id().log_id().index,
         Ok(Err(_)) | Err(_) => return Tried::Nothing,
     };
     let reader = up[random.usize(0..up.len())];
-    let deadline = now() + PATIENCE.as_micros() as u64;
+    let deadline = now() + TIMEOUT.as_micros() as u64;
     loop {
         let applied = world.metrics(reader).and_then(|metrics| metrics.last_applied).map_or(0, |id| id.index);
         if applied >= barrier {
-            return Tried::Done(Answer { before: world.value(reader, key), changed: false });
+            return Tried::Done(CommandResult { before: world.value(reader, key), changed: false });
         }
         if now() > deadline || world.raft(reader).is_none() {
             return Tried::Nothing;
@@ -127,4 +127,4 @@ async fn read(world: &World, leader: u64, up: &[u64], key: u8, random: &mut fast
 
 /// Few enough that clients meet.
 const KEYS: u8 = 10;
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use super::registers::{Answer, Operation};
+use super::registers::{CommandResult, Operation};
 
 /// One operation on one register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub(crate) struct Event {
     /// When it was called.
     pub(crate) called: u64,
     /// When it returned and what; `None` when that is not known: it may have taken effect at any later time, or never.
-    pub(crate) returned: Option<(u64, Answer)>,
+    pub(crate) returned: Option<(u64, CommandResult)>,
 }
 
 /// Whether there is such an order, beginning with an empty register.
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     fn event(operation: Operation, called: u64, returned: Option<(u64, Option<u64>, bool)>) -> Event {
-        Event { operation, called, returned: returned.map(|(at, before, changed)| (at, Answer { before, changed })) }
+        Event { operation, called, returned: returned.map(|(at, before, changed)| (at, CommandResult { before, changed })) }
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
             prop_assert!(is_linearizable(&history));
             let place = forged.index(history.len());
             if let Some((at, answer)) = history[place].returned {
-                history[place].returned = Some((at, Answer { before: Some(999), ..answer }));
+                history[place].returned = Some((at, CommandResult { before: Some(999), ..answer }));
                 prop_assert!(!is_linearizable(&history));
             }
         }

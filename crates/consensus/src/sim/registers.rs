@@ -20,14 +20,14 @@ pub(crate) enum Operation {
 
 /// What a register answers: what it held before, and whether it was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Answer {
+pub(crate) struct CommandResult {
     pub(crate) before: Option<u64>,
     pub(crate) changed: bool,
 }
 
 impl Operation {
     /// The meaning, for the registers and for the checker alike.
-    pub(crate) fn on(self, value: Option<u64>) -> (Option<u64>, Answer) {
+    pub(crate) fn on(self, value: Option<u64>) -> (Option<u64>, CommandResult) {
         let after = match self {
             Self::Get => value,
             Self::Put(new) => Some(new),
@@ -41,7 +41,7 @@ impl Operation {
             Self::Swap(expected, _) => expected == value,
             Self::Delete => value.is_some(),
         };
-        (after, Answer { before: value, changed })
+        (after, CommandResult { before: value, changed })
     }
 
     /// The command for one register.
@@ -70,7 +70,7 @@ impl Operation {
     }
 }
 
-impl Answer {
+impl CommandResult {
     pub(crate) fn read(bytes: &[u8]) -> Self {
         let before = u64::from_le_bytes(bytes[2..10].try_into().unwrap());
         Self { before: (bytes[0] == 1).then_some(before), changed: bytes[1] == 1 }

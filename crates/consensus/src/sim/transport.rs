@@ -19,7 +19,7 @@ use super::Sim;
 use super::world::{SimRaft, World};
 use crate::known_bugs::{Bug, on};
 use crate::member::Instance;
-use crate::network::{leash, requests};
+use crate::network::{guard_requests, requests};
 use crate::state_store::SnapshotFile;
 use crate::types::{LeaderId, Vote};
 
@@ -66,7 +66,7 @@ impl Link {
         self.world.returns(self.from, self.incarnation, self.to).map(drop)
     }
 
-    /// A call with an answer, or what openraft sees when there is none: sometimes at once, sometimes after its patience has run out.
+    /// A call with an answer, or what openraft sees when there is none: sometimes at once, sometimes after its timeout has run out.
     async fn call<T: Send, F: Future<Output = Option<T>> + Send>(
         &self,
         action: RPCTypes,
@@ -80,15 +80,15 @@ impl Link {
             Some(answer)
         };
         // A dead connection is noticed by its keep-alive, however patient the call is.
-        let patience = option.soft_ttl().min(Duration::from_millis(self.world.config.heartbeat_interval) * 12);
-        match Sim::timeout(patience, asked).await {
+        let timeout = option.soft_ttl().min(Duration::from_millis(self.world.config.heartbeat_interval) * 12);
+        match Sim::timeout(timeout, asked).await {
             Ok(Some(answer)) => Ok(answer),
             Ok(None) if self.world.chance(50) => Err(self.unreachable()),
             Ok(None) => {
-                Sim::sleep(patience).await;
-                Err(RPCError::Timeout(Timeout { action, id: self.from, target: self.to, timeout: patience }))
+                Sim::sleep(timeout).await;
+                Err(RPCError::Timeout(Timeout { action, id: self.from, target: self.to, timeout }))
             }
-            Err(_) => Err(RPCError::Timeout(Timeout { action, id: self.from, target: self.to, timeout: patience })),
+            Err(_) => Err(RPCError::Timeout(Timeout { action, id: self.from, target: self.to, timeout })),
         }
     }
 }
@@ -134,7 +134,7 @@ impl RaftNetworkV2<Sim> for Link {
                 return Err(this.unreachable());
             };
             let (world, from, incarnation, to) = (Arc::clone(&this.world), this.from, this.incarnation, this.to);
-            let (leash, input) = leash(input);
+            let (guard, input) = guard_requests(input);
             let arriving = stream::unfold((Box::pin(input), world), move |(mut input, world)| async move {
                 let request = input.next().await?;
                 let message: v1::RaftAppendRequest = over_the_wire(requests::append(&request));
@@ -145,13 +145,13 @@ impl RaftNetworkV2<Sim> for Link {
             });
             // The two ends do not move in step: a real connection has room for some messages.
             let answers = raft.stream_append(Box::pin(arriving));
-            let returning = stream::unfold(Some((Box::pin(answers), leash)), move |answers| async move {
-                let (mut answers, leash) = answers?;
+            let returning = stream::unfold(Some((Box::pin(answers), guard)), move |answers| async move {
+                let (mut answers, guard) = answers?;
                 match answers.next().await {
                     Some(Ok(answer)) => {
                         let answer = requests::read_appended::<Sim>(over_the_wire(requests::appended::<Sim>(&answer))).unwrap();
                         match this.back().await {
-                            Some(()) => Some((Ok(answer), Some((answers, leash)))),
+                            Some(()) => Some((Ok(answer), Some((answers, guard)))),
                             None => Some((Err(this.unreachable()), None)),
                         }
                     }

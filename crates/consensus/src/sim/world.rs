@@ -18,7 +18,7 @@ use crate::config::ConsensusConfig;
 use crate::log_store::LogStore;
 use crate::log_store::tests::disk::Disk;
 use crate::member::{Instance, Uuid};
-use crate::state_store::{Files, Offload, Shelf, StateStore};
+use crate::state_store::{Files, Offload, SnapshotStore, StateStore};
 use crate::timing::Timing;
 
 pub(super) type SimRaft = Raft<Sim, StateStore<Sim>>;
@@ -122,8 +122,8 @@ impl World {
         let log = LogStore::<Sim>::open_simulated(disk.clone(), flush).expect("a disk that lost power can be opened");
         let registers = Arc::new(Mutex::new(Registers::default()));
         let replica = Replica { node, ledger: Arc::clone(&self.ledger), registers: Arc::clone(&registers) };
-        let shelf = Shelf::new(Box::new(files.clone()));
-        let state = StateStore::open(Box::new(replica), shelf, CLUSTER.to_owned(), Offload::Inline, Box::new(|_| {})).unwrap();
+        let snapshots = SnapshotStore::new(Box::new(files.clone()));
+        let state = StateStore::open(Box::new(replica), snapshots, CLUSTER.to_owned(), Offload::Inline, Box::new(|_| {})).unwrap();
         let transport = Transport { world: Arc::clone(self), node, incarnation };
         // Registered before openraft is started, as nothing can reach it before it is there.
         let host = Host { incarnation, raft: None, log: log.clone(), registers, disk, files, lost: false };

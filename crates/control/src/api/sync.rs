@@ -156,8 +156,8 @@ impl Sync for SyncService {
         }
         let asked = request.into_inner();
         if asked.revoked > 0 {
-            let patience = Duration::from_millis(u64::from(asked.wait_ms)).min(LONGEST_WAIT);
-            self.parts.followers.revoked(asked.revoked, patience).await;
+            let limit = Duration::from_millis(u64::from(asked.wait_ms)).min(LONGEST_WAIT);
+            self.parts.followers.revoked(asked.revoked, limit).await;
         }
         let now_ms = self.clock.unix_millis();
         Ok(Response::new(EdgesReply { edges: self.parts.followers.statuses(now_ms), gone: self.parts.followers.gone(now_ms) }))
@@ -346,7 +346,7 @@ impl Conversation {
             }
             // The edge closes the stream then.
             Some(edge_message::Body::Goodbye(_)) => follower.goodbye(),
-            Some(edge_message::Body::Answers(answers)) => follower.answered(answers, now_ms),
+            Some(edge_message::Body::RequestCounts(answers)) => follower.answered(answers, now_ms),
             Some(edge_message::Body::KeyMiss(miss)) => {
                 follower.heard(now_ms);
                 let state = self.parts.published.load();

@@ -14,7 +14,7 @@ use tidegate_runtime::ops::BindError;
 use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::tls::TlsError;
 
-use super::belong::Belonging;
+use super::membership::AutoJoin;
 use crate::admin::{Access, Validate, ValidatePolicy};
 use crate::shares::ReadLimits;
 
@@ -24,7 +24,7 @@ pub struct ControlConfig {
     /// Log, snapshots, membership.
     pub consensus: ConsensusConfig,
     /// The cluster that the node joins or founds by itself; `None` waits for an operator.
-    pub belonging: Option<Belonging>,
+    pub auto_join: Option<AutoJoin>,
     /// Where other control nodes connect.
     pub raft_listen: SocketAddr,
     /// Where edges connect.

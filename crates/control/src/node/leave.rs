@@ -14,12 +14,12 @@ use crate::agreement::Agreement;
 use crate::relay::{Peers, change_here};
 
 /// Asks until this node is no member any more, the request is refused, or the time is over.
-pub(super) async fn leave(consensus: &Consensus, peers: &Peers, patience: Duration) {
+pub(super) async fn leave(consensus: &Consensus, peers: &Peers, limit: Duration) {
     let own = consensus.status().node_id;
-    match timeout(patience, taken_out(consensus, peers)).await {
+    match timeout(limit, taken_out(consensus, peers)).await {
         Ok(Ok(())) => tracing::info!(node = own, "left the cluster"),
         Ok(Err(why)) => tracing::warn!(node = own, why, "stay a member of the cluster"),
-        Err(_) => tracing::warn!(node = own, patience_s = patience.as_secs(), "nobody has taken this node out of its cluster in time"),
+        Err(_) => tracing::warn!(node = own, timeout_s = limit.as_secs(), "nobody has taken this node out of its cluster in time"),
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_proto::v1::{Ack, Answers, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, control_message};
+use tidegate_proto::v1::{Ack, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, RequestCounts, control_message};
 use tokio::sync::{Notify, watch};
 
 use gone::Gone;
@@ -186,8 +186,8 @@ impl Followers {
     }
 
     /// Waits until every edge here has a revocation in force. Edges that leave meanwhile are not waited for: they learn it when they come
-    /// back, before anything else. Returns the names of those that had not after `patience`.
-    pub async fn revoked(&self, index: u64, patience: Duration) -> Vec<String> {
+    /// back, before anything else. Returns the names of those that had not after `timeout`.
+    pub async fn revoked(&self, index: u64, timeout: Duration) -> Vec<String> {
         let missing = || -> Vec<String> {
             let all = self.all();
             all.iter().filter(|follower| follower.progress.lock().ack.revoked < index).map(|f| f.introduction.edge.clone()).collect()
@@ -200,7 +200,7 @@ impl Followers {
                 }
             }
         };
-        let _ = tokio::time::timeout(patience, waiting).await;
+        let _ = tokio::time::timeout(timeout, waiting).await;
         missing()
     }
 
@@ -273,7 +273,7 @@ impl Follower {
     }
 
     /// Counts what it says its callers were answered.
-    pub(crate) fn answered(&self, answers: Answers, now_ms: u64) {
+    pub(crate) fn answered(&self, answers: RequestCounts, now_ms: u64) {
         let mut progress = self.progress.lock();
         progress.heard_ms = now_ms;
         progress.requests.count(answers.requests, answers.failures.min(answers.requests), now_ms);

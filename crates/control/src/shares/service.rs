@@ -126,7 +126,7 @@ impl Inner {
         }
         let address = status.leader_member()?.instance.address;
         let call = async { SharesClient::new(self.parts.peers.channel(&address)).report(reports).await };
-        match tokio::time::timeout(PATIENCE, call).await {
+        match tokio::time::timeout(TIMEOUT, call).await {
             Ok(Ok(answer)) => Some(answer.into_inner()).filter(|answer| answer.leads).and_then(|answer| answer.assign),
             Ok(Err(status)) => {
                 tracing::debug!(%address, %status, "pass reports about shared limits on to the leader");
@@ -228,6 +228,6 @@ impl Shares for ShareService {
 /// At most four entries a second, and none while nothing is lent.
 const TICK: Duration = Duration::from_millis(250);
 /// Longer than the longest round trip between regions; the edge has reported again by then.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages of edges on their way to the leader: of a thousand edges, each a few a second.
 const ON_THEIR_WAY: usize = 1_024;

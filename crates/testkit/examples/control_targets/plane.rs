@@ -29,7 +29,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
     place.region.clone_into(&mut consensus.region);
     (consensus.timing, consensus.peers) = (place.timing, place.peers);
     let config = ControlConfig {
-        belonging: None,
+        auto_join: None,
         consensus,
         raft_listen: any_port,
         sync_listen: any_port,

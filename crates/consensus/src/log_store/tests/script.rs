@@ -92,7 +92,7 @@ impl Script {
         let mut acknowledged = 0;
         let mut failed = false;
         for (number, batch) in self.batches.iter().enumerate() {
-            let mut waiting: Vec<Answer> = batch.iter().filter_map(|step| step.ask(&mut log)).collect();
+            let mut waiting: Vec<PendingWrite> = batch.iter().filter_map(|step| step.ask(&mut log)).collect();
             let mut jobs = Vec::new();
             while let Ok(job) = queue.try_recv() {
                 jobs.push(job);
@@ -160,9 +160,9 @@ impl Step {
     }
 
     /// Asks the log for the step and gives what tells when it is durable.
-    fn ask(&self, log: &mut LogStore<Tokio>) -> Option<Answer> {
+    fn ask(&self, log: &mut LogStore<Tokio>) -> Option<PendingWrite> {
         let mut log = log.clone();
-        let mut answer: Answer = match self.clone() {
+        let mut answer: PendingWrite = match self.clone() {
             Self::Append(entries) => {
                 let (flushed, answer) = Tokio::oneshot();
                 let read = async {
@@ -186,4 +186,4 @@ impl Step {
     }
 }
 
-type Answer = futures_util::future::BoxFuture<'static, std::io::Result<()>>;
+type PendingWrite = futures_util::future::BoxFuture<'static, std::io::Result<()>>;

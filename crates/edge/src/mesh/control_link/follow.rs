@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::ResourceMap;
-use tidegate_proto::v1::{Ack, Answers, ControlMessage, Hello, edge_message};
+use tidegate_proto::v1::{Ack, ControlMessage, Hello, RequestCounts, edge_message};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::mesh::BoxFuture;
@@ -368,7 +368,7 @@ impl Link {
         let now = self.shared().metrics.outcomes();
         let (requests, failures) = (now.0.saturating_sub(self.reported.0), now.1.saturating_sub(self.reported.1));
         // What does not fit is reported the next time.
-        if requests > 0 && self.say(edge_message::Body::Answers(Answers { requests, failures })) {
+        if requests > 0 && self.say(edge_message::Body::RequestCounts(RequestCounts { requests, failures })) {
             self.reported = now;
         }
     }

@@ -268,11 +268,11 @@ async fn answer<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::
 
 /// Waits a while for a leader; a single voter needs an election timeout to become one.
 async fn wait_for_leader(running: &Running) {
-    let patience = running.links.timing().election_max * 4;
+    let timeout = running.links.timing().election_max * 4;
     let mut watch = running.raft.metrics();
     let led = async { while watch.borrow_watched().current_leader.is_none() && watch.changed().await.is_ok() {} };
     // The result does not matter, because the status says whether there is a leader. Waiting is only a convenience for the next proposal.
-    let _ = tokio::time::timeout(patience, led).await;
+    let _ = tokio::time::timeout(timeout, led).await;
 }
 
 /// The founder's node id. Index 1 is the first leader's blank entry, so no entry that gives a number can have it.

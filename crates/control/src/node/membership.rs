@@ -17,13 +17,13 @@ use tokio::time::{Instant, sleep};
 
 /// The cluster that a node is to belong to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Belonging {
+pub struct AutoJoin {
     /// Its name.
     pub cluster_id: String,
     /// Whether this node may found it. Only one node of a mesh may.
-    pub founds: bool,
+    pub may_bootstrap: bool,
     /// How long edges that remember the cluster have to speak up before it is founded.
-    pub patience: Duration,
+    pub bootstrap_delay: Duration,
 }
 
 /// What a node that belongs to no cluster does next.
@@ -31,14 +31,14 @@ pub struct Belonging {
 enum NextStep {
     /// Ask these members for a place.
     Join(Vec<String>),
-    Found,
+    Bootstrap,
     /// Ask again later; the reason is for people.
     Wait(String),
 }
 
 /// Decides from what the peers have said. `remembered` is the cluster of an edge that has connected to this node, and `waited` is how long edges have
 /// had time to connect.
-fn next_step(wish: &Belonging, answers: &[PeerAnswer], remembered: Option<&str>, waited: Duration) -> NextStep {
+fn next_step(wish: &AutoJoin, answers: &[PeerAnswer], remembered: Option<&str>, waited: Duration) -> NextStep {
     let (mut members, mut silent, mut memory) = (Vec::new(), Vec::new(), remembered.map(str::to_owned));
     for PeerAnswer { address, membership } in answers {
         match membership {
@@ -62,7 +62,7 @@ fn next_step(wish: &Belonging, answers: &[PeerAnswer], remembered: Option<&str>,
              --cluster-id NAME`, or begin anew with `tidegate control init --cluster-id NAME`; NAME must be a new one"
         ));
     }
-    if !wish.founds {
+    if !wish.may_bootstrap {
         return NextStep::Wait("no peer belongs to a cluster yet, and another node is to found it".to_owned());
     }
     if !silent.is_empty() {
@@ -71,10 +71,10 @@ fn next_step(wish: &Belonging, answers: &[PeerAnswer], remembered: Option<&str>,
             silent.join(", ")
         ));
     }
-    if waited < wish.patience {
+    if waited < wish.bootstrap_delay {
         return NextStep::Wait("nobody belongs to a cluster; edges that remember one have a moment to say so".to_owned());
     }
-    NextStep::Found
+    NextStep::Bootstrap
 }
 
 /// Whether a node is a member of the cluster.
@@ -97,7 +97,7 @@ fn membership(status: &Status) -> Membership {
 }
 
 /// Works until the node has a place, or stops. `waits` is why it has none yet, for people.
-pub(super) async fn find_place(consensus: Consensus, wish: Belonging, waits: watch::Sender<String>, shutdown: Shutdown) {
+pub(super) async fn find_place(consensus: Consensus, wish: AutoJoin, waits: watch::Sender<String>, shutdown: Shutdown) {
     let mut backoff = Backoff::new(ASK, fastrand::u64(..));
     let began = Instant::now();
     loop {
@@ -125,7 +125,7 @@ pub(super) async fn find_place(consensus: Consensus, wish: Belonging, waits: wat
 }
 
 /// Asks the peers and does what follows from their answers. When the node has to wait, returns the reason.
-async fn take_step(consensus: &Consensus, wish: &Belonging, began: Instant) -> Option<String> {
+async fn take_step(consensus: &Consensus, wish: &AutoJoin, began: Instant) -> Option<String> {
     let answers = consensus.ask_peers().await;
     let was_removed = consensus.status().role == Role::Removed;
     let outcome = match next_step(wish, &answers, consensus.remembered_cluster().as_deref(), began.elapsed()) {
@@ -133,8 +133,8 @@ async fn take_step(consensus: &Consensus, wish: &Belonging, began: Instant) -> O
             tracing::info!(cluster = wish.cluster_id, node_id, "joined the cluster");
         }),
         // This node has the log of its cluster, which only the other members can continue.
-        NextStep::Found if was_removed => return Some("the node was removed from its cluster, and no peer belongs to it".to_owned()),
-        NextStep::Found => consensus.init(&wish.cluster_id).await.map(|()| {
+        NextStep::Bootstrap if was_removed => return Some("the node was removed from its cluster, and no peer belongs to it".to_owned()),
+        NextStep::Bootstrap => consensus.init(&wish.cluster_id).await.map(|()| {
             tracing::info!(cluster = wish.cluster_id, "founded the cluster");
         }),
         NextStep::Wait(why) => return Some(why),
@@ -145,7 +145,7 @@ async fn take_step(consensus: &Consensus, wish: &Belonging, began: Instant) -> O
 /// Pods of a new StatefulSet come up within seconds of each other.
 const ASK: BackoffBounds = BackoffBounds { base: Duration::from_millis(250), cap: Duration::from_secs(5) };
 /// Edges that have lost their control nodes try again at least every ten seconds.
-pub const FOUNDING_PATIENCE: Duration = Duration::from_secs(12);
+pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(12);
 /// A pod that moves to another machine with its volume is back within this time, as a rule. If not, it joins again.
 pub const LEAVE_AFTER: Duration = Duration::from_secs(300);
 
@@ -153,8 +153,8 @@ pub const LEAVE_AFTER: Duration = Duration::from_secs(300);
 mod tests {
     use super::*;
 
-    fn wish(founds: bool) -> Belonging {
-        Belonging { cluster_id: "mesh".into(), founds, patience: Duration::from_secs(10) }
+    fn wish(may_bootstrap: bool) -> AutoJoin {
+        AutoJoin { cluster_id: "mesh".into(), may_bootstrap, bootstrap_delay: Duration::from_secs(10) }
     }
 
     fn says(address: &str, membership: Result<PeerMembership, &str>) -> PeerAnswer {
@@ -188,15 +188,15 @@ mod tests {
     #[test]
     fn whoever_finds_a_member_joins_it() {
         let answers = [says("a", none()), says("b", member("mesh")), says("c", Err("no answer"))];
-        for founds in [true, false] {
-            assert_eq!(next_step(&wish(founds), &answers, None, Duration::ZERO), NextStep::Join(vec!["b".into()]));
+        for may_bootstrap in [true, false] {
+            assert_eq!(next_step(&wish(may_bootstrap), &answers, None, Duration::ZERO), NextStep::Join(vec!["b".into()]));
         }
     }
 
     #[test]
     fn the_founder_founds_when_all_have_said_that_there_is_none() {
-        assert_eq!(next_step(&wish(true), &[says("a", none()), says("b", none())], None, LONG), NextStep::Found);
-        assert_eq!(next_step(&wish(true), &[], None, LONG), NextStep::Found, "a mesh of one node");
+        assert_eq!(next_step(&wish(true), &[says("a", none()), says("b", none())], None, LONG), NextStep::Bootstrap);
+        assert_eq!(next_step(&wish(true), &[], None, LONG), NextStep::Bootstrap, "a mesh of one node");
     }
 
     #[test]

@@ -8,21 +8,21 @@ use futures_util::{Stream, StreamExt as _, stream};
 use tokio::sync::oneshot;
 
 /// While it lives, the requests flow.
-pub(crate) struct Leash {
+pub(crate) struct RequestGuard {
     _held: oneshot::Sender<()>,
 }
 
-/// The requests, until the leash is dropped.
-pub(crate) fn leash<S: Stream + Unpin>(requests: S) -> (Leash, impl Stream<Item = S::Item>) {
+/// The requests, until the guard is dropped.
+pub(crate) fn guard_requests<S: Stream + Unpin>(requests: S) -> (RequestGuard, impl Stream<Item = S::Item>) {
     let (held, dropped) = oneshot::channel();
     let requests = stream::unfold((requests, dropped), |(mut requests, dropped)| async move {
-        // The end of the leash drops the wait for the next request, and with it the requests: that is what it is for.
+        // The end of the guard drops the wait for the next request, and with it the requests: that is what it is for.
         match select(dropped, requests.next()).await {
             Either::Left(_) => None,
             Either::Right((request, dropped)) => request.map(|request| (request, (requests, dropped))),
         }
     });
-    (Leash { _held: held }, requests)
+    (RequestGuard { _held: held }, requests)
 }
 
 #[cfg(test)]
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_waits_for_a_request_lets_go_with_the_leash() {
+    async fn what_waits_for_a_request_lets_go_with_the_guard_requests() {
         struct Lock(Option<oneshot::Sender<()>>);
         impl Drop for Lock {
             fn drop(&mut self) {
@@ -43,13 +43,13 @@ mod tests {
             let _held = held;
             std::future::pending::<u8>().await
         })));
-        let (leash, requests) = leash(waiting);
+        let (guard, requests) = guard_requests(waiting);
         let mut requests = Box::pin(requests);
         assert_eq!((requests.next().await, requests.next().await), (Some(1), Some(2)));
         let waiting = async { assert_eq!(requests.next().await, None) };
         let dropping = async {
             tokio::task::yield_now().await;
-            drop(leash);
+            drop(guard);
         };
         tokio::join!(waiting, dropping);
         lock.await.expect("what the stream held was dropped with it");

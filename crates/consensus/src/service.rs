@@ -1,4 +1,4 @@
-//! What the other nodes may ask of this one.
+//! The gRPC service that the other nodes call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,12 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::hello::check_role;
-use super::links::LARGEST_MESSAGE;
-use super::requests;
-use super::snapshot::{Announced, Partial};
 use crate::departure;
 use crate::error::{ChangeError, ReadError};
 use crate::member::{Instance, Member, Uuid};
 use crate::message::{Malformed, Message as _};
+use crate::network::hello::{self, check_role};
+use crate::network::{Announced, LARGEST_MESSAGE, Partial, requests};
 use crate::node::{Node, Running, error_text};
 use crate::snapshot as file;
 use crate::state_store::SnapshotFile;
@@ -54,6 +52,22 @@ impl Served {
     }
 }
 
+impl Running {
+    /// Whether the greeting is for this node. A node that calls by mistake goes on calling, so this is logged only now and then.
+    fn check(&self, greeting: Option<&v1::RaftHello>) -> Result<(), Status> {
+        let checked = hello::check(&self.own, greeting);
+        if let Err(status) = &checked {
+            let (mut strangers, now) = (self.strangers.lock(), Instant::now());
+            strangers.retain(|_, logged| now - *logged < LOG_INTERVAL);
+            if strangers.len() < STRANGERS && !strangers.contains_key(status.message()) {
+                tracing::error!(reason = status.message(), "refused a node that called this one by mistake");
+                strangers.insert(status.message().to_owned(), now);
+            }
+        }
+        checked
+    }
+}
+
 fn malformed(error: Malformed) -> Status {
     Status::invalid_argument(error.to_string())
 }
@@ -62,12 +76,12 @@ fn stopped(error: impl std::error::Error) -> Status {
     Status::unavailable(error_text(&error))
 }
 
-type Answers<T> = std::pin::Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type Responses<T> = std::pin::Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Raft for Served {
-    type StreamAppendStream = Answers<v1::RaftAppendResponse>;
-    type SnapshotStream = Answers<v1::RaftSnapshotReply>;
+    type StreamAppendStream = Responses<v1::RaftAppendResponse>;
+    type SnapshotStream = Responses<v1::RaftSnapshotReply>;
 
     async fn stream_append(
         &self,
@@ -285,3 +299,8 @@ async fn receive(
 fn member(member: Member) -> v1::RaftMember {
     v1::RaftMember { id: member.id, node: Some(member.instance.to_proto()) }
 }
+
+/// Minimum time between two log lines about the same misdirected call.
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
+/// Maximum number of distinct misdirected calls that are logged in that time.
+const STRANGERS: usize = 16;

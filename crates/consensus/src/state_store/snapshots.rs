@@ -11,13 +11,13 @@ use crate::snapshot::{self, Snapshot};
 use crate::types::LogId;
 
 /// The snapshots of one node.
-pub(crate) struct Shelf {
+pub(crate) struct SnapshotStore {
     files: Box<dyn Files>,
     /// Building a snapshot and installing one may come together.
     putting: Mutex<()>,
 }
 
-impl Shelf {
+impl SnapshotStore {
     pub(crate) fn new(files: Box<dyn Files>) -> Self {
         Self { files, putting: Mutex::new(()) }
     }
@@ -33,7 +33,7 @@ impl Shelf {
         Ok(Some((file, snapshot)))
     }
 
-    /// Puts a snapshot on the shelf and then, once it was read back, takes off all but the newest.
+    /// Stores a snapshot, reads it back to verify it, and then deletes the older ones.
     pub(crate) fn put(&self, last: Option<LogId>, file: &[u8]) -> io::Result<()> {
         let name = name(last);
         let _putting = self.putting.lock();
