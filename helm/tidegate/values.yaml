@@ -221,6 +221,10 @@ control:
   # -- Settings of a control node, merged over what the chart writes: any key of `tidegate schema control`.
   # @type settings of a control node
   config: {}
+  # -- Finalize an upgrade at this feature level, as soon as every control node and edge of all regions supports it. After that, `helm rollback`
+  # to the previous version no longer works. `null`: the level stays. A new cluster starts at the newest level.
+  # @type integer or null
+  finalizeFeatureLevel: null
 
   # The cluster that all regions form together. One region needs none of it.
   cluster:

@@ -38,6 +38,8 @@ pub struct ResourceEntry {
     pub name: String,
     /// Canonical JSON.
     pub body: Bytes,
+    /// It comes from the shipped catalog, not from the file.
+    pub shipped: bool,
 }
 
 /// A secret of a provider's credential.
@@ -112,7 +114,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
 
 impl ResourceFile {
     fn push(&mut self, kind: Kind, name: &str, body: Json) {
-        self.resources.push(ResourceEntry { kind, name: name.to_owned(), body: body.to_string().into() });
+        self.resources.push(ResourceEntry { kind, name: name.to_owned(), body: body.to_string().into(), shipped: false });
     }
 
     fn has(&self, kind: Kind, name: &str) -> bool {
@@ -189,7 +191,7 @@ impl ResourceFile {
     fn add_shipped(&mut self) {
         let mut problems = Vec::new();
         let Some(tree) = Node::read(SHIPPED, 0, &mut problems) else { return };
-        let mut shipped = ResourceFile::default();
+        let (mut shipped, from_file) = (ResourceFile::default(), self.resources.len());
         for item in tree.get("endpoints").map(Node::items).unwrap_or_default() {
             if item.get("provider").and_then(Node::text).is_some_and(|provider| self.has(Kind::Provider, provider)) {
                 shipped.endpoint(item);
@@ -206,6 +208,7 @@ impl ResourceFile {
             }
         }
         self.resources.extend(own);
+        self.resources[from_file..].iter_mut().for_each(|resource| resource.shipped = true);
     }
 }
 

@@ -305,6 +305,12 @@ impl Consensus {
         Served::service(Arc::clone(&self.node))
     }
 
+    /// Whether a member implements the `Names` call of the Raft service, which tells apart the two releases that report no feature level.
+    /// `None` when it does not answer.
+    pub async fn implements_names(&self, member: u64) -> Option<bool> {
+        crate::departure::implements_names(&*self.node.running()?, member).await
+    }
+
     /// Serves the other nodes on the runtime of consensus, until the node stops or the listener is closed.
     pub fn serve(&self, accept: Arc<dyn Accept>) {
         let service = self.service();

@@ -86,6 +86,17 @@ async fn ask(node: &Node, running: &Running, neighbour: u64, member: u64) -> Opt
     tokio::time::timeout(ANSWER, client.names(request)).await.ok()?.ok()?.into_inner().named
 }
 
+/// Whether a member implements the `Names` call. `None` when it does not answer.
+pub(crate) async fn implements_names(running: &Running, member: u64) -> Option<bool> {
+    let instance = running.member(member)?.instance;
+    let mut client = running.links.client(member, &instance, Lane::Urgent);
+    let request = RaftNamesRequest { hello: Some(running.links.hello(member)), member };
+    match tokio::time::timeout(ANSWER, client.names(request)).await.ok()? {
+        Ok(_) => Some(true),
+        Err(status) => (status.code() == tonic::Code::Unimplemented).then_some(false),
+    }
+}
+
 /// A member as the leader sees it.
 #[derive(Debug, Clone)]
 struct Seen {

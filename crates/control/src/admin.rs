@@ -7,6 +7,7 @@ mod cluster;
 mod credentials;
 mod declared;
 mod error;
+mod feature_level;
 mod history;
 mod keys;
 mod management;
@@ -46,6 +47,7 @@ use crate::proposer::{Proposer, SubmitError};
 use crate::published::Published;
 use crate::relay::Peers;
 use crate::state::State;
+use crate::upgrade::Upgrades;
 
 /// Longest wait until this node has applied the index in `x-min-index`.
 const MIN_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,6 +112,10 @@ impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
         Admin { parts: Arc::new(parts) }
+    }
+
+    fn upgrades(&self) -> Upgrades {
+        Upgrades::new(self.parts.proposer.clone(), self.parts.published.clone(), self.parts.edges.clone())
     }
 
     /// The state that a read may answer from.

@@ -1,8 +1,10 @@
 //! Live edges of all control nodes: each node knows its own and asks the others.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{EdgeStatus, EdgesRequest, GoneEdge};
 use tidegate_runtime::Clock;
@@ -36,6 +38,8 @@ pub struct Gathered {
     pub lost: Vec<EdgeStatus>,
     /// Names of control nodes that did not answer: their edges are not among `edges`.
     pub unreachable: Vec<String>,
+    /// The other control nodes that answered, by node id, with the highest feature level that each reports.
+    pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,
 }
 
 /// Which live edges have confirmed a revocation. Live edges are those that follow a node, and those that were lost (see [`Gathered::lost`]).
@@ -74,16 +78,17 @@ impl Edges {
             let mut client = SyncClient::new(self.peers.channel(&member.address));
             asked.spawn(async move {
                 let answer = timeout(ASK, client.edges(EdgesRequest::default())).await;
-                (member.name, answer.ok().and_then(Result::ok).map(tonic::Response::into_inner))
+                (member, answer.ok().and_then(Result::ok).map(tonic::Response::into_inner))
             });
         }
-        while let Some(Ok((name, answer))) = asked.join_next().await {
+        while let Some(Ok((member, answer))) = asked.join_next().await {
             match answer {
                 Some(answer) => {
                     gathered.edges.extend(answer.edges);
                     gone.extend(answer.gone);
+                    gathered.node_levels.insert(member.id, FeatureLevel::new(answer.max_feature_level));
                 }
-                None => gathered.unreachable.push(name),
+                None => gathered.unreachable.push(member.name),
             }
         }
         gathered.edges.sort_by(|a, b| (&a.edge, a.instance).cmp(&(&b.edge, b.instance)));

@@ -22,6 +22,7 @@ pub mod publisher;
 mod relay;
 pub mod shares;
 pub mod state;
+pub mod upgrade;
 
 pub use agreement::{Agreement, Alone};
 pub use edges::{Confirmed, Edges, Gathered};

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{Command, RefusalCode, Refused, Reply, command, reply};
 
 use crate::packing;
@@ -21,6 +22,12 @@ impl Machine {
         Machine { published: Published::new(state.clone()), state }
     }
 
+    /// Starts at the newest feature level without a log entry, for a log that is never stored.
+    pub(crate) fn start_at_newest_level(&mut self) {
+        self.state.assume_feature_level(FeatureLevel::NEWEST);
+        self.published.publish(&self.state);
+    }
+
     /// Where the state is published.
     pub fn published(&self) -> &Published {
         &self.published
@@ -36,6 +43,11 @@ impl Machine {
             Ok(command) if command.encoded_len() < payload.len() => {
                 Err(format!("{} of the {} bytes of a command are not known here", payload.len() - command.encoded_len(), payload.len()))
             }
+            Ok(command) if command.required_level() > FeatureLevel::NEWEST => Err(format!(
+                "it needs feature level {}, and this version supports up to {}",
+                command.required_level(),
+                FeatureLevel::NEWEST
+            )),
             Ok(Command { body: Some(command::Body::Packed(packed)), .. }) => {
                 packing::plain(&packed).map_or(Ok(()), |plain| Self::understands(&plain))
             }
@@ -86,7 +98,7 @@ fn malformed(error: &str) -> Reply {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_proto::v1::EditKey;
+    use tidegate_proto::v1::{EditKey, SetFeatureLevel};
 
     use super::*;
 
@@ -104,5 +116,14 @@ mod tests {
         let packed = zstd::bulk::compress(&bytes, 1).unwrap().into();
         let packed = Command { body: Some(command::Body::Packed(packed)), ..Command::default() };
         assert_eq!(Machine::understands(&packed.encode_to_vec()), Err(unknown), "also where it is packed");
+    }
+
+    #[test]
+    fn a_node_stops_before_a_feature_level_that_it_does_not_support() {
+        let entry = |level| Command { body: Some(command::Body::SetFeatureLevel(SetFeatureLevel { level })), ..Command::default() };
+        let newest = FeatureLevel::NEWEST.get();
+        assert_eq!(Machine::understands(&entry(newest).encode_to_vec()), Ok(()));
+        let error = Machine::understands(&entry(newest + 1).encode_to_vec()).unwrap_err();
+        assert!(error.contains(&format!("needs feature level {}", newest + 1)), "{error}");
     }
 }

@@ -42,6 +42,7 @@ use crate::published::Published;
 use crate::publisher::Followers;
 use crate::relay::{Peers, RelayService};
 use crate::shares::{ShareParts, ShareService};
+use crate::upgrade::{UpgradeConfig, Upgrades};
 use applied::Applied;
 use connections::Connections;
 use health::FleetParts;
@@ -170,9 +171,13 @@ impl Node {
         tasks.spawn_on(&consensus.handle(), "raft-listener", mount::serve(mounted, raft_door, tasks.shutdown().clone()));
         tasks.spawn("sync-listener", mount::serve(SyncServer::from_arc(sync_service), sync_door, tasks.shutdown().clone()));
 
+        let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
+        let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };
+        tasks.spawn("feature-level", upgrades.clone().maintain(upgrade_config, tasks.shutdown().clone()));
+
         let (waits, waits_for) = watch::channel(String::new());
         if let Some(wish) = config.auto_join {
-            tasks.spawn("find-place", membership::find_place(consensus.clone(), wish, waits, tasks.shutdown().clone()));
+            tasks.spawn("find-place", membership::find_place(consensus.clone(), upgrades, wish, waits, tasks.shutdown().clone()));
         }
 
         let lease = config.consensus.timing.election_max;

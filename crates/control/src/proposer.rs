@@ -1,7 +1,8 @@
 //! Gets a command agreed on, whichever node it was given to.
 //!
 //! The leader stamps the time. A node that does not lead passes the command on; while nobody leads, or the outcome is not known, it tries
-//! again under the same request id, which makes that safe.
+//! again under the same request id, which makes that safe. Every command passes through here on its way to the log, so this is where it is held to
+//! the cluster's feature level.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use std::time::Duration;
 use prost::Message;
 use thiserror::Error;
 use tidegate_consensus::{LARGEST_PAYLOAD, Member, ProposeError, Role};
-use tidegate_proto::v1::{Applied, Command, Committed, NotLeading, Outdated, Proposed, Refused, Reply, proposed, reply};
+use tidegate_proto::FeatureLevel;
+use tidegate_proto::v1::{Applied, Command, Committed, NotLeading, Outdated, Proposed, Refused, Reply, command, proposed, reply};
 use tidegate_runtime::Clock;
 use tokio::time::{Instant, timeout_at};
 
@@ -24,6 +26,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CATCH_UP: Duration = Duration::from_secs(2);
 /// Pause before a command is tried again while nothing changed.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// The way out when something needs a higher feature level.
+pub(crate) const FINALIZE_HELP: &str = "upgrade every control node and edge, then run `tidegate control finalize` (docs/upgrades.md)";
 
 /// Why a command did not take effect, or may not have.
 #[derive(Debug, Error)]
@@ -61,6 +66,14 @@ pub enum SubmitError {
          `tidegate control transfer-leader` to a node of this version", .0.node, .0.build
     )]
     Outdated(Outdated),
+    /// The cluster's feature level does not allow the command; nothing was done.
+    #[error("this change needs feature level {needed}, and the cluster is at level {current}: {}", FINALIZE_HELP)]
+    FeatureLevel {
+        /// The level that the command needs.
+        needed: FeatureLevel,
+        /// The cluster's level.
+        current: FeatureLevel,
+    },
 }
 
 /// Clones share everything.
@@ -89,6 +102,8 @@ impl Proposer {
     /// See [`SubmitError`]; a command without a request id that met `Unknown` must not be tried again.
     pub async fn submit(&self, command: Command) -> Result<Applied, SubmitError> {
         let command = packing::pack(command).map_err(|TooLarge { bytes }| SubmitError::TooLarge { bytes })?;
+        // Also before it is relayed: an older leader refuses a command with fields that it does not know.
+        let command = self.within_feature_level(command)?;
         let deadline = Instant::now() + TIMEOUT;
         let mut status = self.agreement.watch_status();
         let repeatable = !command.request_id.is_empty();
@@ -206,7 +221,20 @@ impl Proposer {
         Proposed { outcome: Some(outcome) }
     }
 
-    async fn here(&self, mut command: Command) -> Here {
+    /// The command without the optional fields that the cluster's feature level does not allow.
+    fn within_feature_level(&self, mut command: Command) -> Result<Command, SubmitError> {
+        let current = self.published.load().feature_level();
+        command.clear_fields_above(current);
+        let needed = command.required_level();
+        let raises_level = matches!(command.body, Some(command::Body::SetFeatureLevel(_)));
+        if needed > current && !raises_level { Err(SubmitError::FeatureLevel { needed, current }) } else { Ok(command) }
+    }
+
+    async fn here(&self, command: Command) -> Here {
+        let mut command = match self.within_feature_level(command) {
+            Ok(command) => command,
+            Err(error) => return Here::Refused(error.to_string()),
+        };
         command.leader_time_ms = self.clock.unix_millis();
         match self.agreement.propose(command.encode_to_vec().into()).await {
             Ok(committed) => match Reply::decode(committed.response) {

@@ -116,7 +116,12 @@ impl Cursor {
             self.position = Some(index);
         }
         let at = Some(position(index, state.for_edge(&self.edge).digest()));
-        send(control_message::Body::Bookmark(Bookmark { at, leader_time_ms: state.leader_time_ms(), stale_ms: 0 }))
+        send(control_message::Body::Bookmark(Bookmark {
+            at,
+            leader_time_ms: state.leader_time_ms(),
+            stale_ms: 0,
+            feature_level: state.feature_level().get(),
+        }))
     }
 
     /// Keys that were removed or disabled since the last call, as many as fit into one message.

@@ -9,6 +9,7 @@ mod audit;
 mod changes;
 mod credentials;
 mod draft;
+mod feature_level;
 mod grants;
 mod health;
 mod history;
@@ -30,10 +31,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 use tidegate_proto::v1::{Change, Command, MemberMeta, Reply, Resource};
-use tidegate_proto::{Digest, Kind};
+use tidegate_proto::{Digest, FeatureLevel, Kind};
 
 pub use audit::{AUDIT_KEPT, Audit, BrokenChain, verify as verify_audit};
 pub use changes::{Changed, Digests, REMEMBERED_CHANGES};
+pub use feature_level::raise_feature_level;
 pub use grants::Grants;
 pub use health::{Health, UptimeCounts};
 pub use history::{History, REVISION_BYTES_KEPT, REVISIONS_KEPT};
@@ -58,6 +60,7 @@ pub struct State {
     term: u64,
     revision: u64,
     leader_time_ms: u64,
+    feature_level: FeatureLevel,
     resources: Resources,
     rollouts: Rollouts,
     history: History,

@@ -45,6 +45,7 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
     ControlConfig {
         consensus,
         auto_join: None,
+        finalize_feature_level: None,
         raft_listen: local,
         sync_listen: local,
         admin_listen: local,

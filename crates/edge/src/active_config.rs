@@ -2,6 +2,7 @@
 
 pub mod auth;
 pub(crate) mod ceiling;
+pub(crate) mod cluster_level;
 pub(crate) mod hash;
 pub(crate) mod management;
 pub(crate) mod problems;

@@ -24,6 +24,7 @@ use tidegate_runtime::{Clock, Shutdown, Tasks};
 use tokio::sync::Notify;
 
 use crate::active_config::auth::{FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::cluster_level::ClusterLevel;
 use crate::active_config::management::Management;
 use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::{RoutingState, StateProblem};
@@ -246,6 +247,7 @@ impl Edge {
             learned_quirks: LearnedQuirks::default(),
             tool_judge,
             totals,
+            cluster_level: ClusterLevel::default(),
             ledger,
             quotas,
             content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.waiting_answers, metrics.content_dropped.clone())?,

@@ -9,6 +9,7 @@ use tidegate_runtime::telemetry::Telemetry;
 use tokio::sync::Notify;
 
 use crate::active_config::auth::{FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::cluster_level::ClusterLevel;
 use crate::active_config::management::Management;
 use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::RoutingState;
@@ -53,6 +54,8 @@ pub(crate) struct Shared {
     pub(crate) missed: Missed,
     /// How fresh the configuration is.
     pub(crate) routed: Freshness,
+    /// The feature level of the cluster that this edge follows, which bounds what the edge may store.
+    pub(crate) cluster_level: ClusterLevel,
     pub(crate) clock: Clock,
     pub(crate) metrics: Metrics,
     pub(crate) generations: Arc<Generations>,

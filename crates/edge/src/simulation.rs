@@ -20,6 +20,7 @@ use tidegate_runtime::{Clock, Tasks};
 use tokio::sync::Notify;
 
 use crate::active_config::auth::{AuthFailure, FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::cluster_level::ClusterLevel;
 use crate::active_config::management::Management;
 use crate::active_config::problems::StatusProblems;
 use crate::active_config::state::RoutingState;
@@ -180,6 +181,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         totals: TotalsSource::Local(Arc::clone(&ledger)),
         ledger,
         quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),
+        cluster_level: ClusterLevel::default(),
         content: ContentSink::open(None, 1, metrics.content_dropped.clone()).expect("nothing is stored"),
         access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone()).expect("no access log"),
         generations,

@@ -1,10 +1,11 @@
 //! What processes say to each other and write to disk: the generated protobuf code, and its conversions to domain types.
 //!
-//! Nothing here decides anything. Messages are versioned by adding fields, never by changing one; a format number stands wherever bytes
-//! outlive the process that wrote them.
+//! Messages are versioned by adding fields, never by changing one. A format number stands wherever bytes outlive the process that wrote them,
+//! and a stored field is written only from its [`FeatureLevel`] on.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod feature_level;
 mod health;
 mod ledger;
 mod overrides;
@@ -12,6 +13,7 @@ mod problem;
 mod resource;
 mod shares;
 
+pub use feature_level::FeatureLevel;
 pub use health::{observed_state, region_verdict, state_beside};
 pub use ledger::RecordError;
 pub use overrides::OVERRIDE_METRICS;

@@ -24,6 +24,9 @@ pub struct ControlFile {
     pub(crate) raft: Raft,
     /// The cluster that the node finds by itself, from `raft.peers`. Without it the node waits for `tidegate control init` or `join`.
     pub(crate) cluster: Option<Cluster>,
+    /// Finalize an upgrade at this feature level as soon as every control node and edge supports it, like `tidegate control finalize`. After that
+    /// the previous release cannot start. It never lowers the level.
+    pub(crate) finalize_feature_level: Option<u32>,
     /// Where edges connect.
     #[serde(default)]
     pub(crate) sync: SyncListener,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Certificate, Role, Token};
 use tidegate_control::{AutoJoin, BOOTSTRAP_DELAY, ControlConfig};
+use tidegate_proto::FeatureLevel;
 use tidegate_runtime::logging::LogConfig;
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::sealing::PublicKeyring;
@@ -86,6 +87,11 @@ impl Lowering<'_> {
                 self.error(place, "this node can neither found its cluster nor ask anybody for a place", help);
             }
         }
+        let finalize_feature_level = file.finalize_feature_level.and_then(FeatureLevel::new).filter(|level| *level <= FeatureLevel::NEWEST);
+        if let (Some(level), None) = (file.finalize_feature_level, finalize_feature_level) {
+            let help = format!("use a level from 1 to {}, or upgrade this control node first", FeatureLevel::NEWEST);
+            self.error(root.get("finalize_feature_level"), format!("this version does not support feature level {level}"), help);
+        }
         let identity = file.identity.as_deref().map(IdentityFiles::in_dir);
         if let Some(files) = &identity {
             for path in [&files.pair.cert, &files.pair.key].into_iter().chain(&files.authorities) {
@@ -111,6 +117,7 @@ impl Lowering<'_> {
                 may_bootstrap: cluster.founder == file.name,
                 bootstrap_delay: BOOTSTRAP_DELAY,
             }),
+            finalize_feature_level,
             raft_listen: file.raft.listen.0,
             sync_listen: file.sync.listen.0,
             admin_listen: file.admin.listen.0,

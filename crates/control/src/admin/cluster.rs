@@ -95,7 +95,7 @@ pub(super) async fn init(admin: Admin, Write(context, body): Write<Init>) -> Res
     if body.cluster_id.trim().is_empty() {
         return Err(AdminError::bad_request("a cluster has a name: `cluster_id`"));
     }
-    admin.consensus()?.init(&body.cluster_id).await.map_err(refused)?;
+    admin.upgrades().bootstrap(admin.consensus()?, &body.cluster_id).await.map_err(refused)?;
     let audited = admin.note(&context, format!("init {}", body.cluster_id)).await;
     Ok(Json(Membership { cluster_id: body.cluster_id, node_id: admin.consensus()?.status().node_id, audited }))
 }

@@ -19,6 +19,7 @@ use super::views::{ChangeView, IdView, ResourceView, Written};
 use super::{Admin, Validate};
 use crate::proposer::SubmitError;
 use crate::state::{Id, ResourceSet, State};
+use crate::upgrade::ResourceChange;
 
 /// Kinds that a change may name.
 pub(super) const DECLARED: [Kind; 8] =
@@ -203,7 +204,7 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
 
 impl Admin {
     /// Checks by the rules whether the state with these changes can be used: by the edges that get it first and, when all get it at once, by the
-    /// others too.
+    /// others too. Their settings must also be within the feature level.
     pub(super) async fn validate(&self, state: &Arc<State>, changes: &BTreeMap<Id, Option<Bytes>>, immediate: bool) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
@@ -216,7 +217,7 @@ impl Admin {
         // A large mesh takes a while to compile.
         let checked = tokio::task::spawn_blocking(move || sets.iter().try_for_each(|set| validate(set))).await;
         match checked {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(())) => self.upgrades().check_settings(resource_changes(state, changes)).await.map_err(AdminError::invalid),
             Ok(Err(problems)) => Err(AdminError::invalid(problems)),
             Err(error) => {
                 tracing::error!(%error, "the rules failed on a set of resources");
@@ -234,6 +235,15 @@ impl Admin {
         }
         Ok(change)
     }
+}
+
+/// The resources that the changes create or update, before and after.
+fn resource_changes<'a>(state: &'a State, changes: &'a BTreeMap<Id, Option<Bytes>>) -> Vec<ResourceChange<'a>> {
+    let change = |(id, after): (&'a Id, &'a Option<Bytes>)| {
+        let before = state.newest().get(id).map_or(&[][..], |resource| &resource.body);
+        Some(ResourceChange { kind: id.kind()?, name: Some(id.name()), before, after: after.as_ref()? })
+    };
+    changes.iter().filter_map(change).collect()
 }
 
 /// Declared resources of a set with changes, as the rules take them: without keys, which are many and have rules of their own.

@@ -16,6 +16,7 @@ impl From<SubmitError> for AdminError {
                 AdminError::unavailable("outcome_unknown", message)
             }
             SubmitError::Outdated(_) => AdminError::new(StatusCode::SERVICE_UNAVAILABLE, "upgrade_needed", message),
+            SubmitError::FeatureLevel { .. } => AdminError::new(StatusCode::CONFLICT, "feature_level", message),
             SubmitError::Stopped(_) => AdminError::unavailable("not_running", message),
             // Asking again does not help.
             SubmitError::Removed(_) => AdminError::new(StatusCode::SERVICE_UNAVAILABLE, "removed", message),

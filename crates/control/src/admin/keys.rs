@@ -18,6 +18,7 @@ use super::request::{Consistency, ReasonOnly, Write};
 use super::views::{KeySpec, Written};
 use crate::edges::Confirmed;
 use crate::state::{Id, State, organisation_in};
+use crate::upgrade::ResourceChange;
 
 /// How long the old secret stays valid after a rotation, by default: enough for a deployment.
 const OVERLAP_SECONDS: u64 = 24 * 3600;
@@ -149,7 +150,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     if body.name.trim().is_empty() {
         return Err(AdminError::bad_request("a key has a `name`, for logs and bills"));
     }
-    let policy = admin.policy(body.policy)?;
+    let policy = admin.policy(body.policy).await?;
     let state = admin.read(context.consistency).await?;
     belongs(&state, &body.organisation, &body.workspace)?;
     let text = ApiKey::from_random(body.env.into(), &random()?);
@@ -189,7 +190,7 @@ pub(super) struct Edit {
 pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<Written>> {
     context.needs_reason()?;
     let policy = match body.policy {
-        Some(policy) => Some(admin.policy(Some(policy))?),
+        Some(policy) => Some(admin.policy(Some(policy)).await?),
         None => None,
     };
     let state = admin.read(context.consistency).await?;
@@ -361,12 +362,14 @@ impl Admin {
         }
     }
 
-    pub(super) fn policy(&self, policy: Option<Value>) -> Result<bytes::Bytes> {
+    pub(super) async fn policy(&self, policy: Option<Value>) -> Result<bytes::Bytes> {
         let Some(policy) = policy.filter(|policy| policy.as_object().is_none_or(|policy| !policy.is_empty())) else {
             return Ok(bytes::Bytes::new());
         };
         let body = bytes::Bytes::from(canonical(policy).to_string());
         (self.parts.validate_policy)(&body).map_err(AdminError::invalid)?;
+        let change = ResourceChange { kind: Kind::Key, name: None, before: &[], after: &body };
+        self.upgrades().check_settings([change]).await.map_err(AdminError::invalid)?;
         Ok(body)
     }
 }

@@ -162,7 +162,7 @@ impl Managing<'_> {
             secrets: vec![self.admin.secret(&text)],
             expires_at: asked.expires_at.unwrap_or_default(),
             role: KeyRole::Inference.into(),
-            policy: self.admin.policy(Some(policy.into()))?,
+            policy: self.admin.policy(Some(policy.into())).await?,
             ..Key::default()
         };
         let create = CreateKey { key: Some(key), expected_revision: None };
@@ -192,7 +192,7 @@ impl Managing<'_> {
                     let (key, revision) = self.newest(&public_id)?;
                     let mut policy = policy_of(&key);
                     limit(&mut policy, asked.limit.clone(), asked.limit_reset.clone())?;
-                    (Some(self.admin.policy(Some(policy.into()))?), Some(revision))
+                    (Some(self.admin.policy(Some(policy.into())).await?), Some(revision))
                 }
             };
             let edit = EditKey {

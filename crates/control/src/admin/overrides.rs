@@ -71,7 +71,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
         Action::Pin => OverrideAction::Pin,
         Action::Disable => OverrideAction::Disable,
     };
-    let started_at = if all_know_beginnings(&admin) { began(&admin, &target, &body.region, action).unwrap_or(now) } else { 0 };
+    let started_at = began(&admin, &target, &body.region, action).unwrap_or(now);
     let value = Override {
         target: Some(target),
         action: action.into(),
@@ -83,14 +83,6 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
     };
     let applied = admin.write(&context, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
     Ok(Json(OverrideWritten { written: (&applied).into(), name: applied.name }))
-}
-
-/// Whether every control node runs this build. A node that does not know a field of a command would stop, and a drain must not wait until an upgrade
-/// is finished. Until then only the audit log says when the drain began.
-fn all_know_beginnings(admin: &Admin) -> bool {
-    let (status, state) = (admin.parts.proposer.agreement().status(), admin.parts.published.load());
-    let build = |id: &u64| state.members_meta().get(id).map(|meta| &meta.build);
-    status.members.iter().all(|member| build(&member.id) == Some(&admin.parts.build))
 }
 
 /// When the same override began, if it is in force already and the new one only changes its end or its reason.

@@ -2,7 +2,7 @@
 
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
-use super::{Admin, cluster, credentials, declared, history, keys, overrides, rollouts, status};
+use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, rollouts, status};
 
 const READ: Permission = Permission::Read;
 const OPERATOR: Permission = Permission::Needs(Role::Operator);
@@ -31,6 +31,7 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/cluster/remove", cluster::remove, OPERATOR.to("removeMember", "Remove a member"))
         .post("/cluster/replace", cluster::replace, OPERATOR.to("replaceMember", "Replace a voter with a learner"))
         .post("/cluster/transfer-leader", cluster::transfer, OPERATOR.to("transferLeader", "Transfer leadership"))
+        .post("/cluster/finalize", feature_level::finalize, OPERATOR.to("finalizeUpgrade", "Raise the feature level after an upgrade"))
         .get("/cluster/backup", cluster::backup, OPERATOR.to("backup", "Download the state. Secrets in it stay encrypted"))
         .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap a new cluster from a backup, on an empty node"))
         .get("/resources", declared::list, READ.to("listResources", "List resources"))

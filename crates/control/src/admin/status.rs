@@ -2,8 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_admin::Json;
+use tidegate_admin::{FeatureLevelView, Json};
 use tidegate_consensus::Status;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EdgeStatus, RolloutStage};
 
 use super::views::{ResourceView, hex};
@@ -56,6 +57,7 @@ pub(super) struct NodeStatus {
     #[serde(flatten)]
     raft: RaftStatus,
     build: String,
+    feature_level: FeatureLevelView,
     revision: u64,
     /// The digest of the state.
     digest: String,
@@ -82,6 +84,7 @@ pub(super) async fn status(admin: Admin) -> Json<NodeStatus> {
     Json(NodeStatus {
         raft,
         build: admin.parts.build.clone(),
+        feature_level: FeatureLevelView::new(Some(state.feature_level())),
         revision: state.revision(),
         digest: state.digest().to_string(),
         settled_digest: state.settled().digest().to_string(),
@@ -158,6 +161,8 @@ struct Edge {
     name: String,
     region: String,
     build: String,
+    /// The highest feature level that it supports. Null before version 0.2.0.
+    max_feature_level: Option<u32>,
     /// The address that it connected from.
     address: String,
     /// Random for each process.
@@ -207,6 +212,7 @@ impl From<EdgeStatus> for Edge {
             name: edge.edge,
             region: edge.region,
             build: edge.build,
+            max_feature_level: FeatureLevel::new(edge.max_feature_level).map(FeatureLevel::get),
             address: edge.address,
             instance: hex(&edge.instance.to_be_bytes()),
             connected_since_ms: edge.connected_since_ms,

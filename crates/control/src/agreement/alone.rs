@@ -27,7 +27,8 @@ const NODE: u64 = 1;
 
 impl Alone {
     /// A cluster of this name with nothing in it.
-    pub fn new(cluster_id: &str, machine: Machine) -> Alone {
+    pub fn new(cluster_id: &str, mut machine: Machine) -> Alone {
+        machine.start_at_newest_level();
         let member = MemberStatus {
             id: NODE,
             name: "alone".to_owned(),

@@ -10,12 +10,12 @@ mod pace;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::Kind;
 use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
     ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest, ShareReports,
     Welcome, control_message, edge_message,
 };
+use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{Peer, Role};
 use tidegate_runtime::{Clock, Tasks};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -160,7 +160,11 @@ impl Sync for SyncService {
             self.parts.followers.revoked(asked.revoked, limit).await;
         }
         let now_ms = self.clock.unix_millis();
-        Ok(Response::new(EdgesReply { edges: self.parts.followers.statuses(now_ms), gone: self.parts.followers.gone(now_ms) }))
+        Ok(Response::new(EdgesReply {
+            edges: self.parts.followers.statuses(now_ms),
+            gone: self.parts.followers.gone(now_ms),
+            max_feature_level: FeatureLevel::NEWEST.get(),
+        }))
     }
 
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {
@@ -201,7 +205,8 @@ fn introduced(hello: &Hello, peer: Option<&Peer>, presence: &Presence) -> Result
         return Err(Status::invalid_argument("an edge has a name, and name, region and build have at most 256 bytes"));
     }
     let address = peer.map(|peer| peer.address.to_string()).unwrap_or_default();
-    Ok(Introduction { edge, region, build: hello.build.clone(), address, instance: hello.instance })
+    let max_feature_level = FeatureLevel::new(hello.max_feature_level);
+    Ok(Introduction { edge, region, build: hello.build.clone(), max_feature_level, address, instance: hello.instance })
 }
 
 /// Whether a certificate may belong to an edge of this name: the names are equal, or the edge's name is the certificate's name, a hyphen and more.

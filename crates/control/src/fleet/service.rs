@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HealthReport, HealthView, fleet_server};
 use tidegate_routing::{StateTimes, Timestamp};
 use tidegate_runtime::{Clock, Shutdown, Tasks};
@@ -193,7 +194,15 @@ impl Inner {
     pub(super) fn table(&self) -> HealthTable {
         let agreed = self.peers.published.load();
         let declared = self.declared.get(&agreed, &self.region);
-        self.fleet.lock().table(agreed.health(), &declared, self.now())
+        let mut table = self.fleet.lock().table(agreed.health(), &declared, self.now());
+        // Level 1 stores no seconds of uptime. Its release reported the success ratio as uptime, and so does a cluster that stays at that level.
+        if agreed.feature_level() < FeatureLevel::V2 {
+            for row in &mut table.rows {
+                (row.uptime_5m, row.uptime_30m) = (row.success_5m, row.success_30m);
+                (row.uptime_1d, row.uptime_30d) = (row.success_1d, row.success_30d);
+            }
+        }
+        table
     }
 
     /// Every declared endpoint of the own region with the time that it has been in each state.

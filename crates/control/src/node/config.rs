@@ -9,6 +9,7 @@ use prometheus::Registry;
 use secrecy::SecretString;
 use thiserror::Error;
 use tidegate_consensus::{ConsensusConfig, StartError};
+use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::ops::BindError;
 use tidegate_runtime::sealing::PublicKeyring;
@@ -25,6 +26,8 @@ pub struct ControlConfig {
     pub consensus: ConsensusConfig,
     /// The cluster that the node joins or founds by itself; `None` waits for an operator.
     pub auto_join: Option<AutoJoin>,
+    /// The feature level to finalize an upgrade at, as soon as every node and edge supports it.
+    pub finalize_feature_level: Option<FeatureLevel>,
     /// Where other control nodes connect.
     pub raft_listen: SocketAddr,
     /// Where edges connect.

@@ -15,6 +15,8 @@ use tidegate_runtime::backoff::{Backoff, BackoffBounds};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::upgrade::Upgrades;
+
 /// The cluster that a node is to belong to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AutoJoin {
@@ -97,7 +99,7 @@ fn membership(status: &Status) -> Membership {
 }
 
 /// Works until the node has a place, or stops. `waits` is why it has none yet, for people.
-pub(super) async fn find_place(consensus: Consensus, wish: AutoJoin, waits: watch::Sender<String>, shutdown: Shutdown) {
+pub(super) async fn find_place(consensus: Consensus, upgrades: Upgrades, wish: AutoJoin, waits: watch::Sender<String>, shutdown: Shutdown) {
     let mut backoff = Backoff::new(ASK, fastrand::u64(..));
     let began = Instant::now();
     loop {
@@ -110,7 +112,7 @@ pub(super) async fn find_place(consensus: Consensus, wish: AutoJoin, waits: watc
             Membership::Remembered => None,
             Membership::None => tokio::select! {
                 () = shutdown.requested() => return,
-                why = take_step(&consensus, &wish, began) => why,
+                why = take_step(&consensus, &upgrades, &wish, began) => why,
             },
         };
         if let Some(why) = why.filter(|why| *why != *waits.borrow()) {
@@ -125,7 +127,7 @@ pub(super) async fn find_place(consensus: Consensus, wish: AutoJoin, waits: watc
 }
 
 /// Asks the peers and does what follows from their answers. When the node has to wait, returns the reason.
-async fn take_step(consensus: &Consensus, wish: &AutoJoin, began: Instant) -> Option<String> {
+async fn take_step(consensus: &Consensus, upgrades: &Upgrades, wish: &AutoJoin, began: Instant) -> Option<String> {
     let answers = consensus.ask_peers().await;
     let was_removed = consensus.status().role == Role::Removed;
     let outcome = match next_step(wish, &answers, consensus.remembered_cluster().as_deref(), began.elapsed()) {
@@ -134,7 +136,7 @@ async fn take_step(consensus: &Consensus, wish: &AutoJoin, began: Instant) -> Op
         }),
         // This node has the log of its cluster, which only the other members can continue.
         NextStep::Bootstrap if was_removed => return Some("the node was removed from its cluster, and no peer belongs to it".to_owned()),
-        NextStep::Bootstrap => consensus.init(&wish.cluster_id).await.map(|()| {
+        NextStep::Bootstrap => upgrades.bootstrap(consensus, &wish.cluster_id).await.map(|()| {
             tracing::info!(cluster = wish.cluster_id, "founded the cluster");
         }),
         NextStep::Wait(why) => return Some(why),

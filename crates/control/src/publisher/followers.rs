@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{Ack, Assign, ControlMessage, EdgeStatus, GoAway, GoneEdge, HealthView, Nack, RequestCounts, control_message};
 use tokio::sync::{Notify, watch};
 
@@ -24,6 +25,8 @@ pub struct Introduction {
     pub region: String,
     /// Version of its build.
     pub build: String,
+    /// The highest feature level that it supports; `None` before 0.2.0.
+    pub max_feature_level: Option<FeatureLevel>,
     /// Where it called from.
     pub address: String,
     /// Drawn anew by each process.
@@ -269,6 +272,7 @@ impl Follower {
             failures,
             requests,
             failed_requests,
+            max_feature_level: self.introduction.max_feature_level.map_or(0, FeatureLevel::get),
         }
     }
 

@@ -9,7 +9,7 @@ use tidegate_proto::v1::{
 use super::draft::{Draft, is_declared, refuse};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
-use super::{Id, State, credentials, keys, overrides, rollouts};
+use super::{Id, State, credentials, feature_level, keys, overrides, rollouts};
 
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
@@ -41,6 +41,7 @@ pub(super) fn apply(state: &mut State, index: u64, term: u64, command: &Command)
     let reply = match outcome {
         Ok((next, applied)) => {
             *state = next;
+            feature_level::observe(state, command);
             Reply { outcome: Some(reply::Outcome::Applied(applied)) }
         }
         Err(refusal) => refused(state, refusal),
@@ -101,6 +102,7 @@ fn action(body: &command::Body) -> &'static str {
         command::Body::Note(_) => "note",
         command::Body::GrantBatch(_) => "grant_batch",
         command::Body::Packed(_) => "packed",
+        command::Body::SetFeatureLevel(_) => "set_feature_level",
     }
 }
 
@@ -136,6 +138,7 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
             draft.state.members.remove(&asked.node_id);
         }
         command::Body::Note(asked) => draft.note(&asked.action),
+        command::Body::SetFeatureLevel(asked) => feature_level::set(&mut draft, asked)?,
         command::Body::PutCredential(PutCredential { credential: None }) => {
             return Err(refuse(RefusalCode::Malformed, "the credential is missing"));
         }

@@ -82,7 +82,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Enters this into the audit log though no resource changes.
-    pub(super) fn note(&mut self, action: &'a str) {
+    pub(super) fn note(&mut self, action: impl Into<Cow<'a, str>>) {
         self.action = action.into();
         self.noted = true;
     }

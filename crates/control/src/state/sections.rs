@@ -8,12 +8,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use thiserror::Error;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{
-    AuditSection, ChangesSection, GrantsSection, HealthSection, HistorySection, MembersSection, MetaSection, PricesSection,
-    RequestsSection, ResourcesSection, RolloutsSection,
+    AuditSection, ChangesSection, FeatureLevelSection, GrantsSection, HealthSection, HistorySection, MembersSection, MetaSection,
+    PricesSection, RequestsSection, ResourcesSection, RolloutsSection,
 };
 
-use super::{Audit, BrokenChain, Changes, Grants, Health, History, Prices, Requests, Resources, Rollouts, State};
+use super::{Audit, BrokenChain, Changes, Grants, Health, History, Prices, Requests, Resources, Rollouts, State, feature_level};
 
 /// Number of the format of the sections together; goes up when an older build could not read a newer snapshot.
 pub const FORMAT: u32 = 1;
@@ -30,6 +31,9 @@ pub enum SectionError {
     /// Written by a newer build.
     #[error("snapshot has format {0}, this version reads up to {FORMAT}: use a newer version")]
     Format(u32),
+    /// Written by a cluster that was finalized at a level that this build does not support.
+    #[error("snapshot has feature level {0}, this version supports up to {newest}: use a newer version", newest = FeatureLevel::NEWEST)]
+    FeatureLevel(FeatureLevel),
     /// Not the message it should be.
     #[error("section `{0}` of the snapshot cannot be read")]
     Decode(&'static str, #[source] prost::DecodeError),
@@ -48,6 +52,7 @@ impl SectionError {
             SectionError::Missing(name) | SectionError::Decode(name, _) | SectionError::Digest(name) => name,
             SectionError::Unknown(name) => name,
             SectionError::Format(_) => META,
+            SectionError::FeatureLevel(_) => FEATURE_LEVEL,
             SectionError::Audit(_) => AUDIT,
         }
     }
@@ -82,6 +87,9 @@ impl State {
             // Builds that do not know it read every other snapshot.
             sections.push(section(GRANTS, &|| self.grants.to_section().encode_to_vec()));
         }
+        if self.feature_level >= FeatureLevel::V3 {
+            sections.push(section(FEATURE_LEVEL, &|| FeatureLevelSection { level: self.feature_level.get() }.encode_to_vec()));
+        }
         sections
     }
 
@@ -95,6 +103,11 @@ impl State {
         if meta.format > FORMAT {
             return Err(SectionError::Format(meta.format));
         }
+        let stored: FeatureLevelSection = take_optional(&mut sections, FEATURE_LEVEL)?;
+        let stored_level = FeatureLevel::new(stored.level).unwrap_or_default();
+        if stored_level > FeatureLevel::NEWEST {
+            return Err(SectionError::FeatureLevel(stored_level));
+        }
         let resources: ResourcesSection = take(&mut sections, RESOURCES)?;
         let rollouts: RolloutsSection = take(&mut sections, ROLLOUTS)?;
         let history: HistorySection = take(&mut sections, HISTORY)?;
@@ -104,7 +117,7 @@ impl State {
         let members: MembersSection = take(&mut sections, MEMBERS)?;
         let changes: ChangesSection = take(&mut sections, CHANGES)?;
         let health: HealthSection = take(&mut sections, HEALTH)?;
-        let grants: GrantsSection = if sections.contains_key(GRANTS) { take(&mut sections, GRANTS)? } else { GrantsSection::default() };
+        let grants: GrantsSection = take_optional(&mut sections, GRANTS)?;
         if let Some(unknown) = sections.into_keys().next() {
             return Err(SectionError::Unknown(unknown));
         }
@@ -117,11 +130,12 @@ impl State {
         }
         let mut answered = Requests::default();
         requests.requests.into_iter().for_each(|request| answered.push(request));
-        Ok(State {
+        let mut state = State {
             applied: meta.applied,
             term: meta.term,
             revision: meta.revision,
             leader_time_ms: meta.leader_time_ms,
+            feature_level: stored_level,
             resources,
             rollouts: Rollouts::restored(rollouts.rollouts),
             history: History::restored(history.revisions, meta.history_floor),
@@ -132,7 +146,9 @@ impl State {
             changes: Changes::from_wire(&meta.change_floor.unwrap_or_default(), &changes.records).ok_or(SectionError::Digest(CHANGES))?,
             health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
             grants: Grants::from_section(grants).ok_or(SectionError::Digest(GRANTS))?,
-        })
+        };
+        feature_level::infer_from_contents(&mut state);
+        Ok(state)
     }
 
     fn meta(&self, change_floor: tidegate_proto::v1::ChangeRecord) -> MetaSection {
@@ -166,6 +182,10 @@ fn take<M: Message + Default>(sections: &mut BTreeMap<String, Bytes>, name: &'st
     M::decode(bytes).map_err(|error| SectionError::Decode(name, error))
 }
 
+fn take_optional<M: Message + Default>(sections: &mut BTreeMap<String, Bytes>, name: &'static str) -> Result<M, SectionError> {
+    if sections.contains_key(name) { take(sections, name) } else { Ok(M::default()) }
+}
+
 const META: &str = "meta";
 const RESOURCES: &str = "resources";
 const ROLLOUTS: &str = "rollouts";
@@ -177,3 +197,4 @@ const MEMBERS: &str = "members_meta";
 const CHANGES: &str = "changes";
 const HEALTH: &str = "health";
 const GRANTS: &str = "grants";
+const FEATURE_LEVEL: &str = "feature_level";

@@ -1,5 +1,6 @@
 //! What each command does.
 
+mod feature_level;
 mod keys;
 mod owners;
 mod properties;

@@ -30,6 +30,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
     (consensus.timing, consensus.peers) = (place.timing, place.peers);
     let config = ControlConfig {
         auto_join: None,
+        finalize_feature_level: None,
         consensus,
         raft_listen: any_port,
         sync_listen: any_port,

@@ -1,5 +1,6 @@
 //! `tidegate apply` and related commands: what is declared now, what was declared before, and how it changes.
 
+mod shipped;
 mod values;
 
 use std::io::{IsTerminal, Write};
@@ -133,8 +134,9 @@ pub(crate) struct RollbackArgs {
 }
 
 pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let Some(declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
+    let Some(mut declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let client = AdminClient::new(&args.plane)?;
+    shipped::fit_to_cluster(&mut declared, &client, output)?;
     let mut body = change(&declared);
     body["prune"] = args.prune.into();
     body["removes"] = args.delete.iter().map(|id| removed(id)).collect::<anyhow::Result<Vec<Value>>>()?.into();
@@ -165,10 +167,12 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let Some(declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
+    let Some(mut declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
+    let client = AdminClient::new(&args.plane)?;
+    shipped::fit_to_cluster(&mut declared, &client, output)?;
     let mut body = change(&declared);
     body["prune"] = args.prune.into();
-    let plan = AdminClient::new(&args.plane)?.send_json(Method::POST, "/plan", &body)?;
+    let plan = client.send_json(Method::POST, "/plan", &body)?;
     if args.plane.json {
         output.line(&plan);
     } else {
@@ -360,7 +364,7 @@ fn finish(done: &Value, plane: &ControlPlane, output: &mut Output) {
 }
 
 /// Asks, on a terminal only.
-fn confirmed(output: &mut Output) -> anyhow::Result<bool> {
+pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {
     if !std::io::stdin().is_terminal() {
         bail!("nobody can be asked here: give `--yes`, or `--dry-run` to see the plan only");
     }

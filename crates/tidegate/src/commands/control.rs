@@ -3,6 +3,7 @@
 mod audit;
 mod backup;
 mod cluster;
+pub(super) mod finalize;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -76,6 +77,8 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
+    /// Finalize an upgrade: raise the cluster's feature level. After this you cannot roll back.
+    Finalize(finalize::FinalizeArgs),
     /// Hand leadership over.
     TransferLeader {
         /// Node to lead. Without it: the one that is best placed.

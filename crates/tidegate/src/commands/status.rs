@@ -81,6 +81,9 @@ struct ControlPlane {
     lost_since: Option<u64>,
     /// Unix time, in seconds, since when the edge refuses what control nodes send.
     refused_since: Option<u64>,
+    /// Older edges do not send this.
+    #[serde(default)]
+    feature_level: Value,
 }
 
 /// Success when every edge answers and nothing is wrong with any.
@@ -145,6 +148,8 @@ impl Edge {
             format!("  {endpoint} refuses `{field}`: {what} for another {} h (docs/models.md)", seconds_left.div_ceil(3600))
         }));
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
+        let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
+        lines.extend(reminder.map(|reminder| format!("  {reminder}")));
         if !self.ledger.journal {
             lines.push("  no journal: what was used is forgotten when this edge ends (`ledger.directory`)".to_owned());
         }

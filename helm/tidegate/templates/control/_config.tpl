@@ -25,5 +25,7 @@
   "operations" (dict "address" (printf "%s:9090" .Values.listen))
   "log" (dict "format" "json")
 -}}
+{{- /* Only when it is set: the previous version does not know the key. */ -}}
+{{- with $control.finalizeFeatureLevel -}}{{- $_ := set $config "finalize_feature_level" (int .) -}}{{- end -}}
 {{- toYaml (mergeOverwrite $config (deepCopy $control.config)) -}}
 {{- end -}}

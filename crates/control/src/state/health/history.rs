@@ -163,6 +163,10 @@ impl History {
         UptimeCounts { ok: decode(ok), failed: decode(failed), up: decode(up), down: decode(down) }
     }
 
+    pub(super) fn has_seconds(&self) -> bool {
+        !self.hour_seconds.is_empty()
+    }
+
     pub(super) fn to_proto(&self, endpoint: u64, region: &str) -> UptimeHistory {
         fn chunk<const N: usize>((number, slots): (&u64, &Arc<[Slot; N]>)) -> UptimeChunk {
             UptimeChunk { number: *number, counts: Bytes::copy_from_slice(slots.as_flattened()) }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_admin::{Json, OverrideView, State};
+use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
 use tidegate_routing::Timestamp;
 
@@ -90,6 +90,7 @@ struct ControlPlaneStatus {
     lost_since: Option<u64>,
     /// Since when the edge rejects the configuration that it is sent, in Unix seconds.
     refused_since: Option<u64>,
+    feature_level: FeatureLevelView,
 }
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
@@ -130,6 +131,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
             confirmed_seconds_ago: shared.routed.age(shared.clock.micros()).map(|age| age.as_secs()),
             lost_since: problems.control_lost.get(),
             refused_since: problems.revision.get(),
+            feature_level: FeatureLevelView::new(shared.cluster_level.get()),
         }),
         overrides: state.config.overrides.iter().map(OverrideView::from).collect(),
     })

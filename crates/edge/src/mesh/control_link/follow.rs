@@ -12,8 +12,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::ResourceMap;
 use tidegate_proto::v1::{Ack, ControlMessage, Hello, RequestCounts, edge_message};
+use tidegate_proto::{FeatureLevel, ResourceMap};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::mesh::BoxFuture;
@@ -238,6 +238,7 @@ impl Link {
             resume: self.replica.position(),
             applied: self.applied(),
             instance: self.instance,
+            max_feature_level: FeatureLevel::NEWEST.get(),
         };
         self.opening = Some(Box::pin(stream::open(Arc::clone(&self.services.dial), endpoint, hello)));
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{ControlCommand, backup};
+use super::{ControlCommand, backup, finalize};
 use crate::admin_client::{AdminClient, ControlPlane, encode};
 use crate::output::{Output, table};
 
@@ -25,6 +25,7 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
             });
         }
         ControlCommand::Status { plane } => status(plane, output)?,
+        ControlCommand::Finalize(args) => return finalize::run(args, output),
         ControlCommand::TransferLeader { to, reason, plane } => {
             let answer = post(plane, "transfer-leader", &json!({ "to": to, "reason": reason.or("tidegate control transfer-leader") }))?;
             done(output, plane, &answer, |answer| format!("node {} leads", answer["node_id"]));
@@ -130,8 +131,12 @@ fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
             text(member, "lag"),
             text(member, "address"),
             text(member, "admin_address"),
+            text(member, "build"),
         ]
     });
-    output.text(table(&["ID", "NAME", "REGION", "ROLE", "LAG", "RAFT", "ADMIN"], rows));
+    output.text(table(&["ID", "NAME", "REGION", "ROLE", "LAG", "RAFT", "ADMIN", "VERSION"], rows));
+    if let Some(reminder) = finalize::reminder(&node["feature_level"]) {
+        output.line(reminder);
+    }
     Ok(())
 }

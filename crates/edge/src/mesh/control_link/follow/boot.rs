@@ -41,7 +41,8 @@ impl Link {
     }
 
     pub(super) fn restore(&mut self, found: LastGood, age_ms: u64) {
-        let LastGood { cluster_id, position, floor, mesh, keys, revoked, build, .. } = found;
+        let LastGood { cluster_id, position, floor, mesh, keys, revoked, build, feature_level, .. } = found;
+        self.shared().cluster_level.raise(feature_level);
         if build == BUILD {
             self.health.seen_to_work();
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidegate_proto::v1::{LastGood, Resource, ResourceId};
-use tidegate_proto::{Digest, Kind};
+use tidegate_proto::{Digest, FeatureLevel, Kind};
 
 use super::super::last_good::StoreError;
 use super::{Link, micros};
@@ -48,6 +48,7 @@ impl Link {
         let (cluster_id, position) = (self.cluster_id.clone(), self.replica.position().filter(|_| whole));
         let (floor, revoked) = (self.replica.index(), self.replica.newest_revocation());
         let (good, keys) = (self.routed.good.clone(), self.replica.keys().clone());
+        let feature_level = self.keepable_level();
         move || LastGood {
             cluster_id,
             position,
@@ -57,7 +58,13 @@ impl Link {
             keys: keys.iter().map(|caller| resource_of(caller)).collect(),
             revoked,
             build: BUILD.to_owned(),
+            feature_level,
         }
+    }
+
+    /// The value of [`LastGood::feature_level`], a field of level 3.
+    fn keepable_level(&self) -> u32 {
+        self.shared().cluster_level.get().filter(|level| *level >= FeatureLevel::V3).map_or(0, FeatureLevel::get)
     }
 
     pub(super) fn finished_keeping(&mut self, kept: Result<Result<(), StoreError>, tokio::task::JoinError>) {

@@ -35,6 +35,7 @@ impl Link {
             Some(control_message::Body::Bookmark(bookmark)) => {
                 let taken = self.replica.bookmark(&bookmark).map_err(Ended::Diverged)?;
                 stale_ms = bookmark.stale_ms;
+                self.shared().cluster_level.raise(bookmark.feature_level);
                 let behind = bookmark.at.as_ref().is_some_and(|at| at.index < self.replica.index());
                 self.behind_since = if behind { self.behind_since.or(Some(now)) } else { None };
                 taken

@@ -1,0 +1,52 @@
+//! Finalizes an upgrade.
+
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tidegate_admin::{AdminError, Json, Result};
+use tidegate_proto::FeatureLevel;
+
+use super::Admin;
+use super::request::Write;
+use crate::state::raise_feature_level;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Finalize {
+    /// The feature level to raise the cluster to. Default: the highest that this node supports.
+    level: Option<u32>,
+    /// Only check that every control node and edge supports the level.
+    #[serde(default)]
+    dry_run: bool,
+    /// The reason for the change, for the audit log.
+    #[serde(default, rename = "reason")]
+    _reason: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Finalized {
+    /// The level before the request.
+    from: u32,
+    /// The level after it; with `dry_run`, the level that it would be.
+    to: u32,
+    dry_run: bool,
+}
+
+pub(super) async fn finalize(admin: Admin, Write(context, body): Write<Finalize>) -> Result<Json<Finalized>> {
+    let to = body.level.map_or(Some(FeatureLevel::NEWEST), FeatureLevel::new);
+    let to = to.ok_or_else(|| AdminError::bad_request("feature levels begin at 1"))?;
+    let from = admin.read(context.consistency).await?.feature_level();
+    if to < from {
+        let message = format!("the cluster is at feature level {from}, and a level never falls: to go back, restore an earlier backup");
+        return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
+    }
+    if to > from {
+        let supported = admin.upgrades().check_support(to).await;
+        supported.map_err(|error| AdminError::new(StatusCode::CONFLICT, "feature_level", error.to_string()))?;
+        if !body.dry_run {
+            context.needs_reason()?;
+            admin.write(&context, raise_feature_level(to)).await?;
+        }
+    }
+    Ok(Json(Finalized { from: from.get(), to: to.get(), dry_run: body.dry_run }))
+}

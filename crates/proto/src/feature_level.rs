@@ -1,0 +1,90 @@
+//! Feature levels: which stored fields, log entries and settings a cluster may use.
+//!
+//! A control node stops at a log entry that it cannot read in full, because it would apply it differently from its peers. So a newer binary
+//! writes only what the cluster's level allows, and the previous binary can run beside it or replace it. The level rises when an operator
+//! finalizes an upgrade, and it never falls. `stored-fields.txt` lists every stored field with its level; a test holds this file to that list.
+
+use std::fmt;
+
+use crate::v1::Command;
+use crate::v1::command::Body;
+
+/// A feature level. It may be higher than [`Self::NEWEST`] when a newer peer reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeatureLevel(u32);
+
+impl FeatureLevel {
+    /// The first release, 0.1.0 at commit `a0bec84`.
+    pub const V1: Self = Self(1);
+    /// 0.1.0 at commit `c796a9f`: uptime in seconds, start times of overrides, compressed log entries.
+    pub const V2: Self = Self(2);
+    /// 0.2.0: the level itself is stored, and every process reports the highest level that it supports.
+    pub const V3: Self = Self(3);
+    /// The highest level that this binary supports.
+    pub const NEWEST: Self = Self::V3;
+
+    /// The level in a protobuf field. `None` for 0, which is what binaries before 0.2.0 send.
+    pub fn new(number: u32) -> Option<Self> {
+        (number != 0).then_some(Self(number))
+    }
+
+    /// The level as a number.
+    pub fn get(self) -> u32 {
+        self.0
+    }
+}
+
+impl Default for FeatureLevel {
+    /// The level that is safe while nothing is known about a cluster.
+    fn default() -> Self {
+        Self::V1
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
+impl Command {
+    /// The lowest level whose binaries can read all of this command.
+    pub fn required_level(&self) -> FeatureLevel {
+        match &self.body {
+            Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
+            Some(Body::Packed(_)) => FeatureLevel::V2,
+            Some(Body::PutOverride(put)) if put.value.as_ref().is_some_and(|value| value.started_at != 0) => FeatureLevel::V2,
+            Some(Body::HealthBatch(batch)) => {
+                let has_states = batch.regions.iter().flat_map(|region| &region.cells).any(|cell| cell.state != 0);
+                let mut counts = batch.shares.iter().flat_map(|share| &share.counts);
+                let has_seconds = counts.any(|count| count.up_seconds != 0 || count.down_seconds != 0);
+                if has_states || has_seconds { FeatureLevel::V2 } else { FeatureLevel::V1 }
+            }
+            _ => FeatureLevel::V1,
+        }
+    }
+
+    /// Clears the fields above `level` that the command works without. What it cannot do without stays, and shows in [`Self::required_level`].
+    pub fn clear_fields_above(&mut self, level: FeatureLevel) {
+        if level >= FeatureLevel::V2 {
+            return;
+        }
+        match &mut self.body {
+            // The audit log still says when the override began.
+            Some(Body::PutOverride(put)) => put.value.iter_mut().for_each(|value| value.started_at = 0),
+            Some(Body::HealthBatch(batch)) => {
+                batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| cell.state = 0);
+                for share in &mut batch.shares {
+                    share.counts.retain_mut(|count| {
+                        (count.up_seconds, count.down_seconds) = (0, 0);
+                        count.ok != 0 || count.failed != 0
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

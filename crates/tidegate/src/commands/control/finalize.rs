@@ -1,0 +1,76 @@
+//! `tidegate control finalize`, and the reminder that it is due.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::admin_client::{AdminClient, ControlPlane, Reason};
+use crate::commands::apply::confirmed;
+use crate::output::Output;
+
+/// `tidegate control finalize`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Until an upgrade is finalized, the cluster stores only what the previous version can read, so you can roll back. Upgrade every control node and
+edge first; this command names those that are older or do not answer.
+
+Examples:
+  tidegate control finalize --dry-run
+  tidegate control finalize --yes --reason 'no problems in a week'")]
+pub(crate) struct FinalizeArgs {
+    /// Feature level to raise the cluster to. Default: the highest that the control node supports.
+    #[arg(long, value_name = "LEVEL")]
+    level: Option<u32>,
+    /// Only check that every control node and edge supports the level.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    reason: Reason,
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+pub(super) fn run(args: &FinalizeArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let client = AdminClient::new(&args.plane)?;
+    anyhow::ensure!(
+        client.get("/status")?["feature_level"].is_object(),
+        "this control node is older than 0.2.0: upgrade every control node and edge first"
+    );
+    let request = |level: Value, dry_run: bool| {
+        let body = json!({ "level": level, "dry_run": dry_run, "reason": args.reason.or("tidegate control finalize") });
+        client.send_json(Method::POST, "/cluster/finalize", &body)
+    };
+    let mut response = request(args.level.into(), true)?;
+    let (from, to) = (response["from"].clone(), response["to"].clone());
+    let summary = if from == to {
+        format!("the cluster is at feature level {to} already")
+    } else if args.dry_run {
+        format!("every control node and connected edge supports feature level {to}; the cluster is at level {from}")
+    } else {
+        output.note(format_args!("feature level {from} -> {to}: after this, versions below level {to} cannot run in this cluster"));
+        if !args.yes && !confirmed(output)? {
+            output.note("nothing was changed");
+            return Ok(ExitCode::FAILURE);
+        }
+        response = request(to.clone(), false)?;
+        format!("the cluster is at feature level {to}")
+    };
+    output.line(if args.plane.json { response.to_string() } else { summary });
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The reminder for the `feature_level` object in the status of a control node or an edge; `None` when no upgrade is waiting.
+pub(crate) fn reminder(feature_level: &Value) -> Option<String> {
+    let (current, supported) = (feature_level["current"].as_u64()?, feature_level["supported"].as_u64()?);
+    (current < supported).then(|| {
+        format!(
+            "the upgrade is not finalized: the cluster is at feature level {current}, this version supports {supported}. You can still roll \
+             back. To use what is new, run `tidegate control finalize`"
+        )
+    })
+}
