@@ -1,0 +1,288 @@
+//! A mesh of processes on loopback, in which each process can run another binary.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
+use tidegate_testkit::processes::{MODEL, until};
+
+/// The edge that counts in Redis, and the one that counts in its own journal.
+pub(crate) const EDGES: [&str; 2] = ["edge-1", "edge-2"];
+
+/// The binary under test.
+pub(crate) fn current() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_tidegate"))
+}
+
+/// Control nodes `control-1` to `control-3`, the two [`EDGES`], a Redis and a simulated provider. Dropping it kills the processes.
+pub(crate) struct Mesh {
+    running: Mutex<BTreeMap<String, Process>>,
+    directory: tempfile::TempDir,
+    /// Reserves the ports above its own, which stay the same when a process restarts.
+    ports: TcpListener,
+    sim: SimHandle,
+    _runtime: tokio::runtime::Runtime,
+}
+
+struct Process {
+    child: Child,
+    binary: PathBuf,
+}
+
+impl Mesh {
+    /// Writes the configuration files, with settings that every release knows. Only the provider runs yet.
+    pub(crate) fn prepare(nodes: u16) -> Self {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let sim = runtime.block_on(async { Sim::start(SimSpec::default()).unwrap() });
+        // Below the ports that the kernel gives to outgoing connections.
+        let free = |first: u16| (first + 1..first + PORTS).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+        let mut blocks = (0..200).map(|_| 20_000 + fastrand::u16(..150) * PORTS);
+        let ports = blocks.find_map(|first| TcpListener::bind(("127.0.0.1", first)).ok().filter(|_| free(first))).unwrap();
+        let mesh = Self { running: Mutex::default(), directory: tempfile::tempdir().unwrap(), ports, sim, _runtime: runtime };
+        mesh.write_configurations(nodes);
+        mesh
+    }
+
+    fn write_configurations(&self, nodes: u16) {
+        let at = self.directory.path().display();
+        for node in 1..=nodes {
+            let name = format!("control-{node}");
+            let [raft, sync, admin] = [0, 1, 2].map(|offset| self.address(&name, offset));
+            let peers = if node == 1 { String::new() } else { format!("\"{}\"", self.address("control-1", 0)) };
+            let text = format!(
+                "name: {name}\nregion: eu\ndata_dir: {at}/data/{name}\nraft: {{listen: \"{raft}\", peers: [{peers}], timing: continental}}\n\
+                 sync: {{listen: \"{sync}\"}}\nadmin: {{listen: \"{admin}\"}}\noperations: {{enabled: false}}\n\
+                 sealing: {{key_file: {at}/data/kek.pub}}\n"
+            );
+            self.write(&format!("{name}.yaml"), &text);
+        }
+        let endpoints: Vec<_> = (1..=nodes).map(|node| format!("\"http://{}\"", self.address(&format!("control-{node}"), 1))).collect();
+        let redis = format!("quota: {{redis: {{address: \"{}\", call_timeout: 5s}}}}\n", self.address("redis-1", 0));
+        for (name, quota) in EDGES.into_iter().zip([redis.as_str(), ""]) {
+            // Stored data may be years old when a test opens it.
+            let text = format!(
+                "region: eu\nlisteners: [{{address: \"{}\"}}]\noperations: {{address: \"{}\"}}\nruntime: {{workers: 1}}\n{quota}\
+                 ledger: {{directory: {at}/data/{name}/ledger}}\ncontrol: {{endpoints: [{}], name: {name}, state_dir: {at}/data/{name}/state, \
+                 kek: {at}/data/kek, bake: 1s, key_grace: 36500d, max_boot_staleness: 36500d}}\n",
+                self.address(name, 0),
+                self.address(name, 1),
+                endpoints.join(", "),
+            );
+            self.write(&format!("{name}.yaml"), &text);
+        }
+        let provider = format!("{{base_url: \"http://{}/v1\", credentials: [\"env:PROVIDER_KEY\"]}}", self.sim.addr());
+        let mesh = format!(
+            "providers: {{sim: {provider}}}\nmodels: {{{MODEL}: {{}}}}\n\
+             endpoints: [{{provider: sim, model: {MODEL}, prices: {{prompt: 1, completion: 2}}, context_length: 200000}}]\n\
+             organisations: {{acme: {{}}}}\n"
+        );
+        self.write("mesh.yaml", &mesh);
+        self.write("newer.yaml", &format!("{mesh}routing: {{probe_hosts: false}}\n"));
+        self.write("policy.json", r#"{"limits": [{"spend_total": 100}, {"requests_per_minute": 100000}]}"#);
+        fs::create_dir_all(self.path("data/redis-1")).unwrap();
+    }
+
+    /// Bootstraps a cluster of `binary` with a configuration and a key, and starts its edges. Returns the key.
+    pub(crate) fn install(&self, binary: &Path, nodes: u16) -> String {
+        let kek = self.path("data/kek");
+        let _ = Command::new(binary).args(["kek", "new", "--out"]).arg(&kek).output().unwrap();
+        fs::write(self.path("data/kek.pub"), Command::new(binary).args(["kek", "public"]).arg(&kek).output().unwrap().stdout).unwrap();
+        for node in 1..=nodes {
+            self.start(&format!("control-{node}"), binary);
+            self.command(node, if node == 1 { &["control", "init", "--cluster-id", "upgrade"] } else { &["control", "join"] });
+        }
+        self.wait_for_members(nodes);
+        self.command(1, &["apply", "-f", "mesh.yaml", "--yes", "--immediate"]);
+        let key = self.command(1, &["keys", "create", "--name", "load", "--organisation", "acme", "--policy", "policy.json"]);
+        self.start_redis();
+        EDGES.into_iter().for_each(|edge| self.start(edge, binary));
+        key.trim().to_owned()
+    }
+
+    /// Starts a control node or an edge, and waits until it answers.
+    pub(crate) fn start(&self, name: &str, binary: &Path) {
+        self.spawn(name, binary);
+        until(format_args!("{name} to answer"), || {
+            assert_eq!(self.exit_code(name), None, "{name} has exited");
+            match name.starts_with("edge") {
+                true => self.get(name, 1, "/readyz", "").0 == 200,
+                false => self.get(name, 2, "/admin/v1/status", "").0 == 200,
+            }
+        });
+    }
+
+    pub(crate) fn spawn(&self, name: &str, binary: &Path) {
+        let role = name.split('-').next().unwrap();
+        self.run_in_background(name, Command::new(binary).args([role, "--log-format", "json", "--config", &format!("{name}.yaml")]));
+    }
+
+    /// Loads `dump.rdb` at the start and saves it at the end.
+    pub(crate) fn start_redis(&self) {
+        let address = self.address("redis-1", 0);
+        let (_, port) = address.split_once(':').unwrap();
+        let arguments = ["--bind", "127.0.0.1", "--port", port, "--dir", "data/redis-1", "--save", "3600 1"];
+        self.run_in_background("redis-1", Command::new("redis-server").args(arguments));
+        until("Redis", || self.log("redis-1").contains("Ready to accept"));
+    }
+
+    fn run_in_background(&self, name: &str, command: &mut Command) {
+        let log = File::options().create(true).append(true).open(self.path(&format!("{name}.log"))).unwrap();
+        let child = command.current_dir(self.directory.path()).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        let process = Process { child: child.unwrap(), binary: command.get_program().into() };
+        assert!(self.running.lock().insert(name.to_owned(), process).is_none(), "{name} runs already");
+    }
+
+    /// Sends a signal such as `TERM` and waits for the process to exit.
+    pub(crate) fn stop(&self, name: &str, signal: &str) {
+        assert_eq!(self.exit_code(name), None, "{name} had exited by itself");
+        let mut process = self.running.lock().remove(name).unwrap();
+        assert!(Command::new("kill").args(["-s", signal, &process.child.id().to_string()]).status().unwrap().success());
+        process.child.wait().unwrap();
+    }
+
+    /// The exit code of a process that has exited by itself; it can be started again then.
+    pub(crate) fn exit_code(&self, name: &str) -> Option<i32> {
+        let mut running = self.running.lock();
+        let status = running.get_mut(name).unwrap().child.try_wait().unwrap()?;
+        running.remove(name);
+        Some(status.code().unwrap_or(-1))
+    }
+
+    /// Runs `tidegate` against a control node, with the binary that the node runs.
+    pub(crate) fn run(&self, node: u16, arguments: &[&str]) -> Output {
+        let name = format!("control-{node}");
+        let mut command = Command::new(&self.running.lock()[&name].binary);
+        command.args(arguments).current_dir(self.directory.path()).stdin(Stdio::null());
+        command.env("TIDEGATE_CONTROL", format!("http://{}", self.address(&name, 2)));
+        // Where the cluster has the secret already, it must keep opening it.
+        if !self.path("data/edge-1").exists() {
+            command.env("PROVIDER_KEY", "made-up");
+        }
+        command.output().unwrap()
+    }
+
+    /// The output of a command that must succeed. It is repeated while the cluster has no leader.
+    #[track_caller]
+    pub(crate) fn command(&self, node: u16, arguments: &[&str]) -> String {
+        let mut stdout = String::new();
+        until(format_args!("a leader for {arguments:?}"), || {
+            let output = self.run(node, arguments);
+            stdout = String::from_utf8(output.stdout).unwrap();
+            let stderr = String::from_utf8(output.stderr).unwrap();
+            let leaderless = ["no control node leads", "linearizable", "leadership moved"].iter().any(|text| stderr.contains(text));
+            assert!(output.status.success() || leaderless, "{arguments:?} at control-{node}: {stdout}{stderr}");
+            output.status.success()
+        });
+        stdout
+    }
+
+    /// The error message of a command that must fail.
+    #[track_caller]
+    pub(crate) fn rejected(&self, node: u16, arguments: &[&str]) -> String {
+        let output = self.run(node, arguments);
+        assert!(!output.status.success(), "{arguments:?} succeeded");
+        String::from_utf8(output.stderr).unwrap()
+    }
+
+    /// The response of a control node's admin API; `null` when there is none.
+    pub(crate) fn admin(&self, node: u16, path: &str) -> Value {
+        self.get(&format!("control-{node}"), 2, &format!("/admin/v1{path}"), "").1
+    }
+
+    /// The feature level at a node that runs the current binary.
+    pub(crate) fn level(&self, node: u16) -> u64 {
+        until("the node to catch up", || self.admin(node, "/overrides")["revision"].is_u64());
+        self.admin(node, "/status")["feature_level"]["current"].as_u64().unwrap()
+    }
+
+    /// Waits until every node votes, follows a leader and has applied the log.
+    pub(crate) fn wait_for_members(&self, nodes: u16) {
+        for node in 1..=nodes {
+            until(format_args!("control-{node} to catch up"), || {
+                assert_eq!(self.exit_code(&format!("control-{node}")), None, "control-{node} has exited");
+                let cluster = self.admin(node, "/cluster");
+                let voters = cluster["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count();
+                voters == usize::from(nodes) && self.admin(node, "/overrides")["revision"].is_u64()
+            });
+        }
+    }
+
+    /// The status of one chat completion.
+    pub(crate) fn chat(&self, edge: &str, key: &str) -> u16 {
+        let body = format!(r#"{{"model":"{MODEL}","max_tokens":100,"messages":[{{"role":"user","content":"hello"}}]}}"#);
+        exchange(&self.address(edge, 0), "POST /v1/chat/completions", key, &body).0
+    }
+
+    /// The requests in an edge's usage totals.
+    pub(crate) fn usage(&self, edge: &str) -> Value {
+        self.get(edge, 1, "/usage?period=all", "").1["total"].clone()
+    }
+
+    /// `GET` at the port of a process with this offset.
+    pub(crate) fn get(&self, name: &str, offset: u16, path: &str, key: &str) -> (u16, Value) {
+        exchange(&self.address(name, offset), &format!("GET {path}"), key, "")
+    }
+
+    /// Control nodes have their Raft, sync and admin ports at offsets 0 to 2; edges their listener and operations port at 0 and 1.
+    pub(crate) fn address(&self, name: &str, offset: u16) -> String {
+        let (role, number) = name.split_once('-').unwrap();
+        let role = ["control", "edge", "redis"].iter().position(|known| *known == role).unwrap() as u16;
+        format!("127.0.0.1:{}", self.ports.local_addr().unwrap().port() + role * 16 + number.parse::<u16>().unwrap() * 4 + offset)
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    pub(crate) fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    /// Everything that the processes of this name have logged.
+    pub(crate) fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default()
+    }
+}
+
+impl Drop for Mesh {
+    fn drop(&mut self) {
+        for process in self.running.get_mut().values_mut() {
+            let _ = process.child.kill();
+            let _ = process.child.wait();
+        }
+        if std::thread::panicking() {
+            for name in ["control-1", "control-2", "control-3"].into_iter().chain(EDGES) {
+                let log = self.log(name);
+                let lines: Vec<_> = log.lines().collect();
+                println!("--- {name}\n{}", lines[lines.len().saturating_sub(12)..].join("\n"));
+            }
+        }
+    }
+}
+
+/// The status and the JSON body of one request; status 0 when there is no response.
+fn exchange(address: &str, request: &str, key: &str, body: &str) -> (u16, Value) {
+    let send = || -> std::io::Result<String> {
+        let mut stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        let authorization = if key.is_empty() { String::new() } else { format!("authorization: Bearer {key}\r\n") };
+        let head = format!("{request} HTTP/1.1\r\nhost: {address}\r\n{authorization}connection: close\r\ncontent-type: application/json");
+        stream.write_all(format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
+    };
+    let response = send().unwrap_or_default();
+    let json = response.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
+    (response.get(9..12).and_then(|status| status.parse().ok()).unwrap_or(0), json.unwrap_or_default())
+}
+
+/// Ports of one mesh.
+const PORTS: u16 = 64;
