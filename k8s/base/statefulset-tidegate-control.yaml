@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 3
@@ -39,7 +39,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: control
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: 0477b59593e561cacc8fb2ff8cc33e56b8233ad8bd7c7b2eb50acc5ddfff5a34
@@ -74,7 +74,7 @@ spec:
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -5,7 +5,7 @@ resources:
 - ../../base
 - configmap-tidegate-declare.yaml
 - deployment-tidegate-demo.yaml
-- job-tidegate-declare-13fa4a22.yaml
+- job-tidegate-declare-853bb885.yaml
 - service-tidegate-demo.yaml
 patches:
 - path: replace-role-tidegate-secrets.yaml

@@ -9,7 +9,7 @@ resources:
 - certificate-tidegate-edge-tls.yaml
 - configmap-tidegate-declare.yaml
 - cronjob-tidegate-backup.yaml
-- job-tidegate-declare-9e8ae316.yaml
+- job-tidegate-declare-8dfdce29.yaml
 - networkpolicy-tidegate-control.yaml
 - networkpolicy-tidegate-edge.yaml
 - podmonitor-tidegate.yaml
@@ -18,7 +18,7 @@ patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-edge.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-414a1b45.yaml
+- path: remove-job-tidegate-secrets-b794b896.yaml
 - path: remove-service-tidegate-redis.yaml
 - path: replace-configmap-tidegate-control.yaml
 - path: replace-configmap-tidegate-edge.yaml

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 3
@@ -40,7 +40,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: control
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: e8ebea3ab5fcbb3f1c1057fa24ee461beb99f470f6c4737d01d0481451d721ee
@@ -73,7 +73,7 @@ spec:
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 3
@@ -39,7 +39,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: f2c49322ae88a2ef73f526457fc5a0e1b1193cb12e7ceb6db96dcfa89e7ba0ed
@@ -66,7 +66,7 @@ spec:
               key: username
               name: tidegate-redis
               optional: true
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -13,7 +13,7 @@ pub(super) fn run(output: &mut Output) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// On one line: `0.1.0 (commit 86da43600d1f)`.
+/// On one line: `0.2.0 (commit 86da43600d1f)`.
 pub(crate) fn with_commit() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| match COMMIT {
         Some(commit) => format!("{VERSION} (commit {commit})"),

@@ -8,14 +8,14 @@ resources:
 - certificate-tidegate-edge-identity.yaml
 - configmap-tidegate-declare.yaml
 - horizontalpodautoscaler-tidegate-edge.yaml
-- job-tidegate-declare-9e8ae316.yaml
+- job-tidegate-declare-8dfdce29.yaml
 - service-tidegate-control-0.yaml
 - service-tidegate-control-1.yaml
 - tlsroute-tidegate-edge.yaml
 patches:
 - path: remove-cronjob-tidegate-secrets.yaml
 - path: remove-deployment-tidegate-redis.yaml
-- path: remove-job-tidegate-secrets-414a1b45.yaml
+- path: remove-job-tidegate-secrets-b794b896.yaml
 - path: remove-service-tidegate-redis.yaml
 - path: replace-configmap-tidegate-control.yaml
 - path: replace-configmap-tidegate-edge.yaml

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 data:
   tidegate.yaml: "access_log: stdout\ncontrol:\n  elsewhere:\n    ap:\n    - https://tidegate-control-0.ap.mesh.example.org:7202\n    us:\n    - https://tidegate-control-0.us.mesh.example.org:7202\n\

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: edge
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   revisionHistoryLimit: 5
@@ -29,7 +29,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: edge
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: ff887d9826adbddc324e4ecc1a00b345f6f8d56aa697f0324dfde2abb4b18f56
@@ -56,7 +56,7 @@ spec:
               key: username
               name: tidegate-redis
               optional: true
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

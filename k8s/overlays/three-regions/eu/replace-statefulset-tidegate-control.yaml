@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: control
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 2
@@ -40,7 +40,7 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: control
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
         checksum/config: 5c4e89d35377e9a2c3a554582bd99b3198502467d0a03304d05a01a08a279c2d
@@ -73,7 +73,7 @@ spec:
           value: $(POD_NAME).eu.mesh.example.org:7201
         - name: TIDEGATE__SYNC__ADVERTISE
           value: $(POD_NAME).eu.mesh.example.org:7202
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-414a1b45
+  name: tidegate-secrets-b794b896
   namespace: tidegate
 $patch: delete

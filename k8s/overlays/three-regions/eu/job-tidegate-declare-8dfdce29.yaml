@@ -1,13 +1,13 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-declare-13fa4a22
+  name: tidegate-declare-8dfdce29
   namespace: tidegate
   labels:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/part-of: tidegate
 spec:
   backoffLimit: 3
@@ -17,10 +17,10 @@ spec:
         app.kubernetes.io/name: tidegate
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: declare
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         app.kubernetes.io/part-of: tidegate
       annotations:
-        checksum/declared: 5545fc1139b77992090ba85893aad36d7b7fddaed74192dc9eb66360d02ea8e2
+        checksum/declared: 5425673e7f307a1e05912be98f8120b951e53d059874facd8911a0b46a6a2b98
     spec:
       restartPolicy: Never
       serviceAccountName: tidegate-secrets
@@ -36,7 +36,7 @@ spec:
           type: RuntimeDefault
       initContainers:
       - name: apply
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - apply
@@ -52,8 +52,9 @@ spec:
           value: /etc/tidegate/identity
         - name: TIDEGATE_PATIENCE
           value: '300'
-        - name: SIMULATED_KEY
-          value: simulated-provider-key
+        envFrom:
+        - secretRef:
+            name: provider-keys
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -76,7 +77,7 @@ spec:
           readOnly: true
       containers:
       - name: keys
-        image: tidegate:0.1.0
+        image: tidegate:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - kubernetes
@@ -94,8 +95,9 @@ spec:
           value: /etc/tidegate/identity
         - name: TIDEGATE_PATIENCE
           value: '300'
-        - name: SIMULATED_KEY
-          value: simulated-provider-key
+        envFrom:
+        - secretRef:
+            name: provider-keys
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
