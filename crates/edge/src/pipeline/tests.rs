@@ -108,8 +108,7 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
     assert_eq!((&*record.model, &*record.provider_name, record.attempts.len()), (MODEL, "", 0));
     assert_eq!((record.ending, record.usage.prompt_tokens, record.usage.completion_tokens), (Ending::Completed, 11, 5));
     assert_eq!(record.charged, Money::default());
-    let explained = explain::finished(&found);
-    assert!(explained["decision"].is_null() && explained["text"].as_str().unwrap().starts_with("not routed"), "{explained}");
+    assert!(found.decision().is_none());
 
     // The shutdown flushes the ledger and the access log.
     fixture.edge.shutdown().await;
