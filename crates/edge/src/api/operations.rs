@@ -16,6 +16,7 @@ use tidegate_admin::read::{
     self, Explanation, Health, Model, ModelEndpoint, ModelList, ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{Json, Path, Query, Result, Routes, State};
+use tidegate_routing::EndpointIndex;
 use tidegate_runtime::ops::Readiness;
 
 use crate::shared::Shared;
@@ -44,17 +45,17 @@ impl ReadSource for EdgeSource {
 
     fn models(&self) -> Result<ModelList> {
         let state = self.shared.state.load();
-        let models = state.config.models.iter().map(|model| Model::new(&model.slug, Some(&model.name), model.aliases.clone()));
-        let endpoints = state.config.endpoints.iter().map(|endpoint| {
+        let models = state.models().iter().map(|model| Model::new(&model.slug, Some(&model.config.name), model.config.aliases.clone()));
+        let endpoints = state.targets().iter().zip(0..).map(|(target, index)| {
             let shown = ModelEndpoint {
-                name: endpoint.name.clone(),
-                provider: endpoint.provider.clone(),
-                region: endpoint.region.clone(),
-                context_length: endpoint.context_length,
-                prompt_usd_per_million: endpoint.prices.prompt.usd_per_million(),
-                completion_usd_per_million: endpoint.prices.completion.usd_per_million(),
+                name: target.name.to_string(),
+                provider: target.provider.info.slug.to_string(),
+                region: target.region.as_deref().map(str::to_owned),
+                context_length: state.endpoint(EndpointIndex::new(index)).context_length,
+                prompt_usd_per_million: target.prices.prompt.usd_per_million(),
+                completion_usd_per_million: target.prices.completion.usd_per_million(),
             };
-            (endpoint.model.clone(), shown)
+            (target.model.to_string(), shown)
         });
         Ok(ModelList::new(state.snapshot.revision(), models, endpoints))
     }
