@@ -25,8 +25,16 @@ const TRANSLATED_AT_ONCE: [&str; 7] = [
     "responses/custom_tools",  // two lists of tools
 ];
 
+/// An agent that stays with one vendor. The golden request of an agent has another vendor's signature, so it is not scanned.
+const CLAUDE_AGENT: &str = r#"{"model":"m","max_tokens":64,"system":[{"type":"text","text":"Be brief.","cache_control":{"type":"ephemeral"}}],
+    "tools":[{"name":"read","description":"Reads a file","input_schema":{"type":"object"}}],
+    "messages":[{"role":"user","content":"Open a.rs"},
+        {"role":"assistant","content":[{"type":"thinking","thinking":"Use read.","signature":"c2ln"},
+            {"type":"tool_use","id":"toolu_1","name":"read","input":{"path":"a.rs"}}]},
+        {"role":"user","content":[{"type":"tool_result","tool_use_id":"toolu_1","content":[{"type":"text","text":"fn a() {}"}]}]}]}"#;
+
 fn golden() -> Vec<(Api, String, String)> {
-    let mut requests = Vec::new();
+    let mut requests = vec![(Api::Messages, "messages/claude_agent".to_owned(), CLAUDE_AGENT.to_owned())];
     for api in APIS {
         for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/apis").join(api.as_str())).unwrap() {
             let path = file.unwrap().path();
