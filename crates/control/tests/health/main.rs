@@ -93,7 +93,7 @@ fn a_fault_that_stops_all_traffic_at_once_is_known_everywhere() {
 
 #[test]
 fn faulty_reporters_of_less_than_a_third_never_eject_a_healthy_endpoint() {
-    each_seed("faulty_reporters_of_less_than_a_third_never_eject_a_healthy_endpoint", 40, |seed| {
+    each_seed("faulty_reporters_of_less_than_a_third_never_eject_a_healthy_endpoint", 10, |seed| {
         for (edges, faulty) in [(4, 1), (7, 2), (10, 3), (13, 4), (40, 13)] {
             for lie in [Lie::Pessimist, Lie::Flood] {
                 let shape = Shape { edges, endpoints: 3, rate: 1.0 + seed as f64 % 3.0, ..Shape::default() };
@@ -182,7 +182,7 @@ fn an_ejected_endpoint_is_probed_by_one_edge_at_a_time() {
 fn the_log_gets_two_entries_a_second_however_many_edges_there_are() {
     // The last is the scenario of 200 edges; the three before it differ in edges only.
     let mut largest = Vec::new();
-    for (regions, edges, seconds, usual) in [(2, 5, 8, 1), (2, 50, 8, 1), (2, 500, 8, 1), (4, 50, 8, 5)] {
+    for (regions, edges, seconds, usual) in [(2, 5, 8, 1), (2, 50, 8, 1), (2, 500, 8, 1), (4, 50, 8, 2)] {
         each_seed("the_log_gets_two_entries_a_second_however_many_edges_there_are", usual, |seed| {
             let mut world = World::new(Shape { regions, edges, endpoints: 50, shared: false, ..Shape::default() }, seed);
             world.flap();

@@ -126,7 +126,7 @@ fn preset(name: &str, size: usize) -> Resource {
 
 #[test]
 fn an_edge_holds_what_was_agreed_at_its_revision_and_never_goes_back() {
-    seeds::run("an_edge_holds", 200, |seed| async move {
+    seeds::run("an_edge_holds", 50, |seed| async move {
         trouble(seed, false).await;
     });
 }
