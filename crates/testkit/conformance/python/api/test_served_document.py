@@ -45,7 +45,8 @@ def test_it_lists_every_route_and_their_errors(edge):
     assert "text/event-stream" in chat["responses"]["200"]["content"]
 
 
-@pytest.mark.timeout(600)
+# It takes about 6 minutes of one core.
+@pytest.mark.timeout(1500)
 def test_it_survives_schemathesis(own_edge):
     result = subprocess.run(
         [
