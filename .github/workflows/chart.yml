@@ -3,9 +3,9 @@ name: chart
 on:
   push:
     branches: [main]
-    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/tidegate/**", "helm/**"]
+    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/tidegate/**", "crates/config/**", "crates/catalog/**", "helm/**"]
   pull_request:
-    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/tidegate/**", "helm/**"]
+    paths: [".ci/**", ".github/workflows/chart.yml", "Dockerfile", "crates/tidegate/**", "crates/config/**", "crates/catalog/**", "helm/**"]
   workflow_dispatch:
 
 permissions:
