@@ -99,3 +99,9 @@ def chart_of(named: str, folder: Path) -> Path:
     with tarfile.open(named) as archive:
         archive.extractall(folder, filter="data")
     return folder / "tidegate"
+
+
+def test_control_nodes_get_the_feature_level_only_when_it_is_set() -> None:
+    """The previous version does not know the key, so it must not be there by default."""
+    assert "finalize_feature_level" not in str(rendered({}))
+    assert "finalize_feature_level: 3" in str(rendered({"control": {"finalizeFeatureLevel": 3}}))
