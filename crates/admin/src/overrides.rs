@@ -5,23 +5,25 @@ use serde::Serialize;
 use tidegate_proto::v1::{Override, OverrideAction};
 
 /// A provider or endpoint that an operator has drained, pinned or disabled.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(rename = "Override")]
 pub struct OverrideView {
     /// `provider` or `endpoint`.
-    kind: String,
+    pub kind: String,
     /// Name of the provider or endpoint.
-    target: String,
+    pub target: String,
     /// `drain`, `pin` or `disable`.
-    action: &'static str,
+    pub action: &'static str,
     /// Null for all regions.
-    region: Option<String>,
-    reason: String,
-    actor: String,
+    pub region: Option<String>,
+    /// Why it was set.
+    pub reason: String,
+    /// Who set it.
+    pub actor: String,
     /// Unix seconds.
-    started_at: Option<u64>,
+    pub started_at: Option<u64>,
     /// Unix seconds. Null if it lasts until it is lifted.
-    expires_at: Option<u64>,
+    pub expires_at: Option<u64>,
 }
 
 impl From<&Override> for OverrideView {

@@ -1,18 +1,21 @@
-//! The read side of the admin API: health, models, usage, requests and explanations.
+//! The read side of the admin API: health, models, usage, budgets, requests and explanations.
 //!
-//! Control nodes and edges mount the same routes, with the same types and authentication. Each implements [`ReadSource`] with the data that
-//! it has, and returns an error that says where to ask for the rest.
+//! Control nodes and edges mount the same routes, with the same types and authentication. Each implements [`ReadSource`]: an edge for itself,
+//! a control node for the mesh. For what only edges have, a control node sends them an [`EdgeQuery`].
 
+mod budgets;
 mod health;
 mod models;
 mod requests;
 mod usage;
 
 use axum::extract::State;
+use serde::{Deserialize, Serialize};
 
-pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow};
+pub use budgets::{Budget, BudgetList, Owner};
+pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
-pub use requests::{Explanation, RequestId, RequestList, RequestQuery, RequestSummary};
+pub use requests::{Explanation, Outcome, RequestId, RequestList, RequestQuery, RequestSummary};
 pub use usage::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
 use crate::access::Permission::Read;
@@ -33,6 +36,36 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn requests(&self, query: RequestQuery) -> impl Future<Output = Result<RequestList>> + Send;
     /// The routing decision of one request.
     fn explain(&self, id: &str) -> impl Future<Output = Result<Explanation>> + Send;
+    /// The spend limits of these owners, with their use. An owner that does not exist has none.
+    fn budgets(&self, owners: Vec<Owner>) -> impl Future<Output = Result<BudgetList>> + Send;
+}
+
+/// What a control node asks its edges, as JSON on the sync stream. The result is a `Result<T, String>` of what [`ReadSource`] returns.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EdgeQuery {
+    /// See [`ReadSource::requests`].
+    Requests(Box<RequestQuery>),
+    /// See [`ReadSource::explain`].
+    Explain(String),
+    /// See [`ReadSource::budgets`].
+    Budgets(Vec<Owner>),
+}
+
+impl EdgeQuery {
+    /// Runs the query in `json` and returns its result as JSON.
+    pub async fn run(json: &[u8], source: &impl ReadSource) -> Vec<u8> {
+        fn encode(result: Result<impl Serialize>) -> Vec<u8> {
+            serde_json::to_vec(&result.map_err(|error| error.message)).unwrap_or_default()
+        }
+        match serde_json::from_slice(json) {
+            Ok(EdgeQuery::Requests(query)) => encode(source.requests(*query).await),
+            Ok(EdgeQuery::Explain(id)) => encode(source.explain(&id).await),
+            Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
+            // A query of a newer version. An empty result counts as no response.
+            Err(_) => Vec::new(),
+        }
+    }
 }
 
 /// The routes, with their prefix. Any role may call them.
@@ -41,8 +74,9 @@ pub fn routes<S: ReadSource>() -> Routes<S> {
         .get("/health", health::<S>, Read.to("getHealth", "The health of endpoints, by region"))
         .get("/models", models::<S>, Read.to("listModels", "The configured models, with their endpoints and prices"))
         .get("/usage", usage::<S>, Read.to("getUsage", "Usage totals: of the mesh on a control node, of its region on an edge"))
-        .get("/requests", requests::<S>, Read.to("listRequests", "Recent requests, newest first. Only edges have them"))
-        .get("/requests/{id}/explain", explain::<S>, Read.to("explainRequest", "How a request was routed. Only its edge knows"))
+        .get("/requests", requests::<S>, Read.to("listRequests", "Recent requests, rejected ones too, newest first"))
+        .get("/requests/{id}/explain", explain::<S>, Read.to("explainRequest", "How a request was routed"))
+        .get("/budgets", budgets::<S>, Read.to("getBudgets", "The spend limits of an owner, and what is used of them"))
         .under(PREFIX)
 }
 
@@ -64,4 +98,8 @@ async fn requests<S: ReadSource>(State(source): State<S>, Query(query): Query<Re
 
 async fn explain<S: ReadSource>(State(source): State<S>, Path(RequestId { id }): Path<RequestId>) -> Result<Json<Explanation>> {
     source.explain(&id).await.map(Json)
+}
+
+async fn budgets<S: ReadSource>(State(source): State<S>, Query(query): Query<budgets::BudgetQuery>) -> Result<Json<BudgetList>> {
+    source.budgets(query.owners()?).await.map(Json)
 }

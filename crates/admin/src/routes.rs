@@ -5,19 +5,23 @@ use std::sync::{Arc, OnceLock};
 use aide::operation::OperationHandler;
 use aide::{OperationInput, OperationOutput};
 use axum::Router;
+use axum::body::Body;
 use axum::extract::{FromRequestParts, Request, State};
 use axum::handler::Handler;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
+use bytes::Bytes;
 use http::header::{ALLOW, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri};
 use serde_json::Value;
 use tidegate_runtime::mesh::Peer;
+use tower_service::Service;
 
 use crate::access::{Access, Permission, Principal};
 use crate::error::AdminError;
+use crate::extract::read_body;
 use crate::openapi;
 use crate::response::Json;
 
@@ -149,11 +153,36 @@ impl Routes {
         self.into_router_with(access, Some(""))
     }
 
+    /// The routes for callers in this process, which authenticate their users themselves.
+    pub fn in_process(self) -> InProcess {
+        InProcess(self.router)
+    }
+
     /// Requests without a route get a plain text error, except below `admin_prefix`.
     pub(crate) fn into_router_with(self, access: Access, admin_prefix: Option<&'static str>) -> Router {
         let listener = Arc::new(Listener { access, admin_prefix });
         // A layer of the inner router would run after routing, too late to change the path.
         Router::new().fallback_service(self.router).layer(from_fn_with_state(listener, front))
+    }
+}
+
+/// Calls routes without a connection. Permissions, logging and the audit log apply as for any other caller.
+#[derive(Clone)]
+pub struct InProcess(Router);
+
+impl InProcess {
+    /// Runs a request as `principal`. Returns the body of a successful response.
+    pub async fn call(&self, principal: Principal, request: http::Request<Bytes>) -> Result<Bytes, AdminError> {
+        let mut request = request.map(Body::from);
+        let caller = Caller { principal, path: request.uri().path().to_owned(), reason: Arc::default() };
+        request.extensions_mut().insert(Authentication(Ok(caller)));
+        // A router is always ready.
+        let Ok(mut response) = self.0.clone().call(request).await;
+        match response.extensions_mut().remove::<AdminError>() {
+            Some(error) => Err(error),
+            None if !response.status().is_success() => Err(AdminError::not_found("there is no such resource")),
+            None => read_body(response.into_body(), usize::MAX).await,
+        }
     }
 }
 

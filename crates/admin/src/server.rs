@@ -38,6 +38,10 @@ impl Limits {
     pub const ADMIN: Limits =
         Limits { name: "admin-connection", connections: 1_000, idle_timeout: Duration::from_secs(30), http1_head: None };
 
+    /// The console's listener. The timeout is longer than that of common ingress controllers, which keep connections open.
+    pub const CONSOLE: Limits =
+        Limits { name: "console-connection", connections: 1_000, idle_timeout: Duration::from_secs(75), http1_head: None };
+
     /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
     /// limit is the smallest that hyper permits.
     pub(crate) const OPERATIONS: Limits =

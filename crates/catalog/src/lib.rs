@@ -5,8 +5,11 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod authors;
 mod glob;
 pub mod import;
+
+pub use authors::country_of;
 
 /// The shipped catalog. Its providers are in `tidegate_wire::ProviderCatalog::shipped()`.
 pub const SHIPPED: &str = include_str!("../catalog.yaml");

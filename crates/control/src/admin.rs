@@ -6,6 +6,7 @@
 mod cluster;
 mod credentials;
 mod declared;
+mod edge_queries;
 mod error;
 mod feature_level;
 mod history;
@@ -28,9 +29,9 @@ use std::time::Duration;
 use axum::middleware::map_response;
 use axum::response::Response;
 use secrecy::SecretString;
-use tidegate_admin::{AdminError, Limits};
+use tidegate_admin::{AdminError, InProcess, Limits};
 use tidegate_proto::Problem;
-use tidegate_proto::v1::{Applied, Command, Resource, command};
+use tidegate_proto::v1::{Applied, Command, Note, Resource, command};
 use tidegate_runtime::mesh::Accept;
 use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::{Clock, Tasks};
@@ -114,6 +115,19 @@ impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
         Admin { parts: Arc::new(parts) }
+    }
+
+    /// The routes, for callers in this process.
+    pub fn in_process(&self) -> InProcess {
+        routes::api().with_state(self.clone()).in_process()
+    }
+
+    /// Adds a line to the audit log for something that changes no resource.
+    pub async fn audit(&self, actor: &str, action: &str) -> Result<(), AdminError> {
+        let (request_id, body) = (format!("note-{:032x}", fastrand::u128(..)), command::Body::Note(Note { action: action.to_owned() }));
+        let command = Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() };
+        self.parts.proposer.submit(command).await?;
+        Ok(())
     }
 
     fn upgrades(&self) -> Upgrades {

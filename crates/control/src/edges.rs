@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::sync_client::SyncClient;
-use tidegate_proto::v1::{EdgeStatus, EdgesRequest, GoneEdge};
+use tidegate_proto::v1::{EdgeQueryResult, EdgeStatus, EdgesRequest, GoneEdge, QueryEdgesRequest};
 use tidegate_runtime::Clock;
 use tokio::time::{Instant, timeout};
 
@@ -16,6 +16,10 @@ use crate::relay::Peers;
 
 /// Longest time for one node's answer.
 const ASK: Duration = Duration::from_secs(2);
+/// The same for a query, which that node passes on to its edges.
+const QUERY: Duration = Duration::from_secs(3);
+/// The results of 5,000 edges.
+const LARGEST_REPLY: usize = 64 << 20;
 /// Time between two looks at edges of other nodes.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -95,6 +99,30 @@ impl Edges {
         gathered.lost = lost(gone, &gathered.edges);
         gathered.unreachable.sort_unstable();
         gathered
+    }
+
+    /// Sends a query to the edges of all nodes. Returns their results, and the names of the nodes that did not respond.
+    pub(crate) async fn query(&self, request: QueryEdgesRequest) -> (Vec<EdgeQueryResult>, Vec<String>) {
+        let status = self.agreement.status();
+        let mut asked = tokio::task::JoinSet::new();
+        for member in status.members.into_iter().filter(|member| member.id != status.node_id) {
+            let mut client = SyncClient::new(self.peers.channel(&member.address)).max_decoding_message_size(LARGEST_REPLY);
+            let request = request.clone();
+            asked.spawn(async move { (member.name, timeout(QUERY, client.query_edges(request)).await) });
+        }
+        let (mut results, mut unreachable) = (self.followers.query(&request).await, Vec::new());
+        while let Some(Ok((name, reply))) = asked.join_next().await {
+            match reply {
+                Ok(Ok(reply)) => results.extend(reply.into_inner().results),
+                Ok(Err(_)) | Err(_) => unreachable.push(name),
+            }
+        }
+        (results, unreachable)
+    }
+
+    /// The number of edges of the mesh, if all nodes have as many as this one.
+    pub(crate) fn estimated_count(&self) -> usize {
+        self.followers.len().max(1) * self.agreement.status().members.len().max(1)
     }
 
     /// Waits until every live edge (see [`Confirmed`]) has what was revoked at an index, or says which have not.

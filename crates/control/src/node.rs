@@ -53,6 +53,7 @@ use presence::{leave_edges, presence, ready, staleness};
 /// A running control node.
 pub struct Node {
     consensus: Consensus,
+    admin: Admin,
     peers: Arc<Peers>,
     followers: Followers,
     published: Published,
@@ -224,7 +225,7 @@ impl Node {
         tasks.spawn("audit-archive", archive::run(config.audit_archive, published.clone(), tasks.shutdown().clone()));
 
         tasks.spawn("leave-edges", leave_edges(consensus.clone(), followers.clone(), tasks.shutdown().clone()));
-        tasks.spawn("admin-listener", admin::serve(api, admin_door));
+        tasks.spawn("admin-listener", admin::serve(api.clone(), admin_door));
 
         let operations = Tasks::with_shutdown(Shutdown::new());
         let operations_bound = operations_server.as_ref().map(OpsServer::local_addr);
@@ -235,12 +236,17 @@ impl Node {
             server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
         }
         let bound = NodeBound { raft, sync, admin: admin_bound, operations: operations_bound };
-        Ok(Node { consensus, peers, followers, published, tasks, operations, identity: connections.identity, clock, bound })
+        Ok(Node { consensus, admin: api, peers, followers, published, tasks, operations, identity: connections.identity, clock, bound })
     }
 
     /// The addresses that were bound.
     pub fn bound(&self) -> &NodeBound {
         &self.bound
+    }
+
+    /// The admin API.
+    pub fn admin(&self) -> &Admin {
+        &self.admin
     }
 
     /// The agreed state.

@@ -34,6 +34,7 @@ use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::{RoutingState, StateProblem};
 use crate::api::alarms::AlarmGauges;
 use crate::api::gauges::ScrapedGauges;
+use crate::api::operations::EdgeSource;
 use crate::api::{operations, since};
 use crate::config::{EdgeConfig, ListenerConfig, MeshConfig, StoreConfig};
 use crate::health::affinity::AffinityTable;
@@ -53,6 +54,7 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::rejections::Rejections;
 use crate::shared::Shared;
 use crate::spend::ledger::{self, Ledger, Reporting};
 use crate::spend::mesh_totals::MeshTotals;
@@ -290,6 +292,7 @@ impl Edge {
             revoked_keys: RevokedKeys::default(),
             management: Management::new(following.is_some()),
             missed: Missed::default(),
+            rejections: Rejections::default(),
             state: ArcSwap::from_pointee(state),
             clock,
             metrics,
@@ -315,6 +318,7 @@ impl Edge {
                 workers: Arc::clone(&workers),
                 ready: readiness.condition("configuration"),
                 sound: readiness.condition("health"),
+                run_query: EdgeSource::new(&shared, &readiness).for_control_nodes(),
             };
             // Ends with the edge, after the journal's end was acknowledged.
             let (endpoints, dial) = (link.endpoints.clone(), Arc::clone(&services.dial));
@@ -353,7 +357,7 @@ impl Edge {
                 registry: registry.clone(),
                 region: Some(Arc::clone(&shared.region)),
                 readiness: readiness.clone(),
-                routes: routes.merge(operations::routes(&shared, &readiness)),
+                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness))),
                 access: Access::for_reads(shared.config.admin_tokens.clone(), server.local_addr()),
             };
             server.serve(served, &background);
@@ -387,6 +391,12 @@ impl Edge {
     #[must_use]
     pub fn bound(&self) -> &Bound {
         &self.bound
+    }
+
+    /// What operators can read of this edge.
+    #[must_use]
+    pub fn source(&self) -> EdgeSource {
+        EdgeSource::new(&self.shared, &self.readiness)
     }
 
     /// Everything under `/metrics`.

@@ -80,10 +80,10 @@ pub(crate) async fn call(worker: &Arc<Worker>, connection: &ConnectionInfo, arri
 
 /// The phases up to the first attempt, in their order.
 async fn begin(worker: &Arc<Worker>, connection: &ConnectionInfo, arrived: Arrived, http: Request) -> Result<Begun, EdgeError> {
-    let authenticated = authenticate::run(&worker.shared, connection, &http.head)?;
+    let authenticated = authenticate::run(&worker.shared, connection, &arrived, &http.head)?;
     let mut request = read::run(worker, authenticated, arrived, http).await?;
-    policy::run(&mut request)?;
-    reserve::run(&mut request).await?;
-    let plan = route::run(&mut request)?;
+    policy::run(&mut request).map_err(|error| request.rejected(error))?;
+    reserve::run(&mut request).await.map_err(|error| request.rejected(error))?;
+    let plan = route::run(&mut request).map_err(|error| request.rejected(error))?;
     Ok(phase::attempt::start(request, plan))
 }

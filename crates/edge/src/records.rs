@@ -5,4 +5,5 @@ pub(crate) mod content;
 pub(crate) mod finished;
 pub(crate) mod generations;
 pub(crate) mod missed;
+pub(crate) mod rejections;
 pub(crate) mod times;

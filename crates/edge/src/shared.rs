@@ -26,6 +26,7 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::rejections::Rejections;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
@@ -60,6 +61,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Clock,
     pub(crate) metrics: Metrics,
     pub(crate) generations: Arc<Generations>,
+    pub(crate) rejections: Rejections,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) totals: TotalsSource,

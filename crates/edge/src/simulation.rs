@@ -40,6 +40,7 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::rejections::Rejections;
 use crate::shared::Shared;
 use crate::spend::ledger::Ledger;
 use crate::spend::quota::{self, QuotaMetrics, Quotas};
@@ -84,6 +85,7 @@ impl SimulatedEdge {
             workers: Workers::none(),
             ready: readiness.condition("configuration"),
             sound: readiness.condition("health"),
+            run_query: crate::EdgeSource::new(&shared, &readiness).for_control_nodes(),
         };
         let link = Link::start(place, control, services, Offload::Task);
         Self { link, shared, readiness }
@@ -205,6 +207,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         revoked_keys: RevokedKeys::default(),
         management: Management::new(true),
         missed: Missed::default(),
+        rejections: Rejections::default(),
         state: ArcSwap::from_pointee(state),
         clock,
         metrics,

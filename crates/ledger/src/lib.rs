@@ -42,7 +42,7 @@ pub use money::{Money, MoneyError, Rate};
 pub use option::{PriceOption, PriceOptions, PriceTime};
 pub use price::{PriceOverride, PriceTable, UtcWindow};
 pub use rollup::{
-    Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, Period, RecentTotals, Retention, Rollups, Row, RunningTotals,
-    UsageTotals,
+    Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, PROBES_KEY, Period, RecentTotals, Retention, Rollups, Row,
+    RunningTotals, UsageTotals,
 };
 pub use usage::{Metered, Usage};

@@ -412,6 +412,8 @@ const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// Number of rows in one period from which new applications are no longer counted separately, because callers choose their names. About 30 MB.
 const MOST_ROWS: usize = 100_000;
+/// The key under which the gateway's own paid probes are counted.
+pub const PROBES_KEY: &str = "(probes)";
 /// The name for all applications or end users beyond their bound.
 const OTHER: &str = "(other)";
 

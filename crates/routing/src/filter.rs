@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::preferences::DataCollection;
-use crate::{Endpoint, EndpointIndex, Intent, ModelIndex, Preferences, Provider, Snapshot, Tier, TierChoice};
+use crate::{Endpoint, EndpointIndex, Intent, ModelIndex, Preferences, Provider, Snapshot, Tier, TierChoice, Timestamp};
 
 /// An endpoint that cannot serve the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -212,6 +212,15 @@ pub(crate) fn filter(snapshot: &Snapshot, model: ModelIndex, intent: &Intent) ->
     let whole = u64::from(needs.prompt_tokens) + u64::from(needs.max_output.unwrap_or(0));
     filtered.prefer(snapshot, Exclusion::TightContext, |one| whole <= u64::from(one.context_length));
     filtered
+}
+
+impl Snapshot {
+    /// Why a request with these preferences and no other needs could not use an endpoint; `None` if it could.
+    pub fn exclusion(&self, endpoint: &Endpoint, preferences: &Preferences) -> Option<Exclusion> {
+        let intent = Intent::new(endpoint.model(), Timestamp::MAX, 0);
+        let distillable = self.models().get(endpoint.model().get()).is_some_and(|model| model.distillable());
+        Filter { snapshot: self, intent: &intent, preferences, tier_only: false }.exclusion(endpoint, distillable)
+    }
 }
 
 impl Filtered {

@@ -17,7 +17,7 @@ pub struct Health {
 }
 
 /// An override, as `GET /overrides` lists it.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct OverrideEntry {
     /// Always `override`.
     pub kind: &'static str,
@@ -147,4 +147,15 @@ impl HealthRow {
             UptimeWindow::Month => (self.uptime_30d, self.success_30d),
         }
     }
+}
+
+/// One minute or hour of an endpoint's history in one region.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct UptimeSlot {
+    /// Seconds in which it was up or degraded.
+    pub up: u32,
+    /// Seconds in which it was down.
+    pub down: u32,
+    /// Attempts that failed by its fault.
+    pub failed: u32,
 }

@@ -23,6 +23,8 @@ pub struct Model {
     pub name: String,
     /// Other names that clients may use.
     pub aliases: Vec<String>,
+    /// The kinds of output, such as `text`, `embeddings` or `rerank`.
+    pub output_modalities: Vec<String>,
     /// Sorted by name.
     pub endpoints: Vec<ModelEndpoint>,
 }
@@ -49,7 +51,7 @@ impl ModelList {
     pub fn new(revision: u64, models: impl Iterator<Item = Model>, endpoints: impl Iterator<Item = (String, ModelEndpoint)>) -> Self {
         let mut models: BTreeMap<String, Model> = models.map(|model| (model.slug.clone(), model)).collect();
         for (slug, endpoint) in endpoints {
-            models.entry(slug).or_insert_with_key(|slug| Model::new(slug, None, Vec::new())).endpoints.push(endpoint);
+            models.entry(slug).or_insert_with_key(|slug| Model::new(slug, None, Vec::new(), Vec::new())).endpoints.push(endpoint);
         }
         models.values_mut().for_each(|model| model.endpoints.sort_by(|a, b| a.name.cmp(&b.name)));
         ModelList { revision, models: models.into_values().collect() }
@@ -57,8 +59,9 @@ impl ModelList {
 }
 
 impl Model {
-    /// A model without endpoints. Its name defaults to its slug.
-    pub fn new(slug: &str, name: Option<&str>, aliases: Vec<String>) -> Self {
-        Model { slug: slug.to_owned(), name: name.unwrap_or(slug).to_owned(), aliases, endpoints: Vec::new() }
+    /// A model without endpoints. Its name defaults to its slug, and its output to text.
+    pub fn new(slug: &str, name: Option<&str>, aliases: Vec<String>, outputs: Vec<String>) -> Self {
+        let output_modalities = if outputs.is_empty() { vec!["text".to_owned()] } else { outputs };
+        Model { slug: slug.to_owned(), name: name.unwrap_or(slug).to_owned(), aliases, output_modalities, endpoints: Vec::new() }
     }
 }

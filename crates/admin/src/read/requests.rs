@@ -6,16 +6,65 @@ use serde_json::Value;
 use tidegate_ledger::Generation;
 
 /// Which requests to list.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
 pub struct RequestQuery {
-    /// Only requests of this key, as `key` shows it.
-    key: Option<String>,
-    /// Only requests that this model served.
-    model: Option<String>,
+    /// Only requests of the key with this id.
+    pub key: Option<String>,
+    /// Only requests of any of these keys. Not available as a query parameter.
+    #[schemars(skip)]
+    pub keys: Option<Vec<String>>,
+    /// Only requests of this organisation.
+    pub organisation: Option<String>,
+    /// Only requests of this workspace.
+    pub workspace: Option<String>,
+    /// Only requests for this model.
+    pub model: Option<String>,
+    /// Only requests with an attempt at the provider with this display name.
+    pub provider: Option<String>,
+    /// Only requests to edges of this region.
+    pub region: Option<String>,
+    /// Only requests that ended like this.
+    pub outcome: Option<Outcome>,
     /// The page size: 100 by default, from 1 to 1,000.
-    limit: Option<u64>,
+    pub limit: Option<u64>,
     /// `next_cursor` of the previous page.
-    pub cursor: Option<u64>,
+    pub cursor: Option<String>,
+}
+
+/// A filter for how a request ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    /// The client got its whole response.
+    Completed,
+    /// It had more than one attempt, however it ended.
+    Retried,
+    /// No provider gave a response.
+    Failed,
+    /// The stream broke off.
+    Cut,
+    /// The client left.
+    Cancelled,
+    /// The gateway rejected it before any attempt.
+    Rejected,
+}
+
+impl Outcome {
+    /// Every outcome.
+    pub const ALL: [Outcome; 6] = [Self::Completed, Self::Retried, Self::Failed, Self::Cut, Self::Cancelled, Self::Rejected];
+
+    /// The name in a query. Except for `retried`, it is also a value of [`RequestSummary::ending`].
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Completed => "completed",
+            Self::Retried => "retried",
+            Self::Failed => "failed",
+            Self::Cut => "cut",
+            Self::Cancelled => "cancelled",
+            Self::Rejected => "rejected",
+        }
+    }
 }
 
 impl RequestQuery {
@@ -25,44 +74,102 @@ impl RequestQuery {
     }
 
     /// Whether a request passes the filters.
-    pub fn matches(&self, record: &Generation) -> bool {
-        self.key.as_deref().is_none_or(|key| *key == *record.key) && self.model.as_deref().is_none_or(|model| *model == *record.model)
+    pub fn matches(&self, request: &RequestSummary) -> bool {
+        let is = |wanted: &Option<String>, value: Option<&String>| wanted.is_none() || wanted.as_ref() == value;
+        is(&self.key, Some(&request.key))
+            && self.keys.as_ref().is_none_or(|keys| keys.contains(&request.key))
+            && is(&self.organisation, request.organisation.as_ref())
+            && is(&self.workspace, request.workspace.as_ref())
+            && is(&self.model, Some(&request.model))
+            && is(&self.region, Some(&request.region))
+            && self.provider.as_ref().is_none_or(|provider| request.providers.contains(provider))
+            && self.outcome.is_none_or(|outcome| match outcome {
+                Outcome::Retried => request.attempts > 1,
+                _ => request.ending == outcome.as_str(),
+            })
     }
 }
 
 /// A page of finished requests.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RequestList {
-    /// Sorted by arrival, newest first.
+    /// Sorted by id, which is the order of arrival, newest first.
     pub requests: Vec<RequestSummary>,
     /// Pass it as `cursor` for older requests. Null on the last page; a page before that may be short or empty.
-    pub next_cursor: Option<u64>,
+    pub next_cursor: Option<String>,
+    /// When the oldest request arrived that an edge still has, in Unix milliseconds.
+    pub oldest_ms: Option<u64>,
+    /// Edges and control nodes that did not respond. Their requests are not in the list.
+    pub missing: Vec<String>,
+}
+
+impl RequestList {
+    /// Merges the pages of several edges into one of at most `size` requests, so that paging skips none and repeats none.
+    pub fn merge(pages: Vec<RequestList>, size: usize) -> RequestList {
+        // Below the highest cursor, some edge has requests that are not in its page.
+        let mut next_cursor = pages.iter().filter_map(|page| page.next_cursor.clone()).max();
+        let oldest_ms = pages.iter().filter_map(|page| page.oldest_ms).min();
+        let is_complete = |request: &RequestSummary| next_cursor.as_ref().is_none_or(|cursor| request.id >= *cursor);
+        let mut requests: Vec<RequestSummary> = pages.into_iter().flat_map(|page| page.requests).filter(is_complete).collect();
+        requests.sort_unstable_by(|a, b| b.id.cmp(&a.id));
+        // An edge that has just moved to another control node may respond through both.
+        requests.dedup_by(|a, b| a.id == b.id);
+        if requests.len() > size {
+            requests.truncate(size);
+            next_cursor = requests.last().map(|request| request.id.clone());
+        }
+        RequestList { requests, next_cursor, oldest_ms, missing: Vec::new() }
+    }
 }
 
 /// A finished request, without its content.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RequestSummary {
     /// The generation id.
-    id: String,
+    pub id: String,
     /// When the request arrived, in Unix milliseconds.
     pub created_ms: u64,
-    model: String,
-    endpoint: String,
-    /// The name or id of the API key.
-    key: String,
-    organisation: Option<String>,
-    workspace: Option<String>,
-    streamed: bool,
-    /// `completed`, `failed`, `cancelled` or `cut`.
-    ending: &'static str,
+    /// The region of the edge.
+    pub region: String,
+    /// The model that served. Of a rejected request: the name that the client sent, or empty if it was not read.
+    pub model: String,
+    /// The endpoint of the last attempt.
+    pub endpoint: String,
+    /// The display name of the provider of each attempt.
+    pub providers: Vec<String>,
+    /// The id of the API key; empty if the request had no valid one.
+    pub key: String,
+    /// The key's organisation.
+    pub organisation: Option<String>,
+    /// The key's workspace.
+    pub workspace: Option<String>,
+    /// The application, as the client names it. At most 200 characters.
+    pub app: String,
+    /// Whether the response was a stream.
+    pub streamed: bool,
+    /// `completed`, `failed`, `cancelled`, `cut` or `rejected`.
+    pub ending: String,
     /// The error type that the client got.
-    error_type: Option<String>,
-    attempts: usize,
-    first_token_ms: Option<f64>,
-    prompt_tokens: u64,
-    completion_tokens: u64,
+    pub error_type: Option<String>,
+    /// The HTTP status of a rejected request.
+    pub status: Option<u16>,
+    /// The number of calls to providers.
+    pub attempts: usize,
+    /// The time to the first token.
+    pub first_token_ms: Option<f64>,
+    /// Cached tokens included.
+    pub prompt_tokens: u64,
+    /// Reasoning tokens included.
+    pub completion_tokens: u64,
     /// An exact decimal.
-    charged_usd: String,
+    pub charged_usd: String,
+}
+
+impl RequestSummary {
+    /// Cuts text that a client chose to the length that a summary keeps.
+    pub fn shortened(text: &str) -> String {
+        text.chars().take(200).collect()
+    }
 }
 
 impl From<&Generation> for RequestSummary {
@@ -70,14 +177,18 @@ impl From<&Generation> for RequestSummary {
         RequestSummary {
             id: record.id.to_string(),
             created_ms: record.created_ms,
+            region: record.region.to_string(),
             model: record.model.to_string(),
             endpoint: record.endpoint.to_string(),
+            providers: record.attempts.iter().map(|attempt| attempt.provider_name.to_string()).collect(),
             key: record.key.to_string(),
             organisation: record.organisation.as_deref().map(str::to_owned),
             workspace: record.workspace.as_deref().map(str::to_owned),
+            app: Self::shortened(record.app()),
             streamed: record.streamed,
-            ending: record.ending.as_str(),
+            ending: record.ending.as_str().to_owned(),
             error_type: (!record.error_type.is_empty()).then(|| record.error_type.to_string()),
+            status: None,
             attempts: record.attempts.len(),
             first_token_ms: record.first_token_us.map(|micros| micros as f64 / 1e3),
             prompt_tokens: record.usage.prompt_tokens,
@@ -94,12 +205,14 @@ pub struct RequestId {
     pub id: String,
 }
 
-/// How a request was routed.
-#[derive(Debug, Serialize, JsonSchema)]
+/// How a request was routed, or why it was rejected.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
-    /// The record, as `GET /v1/generation` shows it.
+    /// The request, as the list shows it.
+    pub request: RequestSummary,
+    /// The record, as `GET /v1/generation` shows it. Null for a rejected request.
     pub generation: Value,
-    /// The decision as `tidegate explain` prints it.
+    /// The decision as `tidegate explain` prints it, or the error message of a rejected request.
     pub text: String,
     /// The decision, with the names of endpoints. Null if the gateway responded without routing.
     pub decision: Option<Value>,
@@ -111,4 +224,39 @@ pub struct Explanation {
     pub reproducible: Option<bool>,
     /// The revision of the configuration that applied.
     pub snapshot_revision: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What an edge with these requests responds.
+    fn page(ids: &[u32], cursor: Option<&str>, size: usize) -> RequestList {
+        let older = ids.iter().rev().map(|id| format!("gen-{id:04}")).filter(|id| cursor.is_none_or(|cursor| id.as_str() < cursor));
+        let mut requests: Vec<_> = older.map(|id| RequestSummary { id, ..RequestSummary::default() }).collect();
+        let next_cursor = (requests.len() > size).then(|| requests[size - 1].id.clone());
+        requests.truncate(size);
+        RequestList { requests, next_cursor, ..RequestList::default() }
+    }
+
+    #[test]
+    fn paging_over_unevenly_loaded_edges_lists_every_request_once() {
+        let busy: Vec<u32> = (0..300).filter(|id| id % 10 > 1).collect();
+        let edges = [busy, (0..300).step_by(10).collect(), (1..100).step_by(10).collect(), Vec::new()];
+        let mut expected: Vec<String> = edges.iter().flatten().map(|id| format!("gen-{id:04}")).collect();
+        expected.sort_by(|a, b| b.cmp(a));
+        for (per_edge, size) in [(1, 7), (5, 7), (7, 7), (50, 3), (1_000, 1_000)] {
+            let (mut listed, mut cursor) = (Vec::new(), None);
+            for _ in 0..expected.len() {
+                let merged = RequestList::merge(edges.iter().map(|ids| page(ids, cursor.as_deref(), per_edge)).collect(), size);
+                assert!(merged.requests.len() <= size);
+                listed.extend(merged.requests.into_iter().map(|request| request.id));
+                cursor = merged.next_cursor;
+                if cursor.is_none() {
+                    break;
+                }
+            }
+            assert_eq!(listed, expected, "{per_edge} per edge, {size} per page");
+        }
+    }
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use tidegate_ledger::{FIRST_TOKEN_BOUNDS_MS, Facet, Filter, Period, Row, UnixMillis, UsageTotals};
 
 /// Which usage totals to report.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "UsageParameters")]
 pub struct UsageQuery {
     /// What rows are grouped by.
@@ -147,7 +147,7 @@ pub struct UsageReport {
 }
 
 /// How far the edges of a region have reported their usage.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct RegionProgress {
     /// Its name.
     pub region: String,

@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 use tidegate_admin::read::{
-    Explanation, Health, Model, ModelEndpoint, ModelList, OverrideEntry, ReadSource, RequestList, RequestQuery, UsageQuery, UsageReport,
+    BudgetList, Explanation, Health, Model, ModelEndpoint, ModelList, OverrideEntry, Owner, ReadSource, RequestList, RequestQuery,
+    UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
 use tidegate_proto::Kind;
 
-use super::error::edge_only;
-use super::{Admin, usage};
+use super::{Admin, edge_queries, usage};
 use crate::state::overrides;
 
 impl ReadSource for Admin {
@@ -34,8 +34,8 @@ impl ReadSource for Admin {
             resources.map(|(id, resource)| (id.name(), serde_json::from_slice::<Value>(&resource.body).unwrap_or_default()))
         };
         let models = specs(Kind::Model).map(|(slug, spec)| {
-            let aliases = spec["aliases"].as_array().into_iter().flatten().filter_map(scalar).collect();
-            Model::new(slug, scalar(&spec["name"]).as_deref(), aliases)
+            let list = |field: &str| spec[field].as_array().into_iter().flatten().filter_map(scalar).collect();
+            Model::new(slug, scalar(&spec["name"]).as_deref(), list("aliases"), list("output_modalities"))
         });
         let endpoints = specs(Kind::Endpoint).map(|(name, spec)| (scalar(&spec["model"]).unwrap_or_default(), endpoint(name, &spec)));
         Ok(ModelList::new(state.revision(), models, endpoints))
@@ -45,12 +45,16 @@ impl ReadSource for Admin {
         usage::report(self, query).await
     }
 
-    async fn requests(&self, _: RequestQuery) -> Result<RequestList> {
-        Err(edge_only("requests", "each edge"))
+    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
+        Ok(edge_queries::requests(self, query).await)
     }
 
-    async fn explain(&self, _: &str) -> Result<Explanation> {
-        Err(edge_only("routing decisions", "the edge that served the request, or use `tidegate explain`"))
+    async fn explain(&self, id: &str) -> Result<Explanation> {
+        edge_queries::explain(self, id).await
+    }
+
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        Ok(edge_queries::budgets(self, owners).await)
     }
 }
 

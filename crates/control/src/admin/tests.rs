@@ -503,8 +503,8 @@ async fn models_are_listed_with_their_endpoints() {
         "prompt_usd_per_million": "0.5", "completion_usd_per_million": "2",
     });
     let models = json!([
-        { "slug": "a/a", "name": "a/a", "aliases": [], "endpoints": [] },
-        { "slug": "a/b", "name": "B", "aliases": ["b"], "endpoints": [endpoint] },
+        { "slug": "a/a", "name": "a/a", "aliases": [], "output_modalities": ["text"], "endpoints": [] },
+        { "slug": "a/b", "name": "B", "aliases": ["b"], "output_modalities": ["text"], "endpoints": [endpoint] },
     ]);
     assert_eq!(api.get("/models").await, json!({ "revision": 1, "models": models }));
 }
@@ -512,10 +512,19 @@ async fn models_are_listed_with_their_endpoints() {
 #[tokio::test]
 async fn what_only_edges_know_is_an_error_that_says_where_to_ask() {
     let api = Api::start().await;
-    for path in ["/admin/v1/usage", "/admin/v1/requests", "/admin/v1/requests/gen-1/explain"] {
-        let response = api.call(Method::GET, path, VIEWER, None).await;
-        assert_eq!(code(&response), (501, "edge_only"), "{path}");
-        assert!(response.1["error"]["message"].as_str().unwrap().contains("operations port"), "{}", response.1);
+    let response = api.call(Method::GET, "/admin/v1/usage", VIEWER, None).await;
+    assert_eq!(code(&response), (501, "edge_only"));
+    assert!(response.1["error"]["message"].as_str().unwrap().contains("operations port"), "{}", response.1);
+}
+
+#[tokio::test]
+async fn without_edges_there_are_no_requests_and_no_budgets() {
+    let api = Api::start().await;
+    assert_eq!(api.get("/requests").await, json!({ "requests": [], "next_cursor": null, "oldest_ms": null, "missing": [] }));
+    assert_eq!(api.get("/budgets?workspace=w").await, json!({ "budgets": [], "missing": [] }));
+    assert_eq!(code(&api.call(Method::GET, "/admin/v1/budgets", VIEWER, None).await), (400, "bad_request"));
+    assert_eq!(code(&api.call(Method::GET, "/admin/v1/requests/gen-1/explain", VIEWER, None).await), (404, "not_found"));
+    for path in ["/admin/v1/usage", "/admin/v1/requests", "/admin/v1/requests/gen-1/explain", "/admin/v1/budgets"] {
         assert_eq!(code(&api.call(Method::GET, path, "", None).await), (401, "unauthorized"), "{path}");
     }
 }

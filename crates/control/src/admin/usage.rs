@@ -1,14 +1,15 @@
 //! Usage reports for the whole mesh, and erasing an end user.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tidegate_admin::read::{UsagePeriod, UsageQuery, UsageReport, UsageScope};
+use tidegate_admin::read::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
-use tidegate_ledger::Filter;
+use tidegate_ledger::{Filter, PROBES_KEY, Period, Row};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, Resource};
 use tokio::time::timeout;
@@ -23,33 +24,66 @@ pub(super) async fn report(admin: &Admin, query: UsageQuery) -> Result<UsageRepo
     if query.scope == UsageScope::Edge {
         return Err(edge_only("usage totals per edge", "that edge"));
     }
-    let (store, state, now_ms) = (store(admin)?, admin.parts.published.load(), admin.parts.clock.unix_millis());
-    // A node that is down must not delay every report. The store knows its edges too, unless they have never reported.
-    let connected = timeout(EDGES_WITHIN, admin.parts.edges.everywhere()).await.map_or_else(|_| admin.parts.edges.here(), |all| all.edges);
-    let region = store.region().to_owned();
-    let report = store.report(move |store| {
-        let series = match query.period {
-            _ if query.is_of_end_users() => Series::Users,
-            UsagePeriod::Hour => Series::Hours,
-            UsagePeriod::Day | UsagePeriod::All => Series::Days,
-        };
-        let keys: BTreeSet<Option<String>> = match &query.filter.key {
-            Some(key) if state.get(Kind::Key, key).is_none() => {
-                named(&state, key).chain(store.revoked_named(key)?).chain([key.clone()]).map(Some).collect()
-            }
-            key => [key.clone()].into(),
-        };
-        let by_period = query.period != UsagePeriod::All;
-        let question = |key| Question { series, filter: Filter { key, ..query.filter.clone() }, by: query.by.clone(), by_period };
-        let rows = store.query(&keys.into_iter().map(question).collect::<Vec<_>>(), &[], now_ms)?.0.concat();
-        let revoked =
-            store.names_of(rows.iter().map(|row| &*row.facets.key).filter(|id| !id.is_empty() && state.get(Kind::Key, id).is_none()))?;
-        let key_name = |id: &str| state.get(Kind::Key, id).and_then(|key| name_of(key)).or_else(|| revoked.get(id).cloned());
-        let mut regions = usage::regions(&store.edges()?, &connected, now_ms);
-        regions.retain(|one| query.filter.region.as_ref().is_none_or(|wanted| *wanted == one.region));
-        Ok(UsageReport::new(&query, &region, UsageScope::Mesh, rows, &key_name).with_coverage(regions, store.kept_since(series)?))
-    });
-    Ok(report.await?)
+    // Before the rows, so that they have at least what the report says they have.
+    let (mut regions, kept_since) = admin.usage_coverage(&query).await?;
+    regions.retain(|one| query.filter.region.as_ref().is_none_or(|wanted| *wanted == one.region));
+    let rows = admin.usage_rows(&query).await?;
+    let names = admin.key_names(rows.iter().map(|row| row.facets.key.to_string()).collect()).await?;
+    let report = UsageReport::new(&query, store(admin)?.region(), UsageScope::Mesh, rows, &|id| names.get(id).cloned());
+    Ok(report.with_coverage(regions, kept_since))
+}
+
+impl Admin {
+    /// The rows of a usage report, grouped as the query says.
+    pub async fn usage_rows(&self, query: &UsageQuery) -> Result<Vec<Row>> {
+        let (state, now_ms, series) = (self.parts.published.load(), self.parts.clock.unix_millis(), series_of(query));
+        let question = Question { series, filter: query.filter.clone(), by: query.by.clone(), by_period: query.period != UsagePeriod::All };
+        let rows = store(self)?.report(move |store| {
+            let keys: BTreeSet<Option<String>> = match &question.filter.key {
+                Some(key) if key != PROBES_KEY && state.get(Kind::Key, key).is_none() => {
+                    named(&state, key).chain(store.revoked_named(key)?).chain([key.clone()]).map(Some).collect()
+                }
+                key => [key.clone()].into(),
+            };
+            let of_key = |key| Question { filter: Filter { key, ..question.filter.clone() }, ..question.clone() };
+            Ok(store.query(&keys.into_iter().map(of_key).collect::<Vec<_>>(), &[], now_ms)?.0.concat())
+        });
+        Ok(rows.await?)
+    }
+
+    /// For each range of periods, a number that changes whenever the totals that the query reads for it change.
+    pub async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
+        let series = series_of(query);
+        Ok(store(self)?.report(move |store| store.versions(series, &ranges)).await?)
+    }
+
+    /// How far each region has reported, and the oldest period that the query can read.
+    pub async fn usage_coverage(&self, query: &UsageQuery) -> Result<(Vec<RegionProgress>, Period)> {
+        let (store, edges, now_ms, series) = (store(self)?, &self.parts.edges, self.parts.clock.unix_millis(), series_of(query));
+        // A node that is down must not delay every report. The store knows its edges too, unless they have never reported.
+        let connected = timeout(EDGES_WITHIN, edges.everywhere()).await.map_or_else(|_| edges.here(), |all| all.edges);
+        Ok(store.report(move |store| Ok((usage::regions(&store.edges()?, &connected, now_ms), store.kept_since(series)?))).await?)
+    }
+
+    /// The names of the keys with these ids, revoked ones included.
+    pub async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
+        let state = self.parts.published.load();
+        let names = store(self)?.report(move |store| {
+            let revoked = ids.iter().filter(|id| !id.is_empty() && state.get(Kind::Key, id).is_none());
+            let mut names = store.names_of(revoked.map(String::as_str))?;
+            names.extend(ids.iter().filter_map(|id| Some((id.clone(), name_of(state.get(Kind::Key, id)?)?))));
+            Ok(names)
+        });
+        Ok(names.await?)
+    }
+}
+
+fn series_of(query: &UsageQuery) -> Series {
+    match query.period {
+        _ if query.is_of_end_users() => Series::Users,
+        UsagePeriod::Hour => Series::Hours,
+        UsagePeriod::Day | UsagePeriod::All => Series::Days,
+    }
 }
 
 /// The ids of the keys with this name.

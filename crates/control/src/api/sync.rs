@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use tidegate_proto::v1::sync_server::Sync;
 use tidegate_proto::v1::{
-    ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest, ShareReports,
-    Welcome, control_message, edge_message,
+    ControlMessage, EdgeMessage, EdgesReply, EdgesRequest, GoAway, HealthReport, Hello, KeyInfo, ManageReply, ManageRequest,
+    QueryEdgesReply, QueryEdgesRequest, ShareReports, Welcome, control_message, edge_message,
 };
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -150,11 +150,7 @@ impl Sync for SyncService {
     }
 
     async fn edges(&self, request: Request<EdgesRequest>) -> Result<Response<EdgesReply>, Status> {
-        if let Some(Peer { name: Some(name), .. }) = request.extensions().get::<Peer>()
-            && name.role() == Role::Edge
-        {
-            return Err(Status::permission_denied("edges do not ask for edges"));
-        }
+        deny_edges(&request)?;
         let asked = request.into_inner();
         if asked.revoked > 0 {
             let limit = Duration::from_millis(u64::from(asked.wait_ms)).min(LONGEST_WAIT);
@@ -168,6 +164,11 @@ impl Sync for SyncService {
         }))
     }
 
+    async fn query_edges(&self, request: Request<QueryEdgesRequest>) -> Result<Response<QueryEdgesReply>, Status> {
+        deny_edges(&request)?;
+        Ok(Response::new(QueryEdgesReply { results: self.parts.followers.query(request.get_ref()).await }))
+    }
+
     async fn manage(&self, request: Request<ManageRequest>) -> Result<Response<ManageReply>, Status> {
         let through = match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
             Some(name) if name.role() != Role::Edge => return Err(Status::permission_denied(format!("{name} is not an edge"))),
@@ -175,6 +176,13 @@ impl Sync for SyncService {
             None => "an edge without a certificate".to_owned(),
         };
         Ok(Response::new(self.parts.admin.manage(&through, request.into_inner()).await))
+    }
+}
+
+fn deny_edges<T>(request: &Request<T>) -> Result<(), Status> {
+    match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
+        Some(name) if name.role() == Role::Edge => Err(Status::permission_denied("edges do not ask for edges")),
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -355,6 +363,7 @@ impl Conversation {
                 follower.heard(now_ms);
                 (self.parts.take_shares)(&self.introduction, reports);
             }
+            Some(edge_message::Body::QueryResult(result)) => follower.take_query_result(result),
             // The edge closes the stream then.
             Some(edge_message::Body::Goodbye(_)) => follower.goodbye(),
             Some(edge_message::Body::RequestCounts(answers)) => follower.answered(answers, now_ms),

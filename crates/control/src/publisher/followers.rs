@@ -1,6 +1,7 @@
 //! The edges that follow this node: who they are, how far they are, and what they refuse.
 
 mod gone;
+mod queries;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -69,6 +70,7 @@ pub struct Follower {
     connected_since_ms: u64,
     progress: Mutex<Progress>,
     outbox: Mutex<Outbox>,
+    queries: Mutex<queries::Pending>,
     pub(crate) mail: Notify,
 }
 
@@ -105,6 +107,7 @@ impl Followers {
             connected_since_ms: now_ms,
             progress: Mutex::new(Progress { heard_ms: now_ms, ..Progress::default() }),
             outbox: Mutex::default(),
+            queries: Mutex::default(),
             mail: Notify::new(),
         });
         let before = self.inner.by_name.lock().insert(key, Arc::clone(&follower));
@@ -318,7 +321,7 @@ impl Follower {
         self.mail.notify_one();
     }
 
-    /// An answer to what the edge asked. When too many wait already, it is dropped, and the edge has to ask again.
+    /// Queues a response to the edge, or a query. When too many wait already, it is dropped, and whoever asked has to ask again.
     pub(crate) fn answer(&self, body: control_message::Body) {
         let mut outbox = self.outbox.lock();
         if outbox.answers.len() < ANSWERS_WAITING {

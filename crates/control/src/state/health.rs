@@ -10,6 +10,7 @@ mod minifloat;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use tidegate_admin::read::UptimeSlot;
 use tidegate_proto::v1::{AgreedCell, HealthBatch, HealthCell, HealthSection, UptimeApplied};
 use tidegate_routing::{EndpointId, UptimeWindow};
 
@@ -65,6 +66,16 @@ impl Health {
     /// Hours of a day or more, oldest first: number of the hour (Unix time / 3600) and its counts.
     pub fn hours(&self, endpoint: EndpointId, region: &str, from_hour: u64) -> Vec<(u64, UptimeCounts)> {
         self.history.get(&(endpoint.0, Arc::from(region))).map_or_else(Vec::new, |history| history.hours(from_hour))
+    }
+
+    /// Fills `slots` with the minutes from `first` (Unix time / 60) on. Minutes are kept for a day.
+    pub fn copy_minutes(&self, endpoint: EndpointId, region: &str, first: u64, slots: &mut [UptimeSlot]) {
+        self.history.get(&(endpoint.0, Arc::from(region))).cloned().unwrap_or_default().copy_minutes(first, slots);
+    }
+
+    /// Fills `slots` with the hours from `first` (Unix time / 3600) on.
+    pub fn copy_hours(&self, endpoint: EndpointId, region: &str, first: u64, slots: &mut [UptimeSlot]) {
+        self.history.get(&(endpoint.0, Arc::from(region))).cloned().unwrap_or_default().copy_hours(first, slots);
     }
 
     /// Endpoints and regions that have a history.

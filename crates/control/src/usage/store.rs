@@ -10,6 +10,7 @@ mod upkeep;
 mod write;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -83,6 +84,11 @@ impl Store {
         })?;
         let answers = scans.into_iter().map(|scan| scan.finish(&table)).collect::<io::Result<_>>()?;
         Ok((answers, layout::source(&table, source)?.stored.unwrap_or_default()))
+    }
+
+    /// For each range of periods, a number that changes whenever its totals do.
+    pub(crate) fn versions(&self, series: Series, ranges: &[Range<u32>]) -> io::Result<Vec<u64>> {
+        self.with(|open| Ok(ranges.iter().map(|range| open.version(series, range)).collect()))
     }
 
     /// How far each edge has reported that was heard within the last day.

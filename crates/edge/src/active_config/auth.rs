@@ -180,9 +180,9 @@ impl Caller {
     pub(crate) fn probing(limit: Limit) -> Self {
         let own = KeyPolicy { limits: vec![limit], on_store_down: StoreDown::Closed, ..KeyPolicy::default() };
         Self {
-            name: PROBES.into(),
-            public_id: PROBES.into(),
-            salt: hash::of(&[PROBES.as_bytes()]),
+            name: tidegate_ledger::PROBES_KEY.into(),
+            public_id: tidegate_ledger::PROBES_KEY.into(),
+            salt: hash::of(&[tidegate_ledger::PROBES_KEY.as_bytes()]),
             policy: Policy::new(own, &Preferences::default(), Bytes::new()),
             ..Self::anonymous(&Defaults::default())
         }
@@ -358,9 +358,6 @@ impl Caller {
         hasher.finalize().to_hex()[..32].to_owned()
     }
 }
-
-/// What records and sums call the edge itself.
-const PROBES: &str = "(probes)";
 
 /// The header in which Google's SDKs send the key.
 pub(crate) const GOOGLES_KEY: &str = "x-goog-api-key";

@@ -178,6 +178,12 @@ pub fn check(config: &MeshConfig) -> Result<(), Vec<StateProblem>> {
     Compiled::of(config, None).map(drop)
 }
 
+/// What routing knows of a configuration, without connections and credentials. `None` if the configuration fails [`check`].
+#[must_use]
+pub fn routing_snapshot(config: &MeshConfig) -> Option<Snapshot> {
+    Snapshot::build(spec_of(config, &quirks_of(config))).ok()
+}
+
 /// The parts of a state that a configuration can spoil.
 struct Compiled {
     origins: HashMap<String, Arc<Origin>>,

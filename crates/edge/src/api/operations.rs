@@ -2,6 +2,7 @@
 //!
 //! Those below `/admin/v1` are the read side of the admin API and need authentication. The others are public, and the CLI uses them.
 
+mod budgets;
 mod health;
 mod requests;
 mod shares;
@@ -13,29 +14,57 @@ use std::sync::Arc;
 use tidegate_admin::Permission::Public;
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, Explanation, Health, Model, ModelEndpoint, ModelList, ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
+    self, BudgetList, EdgeQuery, Explanation, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList,
+    RequestQuery, UsageQuery, UsageReport,
 };
-use tidegate_admin::{Json, Path, Query, Result, Routes, State};
+use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
+use tidegate_ledger::Row;
 use tidegate_routing::EndpointIndex;
 use tidegate_runtime::ops::Readiness;
 
+use crate::config::MeshConfig;
+use crate::mesh::control_link::RunQuery;
 use crate::shared::Shared;
 
-pub(crate) fn routes(shared: &Arc<Shared>, readiness: &Readiness) -> Routes {
+pub(crate) fn routes(source: EdgeSource) -> Routes {
     Routes::new()
         .get("/status", status::status, Public.to("getEdgeStatus", "whether this edge serves, and whether what it depends on responds"))
         .get("/explain/{id}", explain, Public.to("explainGeneration", "how a generation was routed"))
         .get("/usage", usage, Public.to("getRegionUsage", "usage totals of the region, grouped ?by=model,key,…; ?scope=edge: of this edge"))
         .get("/quota/shares", shares::shares, Public.to("getShares", "shares of limits that span regions, by ?key="))
         .merge(read::routes())
-        .with_state(EdgeSource { shared: Arc::clone(shared), readiness: readiness.clone() })
+        .with_state(source)
 }
 
-/// The state of the handlers.
+/// What operators can read of a running edge.
 #[derive(Clone)]
-struct EdgeSource {
+pub struct EdgeSource {
     shared: Arc<Shared>,
     readiness: Readiness,
+}
+
+impl EdgeSource {
+    pub(crate) fn new(shared: &Arc<Shared>, readiness: &Readiness) -> Self {
+        Self { shared: Arc::clone(shared), readiness: readiness.clone() }
+    }
+
+    /// Calls `read` with the configuration in use.
+    pub fn with_config<T>(&self, read: impl FnOnce(&MeshConfig) -> T) -> T {
+        read(&self.shared.state.load_full().config)
+    }
+
+    /// The rows behind [`ReadSource::usage`], not yet grouped.
+    pub async fn usage_rows(&self, query: &UsageQuery) -> Result<Vec<Row>> {
+        Ok(usage::rows(&self.shared, query).await?.1)
+    }
+
+    /// Runs the queries of control nodes.
+    pub(crate) fn for_control_nodes(self) -> RunQuery {
+        Arc::new(move |json| {
+            let source = self.clone();
+            Box::pin(async move { EdgeQuery::run(&json, &source).await.into() })
+        })
+    }
 }
 
 impl ReadSource for EdgeSource {
@@ -45,7 +74,9 @@ impl ReadSource for EdgeSource {
 
     fn models(&self) -> Result<ModelList> {
         let state = self.shared.state.load();
-        let models = state.models().iter().map(|model| Model::new(&model.slug, Some(&model.config.name), model.config.aliases.clone()));
+        let models = state.models().iter().map(|model| {
+            Model::new(&model.slug, Some(&model.config.name), model.config.aliases.clone(), model.config.output_modalities.clone())
+        });
         let endpoints = state.targets().iter().zip(0..).map(|(target, index)| {
             let shown = ModelEndpoint {
                 name: target.name.to_string(),
@@ -65,16 +96,22 @@ impl ReadSource for EdgeSource {
     }
 
     async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
-        Ok(requests::list(&self.shared, &query))
+        let shared = Arc::clone(&self.shared);
+        let listed = tokio::task::spawn_blocking(move || requests::list(&shared, &query)).await;
+        listed.map_err(|error| AdminError::unavailable("internal", format!("the requests could not be listed: {error}")))
     }
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
-        requests::explain(&self.shared, id)
+        requests::explain(&self.shared, id).or_else(|error| requests::explain_rejection(&self.shared, id).ok_or(error))
+    }
+
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        budgets::list(&self.shared, owners).await
     }
 }
 
 async fn explain(State(edge): State<EdgeSource>, path: Result<Path<RequestId>>) -> OpsResult<Explanation> {
-    Ok(Json(edge.explain(&path?.0.id).await?))
+    Ok(Json(requests::explain(&edge.shared, &path?.0.id)?))
 }
 
 async fn usage(State(edge): State<EdgeSource>, query: Result<Query<UsageQuery>>) -> OpsResult<UsageReport> {

@@ -47,6 +47,11 @@ impl Fault {
         self.error_type.map_or("server", ErrorType::as_str)
     }
 
+    /// The message for the caller.
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
     /// Something went wrong in this process.
     pub(crate) fn is_ours(&self) -> bool {
         self.error_type == Some(ErrorType::Server)

@@ -20,7 +20,7 @@ use tidegate_runtime::mesh::Dial;
 
 pub use crate::active_config::auth::ReadPolicy;
 use crate::config::{Defaults, MeshConfig};
-pub(crate) use follow::{Attached, Link, Offload};
+pub(crate) use follow::{Attached, Link, Offload, RunQuery};
 pub(super) use nodes::Nodes;
 pub use replica::{Divergence, Replica, Taken};
 

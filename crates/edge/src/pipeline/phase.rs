@@ -21,6 +21,7 @@ use tidegate_wire::Call;
 use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Live, RequestContext};
+use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admission::Admitted;
@@ -82,6 +83,13 @@ pub(crate) struct ModelRequest<'a> {
 }
 
 impl ModelRequest<'_> {
+    /// Keeps the rejection of this request for the list of recent requests, and returns its error.
+    #[cold]
+    pub(super) fn rejected(&self, error: EdgeError) -> EdgeError {
+        self.worker.shared.rejections.keep(&self.arrived, Some(&self.caller), self.call.model(), &error);
+        error
+    }
+
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
     #[inline]
     fn open(mut self, plan: Option<Box<Plan>>) -> (Box<Generation>, Box<AttemptInput>, ResponseHeaders) {

@@ -67,9 +67,10 @@ impl Fixture {
         let (worker, bearer) = (self.edge.worker().unwrap(), format!("Bearer {KEY}"));
         let head = Head::of(Method::POST, "/v1/chat/completions", "", [("authorization", bearer.as_bytes())]);
         let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)) };
-        let authenticated = authenticate::run(&worker.shared, &connection, &head).unwrap();
+        let arrived = arrive(&worker.shared, Api::Chat);
+        let authenticated = authenticate::run(&worker.shared, &connection, &arrived, &head).unwrap();
         let http = Request { head: Box::new(head), body: RequestBody::Whole(body.to_string().into()) };
-        let mut request = read::run(worker, authenticated, arrive(&worker.shared, Api::Chat), http).await.unwrap();
+        let mut request = read::run(worker, authenticated, arrived, http).await.unwrap();
         policy::run(&mut request).unwrap();
         request
     }

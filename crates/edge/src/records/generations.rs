@@ -7,13 +7,11 @@
 
 mod packed;
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_ledger::Generation;
 use tidegate_routing::Timestamp;
 
 use crate::records::finished::Finished;
@@ -60,16 +58,16 @@ impl Generations {
         slot.as_ref().filter(|packed| packed.is(id) && now - packed.ended < self.ttl).cloned()
     }
 
-    /// The sequence numbers of the ids whose slots have not been given to newer ids. Numbers rise in the order of arrival.
-    pub(crate) fn sequence(&self) -> Range<u64> {
-        let next = self.next.load(Ordering::Relaxed);
-        next.saturating_sub(self.slots.len() as u64)..next
-    }
-
-    /// The record in the slot of a sequence number. Until that request has finished, the slot has an older record or none.
-    pub(crate) fn record_at(&self, number: u64, now: Timestamp) -> Option<Generation> {
-        let slot = self.slots[(number % self.slots.len() as u64) as usize].lock();
-        slot.as_ref().filter(|packed| now - packed.ended < self.ttl)?.record()
+    /// The ids of the finished generations among the latest `most`, in no order.
+    pub(crate) fn ids(&self, most: u64, now: Timestamp) -> Vec<String> {
+        let (next, slots) = (self.next.load(Ordering::Relaxed), self.slots.len() as u64);
+        let id = |number: u64| {
+            let slot = self.slots[(number % slots) as usize].lock();
+            let id = slot.as_ref().filter(|packed| now - packed.ended < self.ttl)?.id;
+            drop(slot);
+            std::str::from_utf8(&id).ok().map(str::to_owned)
+        };
+        (next.saturating_sub(slots.min(most))..next).filter_map(id).collect()
     }
 
     /// The slot that `id` names; for an id that was not made here, any slot or none: the generation there has another id.

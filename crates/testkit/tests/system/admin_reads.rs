@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 use tidegate_control::admin::{Role, Token};
+use tidegate_ledger::Money;
+use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_testkit::{Mesh, Topology, chat};
 
 const ROUTES: [&str; 5] = ["health", "models", "usage", "requests", "requests/gen-1/explain"];
@@ -62,10 +64,37 @@ async fn requests_are_listed_newest_first_in_pages() {
         |page: &Value| page["requests"].as_array().expect("a list").iter().map(|request| request["id"].clone()).collect::<Vec<_>>();
     let first = read(&mesh, "requests?limit=2").await;
     assert_eq!(listed(&first), ids[..2]);
-    let last = read(&mesh, &format!("requests?cursor={}", first["next_cursor"])).await;
+    let last = read(&mesh, &format!("requests?cursor={}", first["next_cursor"].as_str().unwrap())).await;
     assert_eq!((&listed(&last)[..], &last["next_cursor"]), (&ids[2..], &Value::Null));
     assert_eq!(listed(&read(&mesh, "requests?model=other").await), ids[1..2]);
     assert!(listed(&read(&mesh, "requests?key=nobody").await).is_empty());
+}
+
+#[tokio::test]
+async fn rejected_requests_are_listed_with_their_reason() {
+    let mesh = Topology::new().provider("a", |_| {}).start().await;
+    serve(&mesh, &["m"]).await;
+    let unknown_model = mesh.post("/v1/chat/completions", &chat("absent", "hello")).await;
+    let unknown_key = mesh.caller().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
+    let list = read(&mesh, "requests?outcome=rejected").await;
+    let fields = |request: &Value| json!([request["status"], request["key"], request["model"]]);
+    let listed: Vec<Value> = list["requests"].as_array().expect("a list").iter().map(fields).collect();
+    assert_eq!(listed, [json!([unknown_key.status, "", ""]), json!([unknown_model.status, "test", "absent"])]);
+    let explained = read(&mesh, &format!("requests/{}/explain", list["requests"][1]["id"].as_str().expect("an id"))).await;
+    assert_eq!(explained["text"], unknown_model.json()["error"]["message"]);
+    assert_eq!(read(&mesh, "requests").await["requests"].as_array().map(Vec::len), Some(3));
+}
+
+#[tokio::test]
+async fn a_budget_shows_what_its_counter_has() {
+    let limits = vec![Limit::new(Scope::Key, Dimension::Spend(Window::Total), 5_000_000), Limit::new(Scope::Key, Dimension::Concurrent, 9)];
+    let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.key.limits = limits).start().await;
+    serve(&mesh, &["m"]).await;
+    let charged = Money::parse_usd(read(&mesh, "usage").await["total"]["charged_usd"].as_str().expect("an amount")).expect("an amount");
+    let list = read(&mesh, "budgets?key=test").await;
+    let [budget] = &list["budgets"].as_array().expect("a list")[..] else { panic!("{list}") };
+    assert_eq!([&budget["amount_micro_usd"], &budget["used_micro_usd"]], [5_000_000, charged.micro_dollars_rounded_up()]);
+    assert_eq!(mesh.operations().get("/admin/v1/budgets").await.status, 400);
 }
 
 #[tokio::test]

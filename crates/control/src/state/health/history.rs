@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tidegate_admin::read::UptimeSlot;
 use tidegate_proto::v1::{UptimeChunk, UptimeCount, UptimeHistory};
 use tidegate_routing::UptimeWindow;
 
@@ -156,6 +157,16 @@ impl History {
         hours.map(|hour| (hour, self.hour(hour))).filter(|(_, counts)| *counts != UptimeCounts::default()).collect()
     }
 
+    /// Fills `slots` with the minutes from `first` on.
+    pub(super) fn copy_minutes(&self, first: u64, slots: &mut [UptimeSlot]) {
+        copy(&self.minute_seconds, &self.minutes, u64::from, first, slots);
+    }
+
+    /// Fills `slots` with the hours from `first` on.
+    pub(super) fn copy_hours(&self, first: u64, slots: &mut [UptimeSlot]) {
+        copy(&self.hour_seconds, &self.hours, decode, first, slots);
+    }
+
     fn hour(&self, hour: u64) -> UptimeCounts {
         let (day, at) = (hour / 24, (hour % 24) as usize);
         let [ok, failed] = self.hours.get(&day).map_or([0; 2], |hours| hours[at]);
@@ -194,6 +205,31 @@ impl History {
             hour_seconds: proto.hour_seconds.iter().map(chunk).collect::<Option<_>>()?,
         })
     }
+}
+
+fn copy<const N: usize>(
+    seconds: &BTreeMap<u64, Arc<[Slot; N]>>,
+    attempts: &BTreeMap<u64, Arc<[Slot; N]>>,
+    decode_seconds: impl Fn(u8) -> u64,
+    first: u64,
+    slots: &mut [UptimeSlot],
+) {
+    slots.fill(UptimeSlot::default());
+    let mut merge = |chunks: &BTreeMap<u64, Arc<[Slot; N]>>, is_time: bool| {
+        for (number, chunk) in chunks.range(first / N as u64..) {
+            let start = number * N as u64;
+            let (from, to) = (first.saturating_sub(start) as usize, start.saturating_sub(first) as usize);
+            // Decoded counts are below 2^19.
+            for (stored, slot) in chunk[from..].iter().zip(slots.iter_mut().skip(to)) {
+                match is_time {
+                    true => (slot.up, slot.down) = (decode_seconds(stored[0]) as u32, decode_seconds(stored[1]) as u32),
+                    false => slot.failed = decode(stored[1]) as u32,
+                }
+            }
+        }
+    };
+    merge(seconds, true);
+    merge(attempts, false);
 }
 
 /// The slots whose numbers are in the window, oldest first.

@@ -47,6 +47,21 @@ fn seconds(node_id: u64, seq: u64, minute: u64, up_seconds: u64, down_seconds: u
     HealthBatch { regions: Vec::new(), shares: vec![UptimeShare { region: "eu".into(), node_id, seq, minute, counts }] }
 }
 
+#[test]
+fn slots_are_copied_from_any_start_across_hours_and_days() {
+    let (mut health, midnight) = (Health::default(), START_MS / DAY_MS * 1_440);
+    for (seq, minute, down) in [(1, midnight - 1, 10), (2, midnight + 1, 20)] {
+        health.apply(seconds(1, seq, minute, 60 - down, down), minute * MINUTE_MS);
+    }
+    let mut slots = [UptimeSlot { up: 9, down: 9, failed: 9 }; 4];
+    health.copy_minutes(ENDPOINT, "eu", midnight - 2, &mut slots);
+    assert_eq!(slots.map(|slot| (slot.up, slot.down)), [(0, 0), (50, 10), (0, 0), (40, 20)]);
+    health.copy_hours(ENDPOINT, "eu", midnight / 60 - 1, &mut slots);
+    assert_eq!(slots.map(|slot| slot.down), [10, 20, 0, 0]);
+    health.copy_hours(ENDPOINT, "us", midnight / 60 - 1, &mut slots);
+    assert_eq!(slots.map(|slot| slot.down), [0; 4]);
+}
+
 /// Unlike attempts, time does not add up over the nodes of a region, in whatever order they tell it.
 #[test]
 fn of_a_minute_counts_who_has_seen_most_of_it() {

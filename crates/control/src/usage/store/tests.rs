@@ -63,6 +63,19 @@ fn a_batch_counts_once_in_any_order_and_over_restarts_flushes_and_trimming() {
 }
 
 #[test]
+fn the_version_of_a_range_changes_with_its_totals_only() {
+    let (_folder, store) = store();
+    let versions = || store.versions(Series::Days, &[DAY - 7..DAY, DAY..DAY + 1]).unwrap();
+    let (before, late) = (versions(), added(1, 1, vec![row(Period::Hour(HOUR - 24), "o", "k", 1)]));
+    store.insert(vec![late.clone()], NOW_MS).unwrap();
+    let after = versions();
+    assert_eq!([after[0] == before[0], after[1] == before[1]], [false, true]);
+    store.insert(vec![late], NOW_MS).unwrap();
+    maintain(&store, u64::MAX, NOW_MS, Vec::new());
+    assert_eq!(versions(), after, "a repeated batch and a flush change nothing");
+}
+
+#[test]
 fn a_key_is_found_under_each_organisation_that_it_has_belonged_to() {
     let (_folder, store) = store();
     let hour = Period::Hour(HOUR);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use prost::Message;
@@ -19,6 +20,14 @@ pub(super) struct OpenStore {
     pub(super) epoch: u64,
     /// What the batches after `head.flushed` add, by the key of the row.
     pub(super) unflushed: BTreeMap<Vec<u8>, UsageTotals>,
+    pub(super) changes: Changes,
+}
+
+/// How often the totals of each period have changed since the file was opened. Readers keep results for as long as it stays the same.
+#[derive(Default)]
+pub(super) struct Changes {
+    by_period: BTreeMap<(u8, u32), u64>,
+    erasures: u64,
 }
 
 /// One transaction.
@@ -26,6 +35,7 @@ pub(super) struct Writer<'a> {
     pub(super) table: redb::Table<'a, &'static [u8], &'static [u8]>,
     pub(super) head: &'a mut UsageStoreHead,
     unflushed: &'a mut BTreeMap<Vec<u8>, UsageTotals>,
+    changes: &'a mut Changes,
     /// A batch had an effect that would differ if a start added it again.
     must_flush: bool,
 }
@@ -33,8 +43,8 @@ pub(super) struct Writer<'a> {
 impl OpenStore {
     /// Opens or creates the file.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let mut open =
-            Self { database: database(path)?, head: UsageStoreHead::default(), epoch: fastrand::u64(1..), unflushed: BTreeMap::new() };
+        let (head, epoch) = (UsageStoreHead::default(), fastrand::u64(1..));
+        let mut open = Self { database: database(path)?, head, epoch, unflushed: BTreeMap::new(), changes: Changes::default() };
         open.write(|writer| {
             *writer.head = writer.table.message(HEAD)?.unwrap_or(UsageStoreHead { format: FORMAT, ..UsageStoreHead::default() });
             require_format(writer.head)?;
@@ -48,11 +58,20 @@ impl OpenStore {
         self.database.begin_read().map_err(failed)?.open_table(TABLE).map_err(failed)
     }
 
+    /// A number that changes whenever the totals of these periods do.
+    pub(super) fn version(&self, series: Series, periods: &Range<u32>) -> u64 {
+        let changed = self.changes.by_period.range((series as u8, periods.start)..(series as u8, periods.end.max(periods.start)));
+        let expired = series.first(&self.head).min(periods.end).saturating_sub(periods.start);
+        let erasures = if series == Series::Users { self.changes.erasures } else { 0 };
+        self.epoch.wrapping_add(changed.map(|(_, count)| count).sum::<u64>() + u64::from(expired) + erasures)
+    }
+
     /// Runs a transaction and commits it durably. After an error, `self` must not be used again.
     pub(super) fn write<T>(&mut self, work: impl FnOnce(&mut Writer<'_>) -> io::Result<T>) -> io::Result<T> {
         let transaction = self.database.begin_write().map_err(failed)?;
         let table = transaction.open_table(TABLE).map_err(failed)?;
-        let mut writer = Writer { table, head: &mut self.head, unflushed: &mut self.unflushed, must_flush: false };
+        let mut writer =
+            Writer { table, head: &mut self.head, unflushed: &mut self.unflushed, changes: &mut self.changes, must_flush: false };
         let done = work(&mut writer)?;
         writer.finish()?;
         transaction.commit().map_err(failed)?;
@@ -107,6 +126,7 @@ impl Writer<'_> {
     fn stage(&mut self, series: Series, number: u32, row: &Row) {
         if number >= series.first(self.head) {
             *self.unflushed.entry(series.key(number, &row.facets)).or_default() += row.totals;
+            *self.changes.by_period.entry((series as u8, number)).or_default() += 1;
         }
     }
 
@@ -130,6 +150,7 @@ impl Writer<'_> {
             self.put(&key, erasure)?;
         }
         self.flush()?;
+        self.changes.erasures += 1;
         let mut erased = Vec::new();
         self.table.scan(&layout::under(vec![Series::Users as u8]), &mut |key, _| {
             let (day, mut names) = Series::Users.parse(key);

@@ -121,6 +121,14 @@ impl Account {
         Self::of(&own, owners)
     }
 
+    /// The account of a key that has no limits of its own, to look at those of its owners.
+    ///
+    /// # Errors
+    /// As for [`Self::of_config`].
+    pub(crate) fn of_membership(membership: &Membership, owners: &Arc<Owners>) -> Result<Self, String> {
+        Self::of(&Own { key: "-", membership, limits: &[], on_store_down: StoreDown::default() }, owners)
+    }
+
     pub(super) fn of(own: &Own<'_>, owners: &Arc<Owners>) -> Result<Self, String> {
         let workspace = match &own.membership.workspace {
             None => None,

@@ -7,6 +7,13 @@ use tidegate_ledger::{Filter, Period, Row};
 use crate::shared::Shared;
 
 pub(super) async fn report(shared: &Shared, query: &UsageQuery) -> Result<UsageReport> {
+    let (scope, rows) = rows(shared, query).await?;
+    let keys = shared.keys.load();
+    Ok(UsageReport::new(query, &shared.region, scope, rows, &|id| keys.by_id(id).map(|key| key.name.to_string())))
+}
+
+/// The rows that pass the query's filter, not yet grouped, and whose they are.
+pub(super) async fn rows(shared: &Shared, query: &UsageQuery) -> Result<(UsageScope, Vec<Row>)> {
     if query.is_of_end_users() {
         return Err(AdminError::bad_request("only control nodes have totals per end user"));
     }
@@ -16,13 +23,12 @@ pub(super) async fn report(shared: &Shared, query: &UsageQuery) -> Result<UsageR
     let is_wanted = |row: &Row| {
         query.filter.key.as_deref().is_none_or(|key| *row.facets.key == *key || key_name(&row.facets.key).is_some_and(|name| name == key))
     };
-    let report =
-        |scope, rows: Vec<Row>| UsageReport::new(query, &shared.region, scope, rows.into_iter().filter(is_wanted).collect(), &key_name);
+    let wanted = |rows: Vec<Row>| rows.into_iter().filter(is_wanted).collect();
     let filter = &Filter { key: query.filter.key.clone().filter(|key| keys.by_id(key).is_some()), ..query.filter.clone() };
     let is_hourly = query.period == UsagePeriod::Hour;
     let Some(region) = shared.totals.region().filter(|_| query.scope == UsageScope::Region) else {
         let rows = if is_hourly { shared.ledger.rollups().hours(filter) } else { shared.ledger.rollups().days(filter) };
-        return Ok(report(UsageScope::Edge, rows));
+        return Ok((UsageScope::Edge, wanted(rows)));
     };
     let (now, retention) = (shared.clock.unix_millis(), shared.config.ledger.retention);
     let (this, kept) = match query.period {
@@ -35,5 +41,5 @@ pub(super) async fn report(shared: &Shared, query: &UsageQuery) -> Result<UsageR
     let rows = region.everybody(filter, &periods).await.map_err(|error| {
         AdminError::unavailable("store_unavailable", format!("{error}; `scope=edge` asks for what this edge alone has served"))
     })?;
-    Ok(report(UsageScope::Region, rows))
+    Ok((UsageScope::Region, wanted(rows)))
 }

@@ -12,7 +12,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_proto::v1::{Ack, ControlMessage, Hello, RequestCounts, edge_message};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tidegate_proto::v1::{Ack, ControlMessage, EdgeQuery, Hello, RequestCounts, edge_message};
 use tidegate_proto::{FeatureLevel, ResourceMap};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
@@ -45,7 +48,11 @@ pub(crate) struct Attached {
     pub(crate) ready: Condition,
     /// Holds while the edge does not take itself for sick.
     pub(crate) sound: Condition,
+    pub(crate) run_query: RunQuery,
 }
+
+/// Runs a control node's query, given as JSON, and returns its result as JSON.
+pub(crate) type RunQuery = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
 
 /// The link.
 pub(crate) struct Link {
@@ -69,6 +76,8 @@ pub(crate) struct Link {
     kept: Kept,
     stream: Option<Stream>,
     opening: Option<BoxFuture<'static, Result<Stream, OpenError>>>,
+    /// Queries of the control node that are running. They end with their stream.
+    queries: FuturesUnordered<BoxFuture<'static, EdgeQuery>>,
     retry_at: Instant,
     connected: Instant,
     /// Microseconds of the last message that says something of the state.
@@ -145,6 +154,7 @@ impl Link {
             kept: Kept::default(),
             stream: None,
             opening: None,
+            queries: FuturesUnordered::new(),
             retry_at: Instant::now(),
             connected: Instant::now(),
             heard_micros: clock.micros(),
@@ -210,6 +220,10 @@ impl Link {
             // Reports that do not fit into the queue are made again.
             reports = shared.share_link.outgoing(), if self.stream.is_some() => {
                 self.say(edge_message::Body::ShareReports(reports));
+            }
+            // The control node reports an edge whose result does not arrive.
+            Some(result) = self.queries.next() => {
+                self.say(edge_message::Body::QueryResult(result));
             }
             _ = self.ticks.tick() => self.tick(),
         }
@@ -316,6 +330,7 @@ impl Link {
         let Some(stream) = self.stream.take() else { return };
         let address = &stream.endpoint.address;
         self.replica.disconnected();
+        self.queries.clear();
         self.link_shares(false);
         self.shared().management.disconnected();
         self.shared().metrics.control_connected.set(0);

@@ -6,6 +6,7 @@ use tidegate_http::Head;
 use tidegate_routing::Timestamp;
 
 use crate::active_config::auth::Caller;
+use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::request::ConnectionInfo;
 use crate::pipeline::authentication::authenticate_for_models;
@@ -18,7 +19,8 @@ pub(crate) struct Authenticated {
 }
 
 /// Rejects a request whose key may not call models.
-pub(crate) fn run(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Authenticated, EdgeError> {
+pub(crate) fn run(shared: &Shared, connection: &ConnectionInfo, arrived: &Arrived, head: &Head) -> Result<Authenticated, EdgeError> {
     let received = Timestamp(shared.clock.micros());
-    Ok(Authenticated { caller: authenticate_for_models(shared, connection, &head.fields, received)?, received })
+    let caller = authenticate_for_models(shared, connection, &head.fields, received);
+    Ok(Authenticated { caller: caller.inspect_err(|error| shared.rejections.keep(arrived, None, None, error))?, received })
 }

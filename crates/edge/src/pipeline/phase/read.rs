@@ -27,20 +27,24 @@ pub(crate) async fn run(
     let shared = &worker.shared;
     let limits = &shared.config.limits;
     let state = shared.state.load_full();
-    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory)?;
+    let rejected = |error: EdgeError| {
+        shared.rejections.keep(&arrived, Some(&caller), None, &error);
+        error
+    };
+    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
-    let bytes = read_body(body, limits, &worker.spares).await?;
+    let bytes = read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?;
     let complete = if came_whole { received } else { Timestamp(shared.clock.micros()) };
 
     let request_bytes = bytes.len();
     let hints = Hints::read(&head.fields);
     let bytes = match hints.coding {
-        Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await?,
+        Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
         None => bytes,
     };
-    let call = arrived.api.read_at(&arrived.path, bytes, &limits.read_limits())?;
+    let call = arrived.api.read_at(&arrived.path, bytes, &limits.read_limits()).map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
-    let (call, preset) = with_preset(call, &state)?;
+    let (call, preset) = with_preset(call, &state).map_err(rejected)?;
     Ok(ModelRequest {
         timeout: hints.timeout(state.config.defaults.deadline),
         worker,

@@ -16,7 +16,7 @@ use crate::records::finished::Finished;
 #[derive(Clone)]
 pub(crate) struct Packed {
     pub(super) ended: Timestamp,
-    id: [u8; ID_LENGTH],
+    pub(super) id: [u8; ID_LENGTH],
     entry: Vec<u8>,
     decision: Option<Decision>,
     state: Arc<RoutingState>,

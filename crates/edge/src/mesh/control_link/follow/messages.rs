@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{ControlMessage, ResourceId, Revoke, control_message, edge_message};
+use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, control_message, edge_message};
 
 use super::super::replica::Taken;
 use super::super::trial::{Refusal, Stage};
@@ -62,6 +62,13 @@ impl Link {
             Some(control_message::Body::Assign(assign)) => {
                 let shares = Arc::clone(self.shared().state.load().owners.shares());
                 self.shared().share_link.heard(&shares, assign);
+                return Ok(());
+            }
+            Some(control_message::Body::Query(EdgeQuery { id, json })) => {
+                if self.queries.len() < QUERIES_AT_ONCE {
+                    let result = (self.attached.run_query)(json);
+                    self.queries.push(Box::pin(async move { EdgeQuery { id, json: result.await } }));
+                }
                 return Ok(());
             }
             // Keys are pushed whole.
@@ -130,3 +137,5 @@ impl Link {
 
 /// Most unusable keys of one message that are reported one by one.
 const KEY_PROBLEMS: usize = 10;
+/// Further queries get no result, so that operators cannot take the CPU that requests need.
+const QUERIES_AT_ONCE: usize = 8;
