@@ -1,0 +1,180 @@
+// Everything that pages do without a reload. Reading and forms work without this script.
+
+const REFRESH_MS = 2000;
+
+/**
+ * @template {Element} T
+ * @param {string} selector
+ * @param {new () => T} type
+ * @param {ParentNode} within
+ * @returns {T[]}
+ */
+const all = (selector, type, within = document) => [...within.querySelectorAll(selector)].filter((element) => element instanceof type);
+
+document.documentElement.classList.add("script");
+
+for (const select of all("select[data-submits]", HTMLSelectElement)) {
+  // With a keyboard, some browsers change the value at each arrow key. Then only Enter submits.
+  let browsing = false;
+  select.addEventListener("pointerdown", () => {
+    browsing = false;
+  });
+  select.addEventListener("keydown", (event) => {
+    browsing = event.key !== "Enter";
+    if (!browsing) select.form?.requestSubmit();
+  });
+  select.addEventListener("change", () => browsing || select.form?.requestSubmit());
+}
+
+for (const button of all("[data-copy]", HTMLButtonElement)) {
+  button.addEventListener("click", async () => {
+    const source = button.previousElementSibling;
+    if (!source) return;
+    getSelection()?.selectAllChildren(source);
+    await navigator.clipboard.writeText(source.textContent ?? "");
+    button.textContent = "Copied";
+    setTimeout(() => button.replaceChildren("Copy"), 1500);
+  });
+}
+
+for (const button of all("[data-theme]", HTMLButtonElement)) {
+  button.addEventListener("click", () => {
+    const { classList } = document.documentElement;
+    const isDark = classList.contains("dark") || (!classList.contains("light") && matchMedia("(prefers-color-scheme: dark)").matches);
+    classList.toggle("dark", !isDark);
+    classList.toggle("light", isDark);
+    // biome-ignore lint/suspicious/noDocumentCookie: the Cookie Store API needs HTTPS in some browsers.
+    document.cookie = `tidegate-theme=${isDark ? "light" : "dark"}; Path=/; Max-Age=31536000; SameSite=Lax`;
+  });
+}
+
+document.addEventListener("keydown", (event) => {
+  const [search] = all("input[type=search]", HTMLInputElement);
+  if (event.key === "/" && search && !document.activeElement?.matches("input, textarea, select")) {
+    event.preventDefault();
+    search.focus();
+  }
+});
+
+/** Loads this page again and replaces its live parts. Trusted Types forbid `DOMParser`, so the request parses the page. */
+function refresh() {
+  if (document.hidden) return void setTimeout(refresh, REFRESH_MS);
+  const request = new XMLHttpRequest();
+  request.open("GET", location.href);
+  request.responseType = "document";
+  request.timeout = 15_000;
+  request.addEventListener("loadend", () => {
+    const fresh = request.status === 200 ? request.responseXML : null;
+    const isLive = Boolean(fresh?.querySelector("[data-live]"));
+    document.getElementById("offline")?.toggleAttribute("hidden", isLive);
+    for (const part of isLive ? all("[data-live], [data-follows]", HTMLElement) : []) {
+      const next = fresh?.getElementById(part.id);
+      if (next) update(part, next);
+    }
+    setTimeout(refresh, REFRESH_MS);
+  });
+  request.send();
+}
+
+/**
+ * Makes `old` equal to `fresh` by changing only what differs, so that focus, scrolling and open tables stay as they are.
+ * @param {Node} old
+ * @param {Node} fresh
+ */
+function update(old, fresh) {
+  if (old.isEqualNode(fresh) || old instanceof HTMLFormElement) return;
+  if (!(old instanceof Element && fresh instanceof Element && old.tagName === fresh.tagName)) {
+    old.parentNode?.replaceChild(document.importNode(fresh, true), old);
+    return;
+  }
+  for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
+    const value = fresh.getAttribute(name);
+    if (name === "open" || value === old.getAttribute(name)) continue;
+    if (value === null) old.removeAttribute(name);
+    else old.setAttribute(name, value);
+  }
+  const [before, after] = [[...old.childNodes], [...fresh.childNodes]];
+  for (const [at, child] of after.entries()) {
+    if (before[at]) update(before[at], child);
+    else old.append(document.importNode(child, true));
+  }
+  for (const child of before.slice(after.length)) child.remove();
+}
+
+if (document.querySelector("[data-live]")) setTimeout(refresh, REFRESH_MS);
+
+/**
+ * Streams one model's response into its column of the playground.
+ * @param {HTMLElement} column
+ * @param {{ edge: string, requests: string, key: string, prompt: string, signal: AbortSignal }} run
+ */
+async function stream(column, { edge, requests, key, prompt, signal }) {
+  const [model] = all("input", HTMLInputElement, column);
+  const [output] = all("[data-output]", HTMLElement, column);
+  const [link] = all("a", HTMLAnchorElement, column);
+  /** @type {(name: string, text: string) => void} */
+  const show = (name, text) => column.querySelector(`[data-figure=${name}]`)?.replaceChildren(text);
+  for (const name of ["provider", "first", "total", "tokens", "cost"]) show(name, "–");
+  output.replaceChildren();
+  output.classList.remove("failed");
+  link.hidden = true;
+  if (!model.value) return;
+  output.setAttribute("aria-busy", "true");
+  const began = performance.now();
+  const elapsed = () => `${((performance.now() - began) / 1000).toFixed(2)} s`;
+  try {
+    const response = await fetch(`${edge}/v1/chat/completions`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${key}`, "content-type": "application/json", "x-title": "Tidegate playground" },
+      body: JSON.stringify({ model: model.value, stream: true, messages: [{ role: "user", content: prompt }] }),
+      signal,
+    }).catch((error) => {
+      throw signal.aborted ? error : new Error(`This browser cannot reach ${edge}. Check that the edge is running, and console.edge_url.`);
+    });
+    if (!response.ok || !response.body) throw new Error((await response.json()).error?.message ?? `HTTP ${response.status}`);
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = "";
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      const lines = (rest + read.value).split("\n");
+      rest = lines.pop() ?? "";
+      for (const line of lines.filter((line) => line.startsWith("data: {"))) {
+        const chunk = JSON.parse(line.slice(6));
+        if (chunk.error) throw new Error(chunk.error.message);
+        const text = chunk.choices?.[0]?.delta?.content;
+        if (text && !output.hasChildNodes()) show("first", elapsed());
+        if (text) output.append(text);
+        if (chunk.provider) show("provider", chunk.provider);
+        if (chunk.usage) show("tokens", `${chunk.usage.prompt_tokens} in, ${chunk.usage.completion_tokens} out`);
+        if (chunk.usage?.cost !== undefined) show("cost", `$${chunk.usage.cost.toFixed(6)}`);
+      }
+    }
+    show("total", elapsed());
+    link.href = requests.replace("{id}", encodeURIComponent(response.headers.get("x-generation-id") ?? ""));
+    link.hidden = !requests;
+  } catch (error) {
+    if (signal.aborted) return;
+    output.classList.add("failed");
+    output.append(output.hasChildNodes() ? "\n\n" : "", error instanceof Error ? error.message : String(error));
+  } finally {
+    if (!signal.aborted) output.removeAttribute("aria-busy");
+  }
+}
+
+for (const form of all("form[data-edge]", HTMLFormElement)) {
+  let running = new AbortController();
+  const stop = () => {
+    running.abort();
+    for (const output of all("[aria-busy]", HTMLElement, form)) output.removeAttribute("aria-busy");
+  };
+  form.querySelector("[data-stop]")?.addEventListener("click", stop);
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    stop();
+    running = new AbortController();
+    const [key] = all("#key", HTMLInputElement, form);
+    const [prompt] = all("#prompt", HTMLTextAreaElement, form);
+    const { edge = "", requests = "" } = form.dataset;
+    const run = { edge, requests, key: key.value.trim(), prompt: prompt.value, signal: running.signal };
+    for (const column of all("[data-column]", HTMLElement, form)) stream(column, run);
+  });
+}

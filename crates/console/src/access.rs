@@ -1,0 +1,229 @@
+//! Who may see and change what. Pure.
+//!
+//! A viewer has grants, each a role in a scope. Every page works in one scope, with the rights of the grants that contain it. The scope is part
+//! of every query, so data outside of it is never loaded.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use tidegate_admin::Role as AdminRole;
+use tidegate_admin::read::RequestQuery;
+use tidegate_ledger::Filter;
+
+/// What a binding gives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// A role of the admin API, for the whole mesh.
+    Admin(AdminRole),
+    /// Reads usage totals, budgets and prices, but no keys and no single requests.
+    Finance,
+    /// Manages the keys of an organisation or workspace, and the limits of what is below it.
+    Owner,
+    /// Reads the totals of a workspace, and manages their own keys in it.
+    Member,
+    /// Signed in with an API key. No binding gives it.
+    KeyHolder,
+}
+
+impl Role {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Role::Admin(role) => role.as_str(),
+            Role::Finance => "finance",
+            Role::Owner => "owner",
+            Role::Member => "member",
+            Role::KeyHolder => "key holder",
+        }
+    }
+}
+
+/// Gives a role to groups and people of the identity provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Binding {
+    /// The role.
+    pub role: Role,
+    /// Values of the groups claim.
+    pub groups: Vec<String>,
+    /// Values of the `sub` claim.
+    pub subjects: Vec<String>,
+    /// Restricts the role to an organisation.
+    pub organisation: Option<String>,
+    /// Restricts the role to a workspace.
+    pub workspace: Option<String>,
+}
+
+/// A part of the mesh. A workspace comes with its organisation, and a key with both; nothing set is the whole mesh.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Scope {
+    pub(crate) organisation: Option<String>,
+    pub(crate) workspace: Option<String>,
+    /// The id.
+    pub(crate) key: Option<String>,
+}
+
+impl Scope {
+    pub(crate) fn of(organisation: Option<&str>, workspace: Option<&str>) -> Self {
+        Self { organisation: organisation.map(str::to_owned), workspace: workspace.map(str::to_owned), key: None }
+    }
+
+    pub(crate) fn is_mesh(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn contains(&self, other: &Scope) -> bool {
+        let covers = |own: &Option<String>, other| own.is_none() || own == other;
+        covers(&self.organisation, &other.organisation) && covers(&self.workspace, &other.workspace) && covers(&self.key, &other.key)
+    }
+
+    /// The value of the `scope` parameter.
+    pub(crate) fn parameter(&self) -> String {
+        match (&self.key, &self.workspace, &self.organisation) {
+            (Some(_), ..) => "key".to_owned(),
+            (_, Some(workspace), _) => format!("workspace:{workspace}"),
+            (_, _, Some(organisation)) => format!("organisation:{organisation}"),
+            _ => "mesh".to_owned(),
+        }
+    }
+
+    pub(crate) fn label(&self) -> String {
+        match (&self.key, &self.organisation, &self.workspace) {
+            (Some(_), ..) => "This key".to_owned(),
+            (_, Some(organisation), Some(workspace)) => format!("{organisation} / {workspace}"),
+            (_, Some(name), None) | (_, None, Some(name)) => name.clone(),
+            _ => "All organizations".to_owned(),
+        }
+    }
+
+    pub(crate) fn usage_filter(&self) -> Filter {
+        let Self { organisation, workspace, key } = self.clone();
+        Filter { organisation, workspace, key, ..Filter::default() }
+    }
+
+    pub(crate) fn request_query(&self) -> RequestQuery {
+        let Self { organisation, workspace, key } = self.clone();
+        RequestQuery { organisation, workspace, key, ..RequestQuery::default() }
+    }
+}
+
+/// A signed-in person, token or key.
+#[derive(Debug, Clone)]
+pub(crate) struct Viewer {
+    /// For the page.
+    pub(crate) name: String,
+    /// Unique and stable. The audit log and the creator of a key end with it.
+    pub(crate) id: String,
+    /// For the audit log.
+    pub(crate) actor: String,
+    pub(crate) grants: Vec<(Role, Scope)>,
+}
+
+impl Viewer {
+    /// The widest scope of any grant.
+    pub(crate) fn home(&self) -> Option<&Scope> {
+        self.grants.iter().map(|(_, scope)| scope).min_by_key(|scope| (scope.workspace.is_some(), *scope))
+    }
+
+    pub(crate) fn rights(&self, scope: &Scope) -> Rights {
+        Rights(self.grants.iter().filter(|(_, granted)| granted.contains(scope)).map(|(role, _)| *role).collect())
+    }
+
+    /// Whether this viewer is the actor of an audit entry or the creator of a key. A person's display name may have changed since.
+    pub(crate) fn is(&self, actor: &str) -> bool {
+        actor == self.actor || (self.id.starts_with('<') && actor.ends_with(&self.id))
+    }
+}
+
+/// The roles of a viewer in one scope.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Rights(BTreeSet<Role>);
+
+/// What a route or a part of a page needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Right {
+    /// Health, models, usage totals and budgets. Every role has it.
+    Read,
+    /// Keys and their requests: at least one's own.
+    Details,
+    /// Those of everyone in the scope.
+    AllDetails,
+    /// Create, rotate and revoke keys: at least one's own.
+    ChangeKeys,
+    /// Change the keys of everyone in the scope, and their limits.
+    ChangeAllKeys,
+    /// Change organisations or workspaces.
+    ChangeTeams,
+    /// The cluster, its configuration and the audit log.
+    ReadMesh,
+    /// Drain, pin and revert.
+    Operate,
+}
+
+impl Rights {
+    pub(crate) fn has(&self, right: Right) -> bool {
+        self.0.iter().any(|role| match right {
+            Right::Read => true,
+            Right::Details => *role != Role::Finance,
+            Right::AllDetails => matches!(role, Role::Admin(_) | Role::Owner),
+            Right::ChangeKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner | Role::Member),
+            Right::ChangeAllKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner),
+            Right::ChangeTeams => matches!(role, Role::Admin(AdminRole::Operator) | Role::Owner),
+            Right::ReadMesh => matches!(role, Role::Admin(_)),
+            Right::Operate => *role == Role::Admin(AdminRole::Operator),
+        })
+    }
+
+    pub(crate) fn has_role(&self, role: Role) -> bool {
+        self.0.contains(&role)
+    }
+
+    pub(crate) fn names(&self) -> String {
+        if AdminRole::ALL.iter().all(|role| self.has_role(Role::Admin(*role))) {
+            return "all roles".to_owned();
+        }
+        self.0.iter().map(|role| role.as_str()).collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl Right {
+    /// The roles that have it, for error messages.
+    pub(crate) fn roles(self) -> &'static str {
+        match self {
+            Right::Read => "any role",
+            Right::Details => "`member`, `owner` or a role of the admin API",
+            Right::AllDetails => "`owner` or a role of the admin API",
+            Right::ChangeKeys => "`member`, `owner` or `key-admin`",
+            Right::ChangeAllKeys => "`owner` or `key-admin`",
+            Right::ChangeTeams => "`owner` of the organization, or `operator`",
+            Right::ReadMesh => "a role of the admin API, such as `viewer`",
+            Right::Operate => "`operator`",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn viewer(grants: Vec<(Role, Scope)>) -> Viewer {
+        Viewer { name: "Ann".into(), id: "<1@idp>".into(), actor: "Ann <1@idp>".into(), grants }
+    }
+
+    #[test]
+    fn rights_of_one_scope_do_not_leak_into_another() {
+        let (acme, search) = (Scope::of(Some("acme"), None), Scope::of(Some("acme"), Some("search")));
+        let ann = viewer(vec![(Role::Owner, search.clone()), (Role::Finance, acme.clone())]);
+        assert_eq!(ann.home(), Some(&acme));
+        assert!(ann.rights(&search).has(Right::ChangeAllKeys));
+        assert!(ann.rights(&acme).has(Right::Read) && !ann.rights(&acme).has(Right::Details));
+        for elsewhere in [Scope::default(), Scope::of(Some("globex"), None), Scope::of(Some("globex"), Some("search"))] {
+            assert!(!ann.rights(&elsewhere).has(Right::Read), "{elsewhere:?}");
+        }
+    }
+
+    #[test]
+    fn a_person_is_known_by_subject_and_not_by_name() {
+        let ann = viewer(Vec::new());
+        assert!(ann.is("Ann Renamed <1@idp>"));
+        assert!(!ann.is("Ann <11@idp>") && !ann.is("Ann <1@idp> <2@idp>") && !ann.is("Ann"));
+    }
+}

@@ -1,0 +1,131 @@
+//! The state of a running console, and who a request comes from.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+use tidegate_admin::{Role as AdminRole, Token};
+use tidegate_runtime::Clock;
+use tokio::sync::Semaphore;
+
+use crate::access::{Binding, Role, Scope, Viewer};
+use crate::archive::Archive;
+use crate::config::ConsoleConfig;
+use crate::data::Data;
+use crate::demo::Demo;
+use crate::oidc::Oidc;
+use crate::params::encode;
+use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
+use crate::source::Source;
+
+pub(crate) struct App {
+    pub(crate) config: ConsoleConfig,
+    pub(crate) source: Arc<dyn Source>,
+    pub(crate) recorded: Data,
+    pub(crate) with_demo: Option<Data>,
+    pub(crate) sealer: Sealer,
+    pub(crate) oidc: Option<Oidc>,
+    pub(crate) archive: Option<Archive>,
+    pub(crate) clock: Clock,
+    /// Held between checking that a sign-in link is unused and recording its use.
+    pub(crate) links: Semaphore,
+    tokens: Vec<Token>,
+}
+
+impl App {
+    /// The error names the setting that cannot be used.
+    pub(crate) fn new(config: ConsoleConfig, tokens: Vec<Token>, source: Arc<dyn Source>, clock: Clock) -> Result<Self, String> {
+        let oidc = config.oidc.clone().map(|oidc| Oidc::new(oidc, &config.url)).transpose();
+        let archive = config.clickhouse.clone().map(Archive::new).transpose();
+        Ok(Self {
+            recorded: Data::new(Arc::clone(&source), None),
+            with_demo: config.demo.then(|| Data::new(Arc::clone(&source), Some(Demo { until_ms: clock.unix_millis() }))),
+            sealer: Sealer::new(&config.session_key),
+            oidc: oidc.map_err(|reason| format!("`console.oidc`: {reason}"))?,
+            archive: archive.map_err(|reason| format!("`console.clickhouse`: {reason}"))?,
+            config,
+            source,
+            clock,
+            links: Semaphore::new(1),
+            tokens,
+        })
+    }
+
+    /// The data with the demo history, if that is on and no real provider is configured.
+    pub(crate) fn demo(&self) -> Option<&Data> {
+        self.with_demo.as_ref().filter(|_| self.source.catalog().is_ok_and(|catalog| Demo::fits(&catalog)))
+    }
+
+    /// The viewer of the session cookie, unless they have signed out since.
+    pub(crate) fn viewer_of_cookie(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
+        let sealed = session::cookie(headers, &session::cookie_name(&self.config.url, Purpose::Session))?;
+        let Session { identity, issued_ms } = self.sealer.open(Purpose::Session, sealed, now_ms)?;
+        let viewer = self.viewer(&identity, now_ms)?;
+        let signed_out = self.source.has_record(issued_ms, &|actor, action| action == SIGN_OUT && viewer.is(actor));
+        (!signed_out).then_some(viewer)
+    }
+
+    /// The viewer of an `Authorization` header, for scripts that read JSON or CSV.
+    pub(crate) fn viewer_of_bearer(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
+        let (scheme, secret) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        self.viewer(&self.identify(secret.trim(), now_ms).filter(|_| scheme.eq_ignore_ascii_case("bearer"))?, now_ms)
+    }
+
+    /// Who has this admin token or API key.
+    pub(crate) fn identify(&self, secret: &str, now_ms: u64) -> Option<Identity> {
+        // Comparing BLAKE3 hashes takes constant time.
+        let is = |known: &[u8; 32], digest: [u8; 32]| blake3::Hash::from_bytes(*known) == digest;
+        let digest = *blake3::hash(secret.as_bytes()).as_bytes();
+        if let Some(token) = self.tokens.iter().find(|token| is(&token.digest, digest)) {
+            return Some(Identity::Token { name: token.name.clone(), fingerprint: fingerprint(&digest) });
+        }
+        let (id, digest) = self.source.find_secret(secret)?;
+        let key = self.source.key(&id)?;
+        let is_valid = key.valid_secrets(now_ms).any(|known| is(known, digest));
+        is_valid.then(|| Identity::Key { id, fingerprint: fingerprint(&digest) })
+    }
+
+    /// The roles that an identity has now. `None` if its token, key or issuer is no longer valid.
+    pub(crate) fn viewer(&self, identity: &Identity, now_ms: u64) -> Option<Viewer> {
+        let mesh_wide = |name: &str, roles: &mut dyn Iterator<Item = &AdminRole>| Viewer {
+            name: name.to_owned(),
+            id: name.to_owned(),
+            actor: name.to_owned(),
+            grants: roles.map(|role| (Role::Admin(*role), Scope::default())).collect(),
+        };
+        match identity {
+            Identity::Link => Some(mesh_wide("sign-in link", &mut AdminRole::ALL.iter())),
+            Identity::Token { name, fingerprint: known } => {
+                let token = self.tokens.iter().find(|token| token.name == *name && fingerprint(&token.digest) == *known)?;
+                Some(mesh_wide(name, &mut token.roles.iter()))
+            }
+            Identity::Key { id, fingerprint: known } => {
+                let key = self.source.key(id).filter(|key| key.valid_secrets(now_ms).any(|digest| fingerprint(digest) == *known))?;
+                let scope = Scope { organisation: key.organisation, workspace: key.workspace, key: Some(key.id) };
+                Some(Viewer { name: key.name, id: format!("key {id}"), actor: format!("key {id}"), grants: vec![(Role::KeyHolder, scope)] })
+            }
+            Identity::Person { issuer, subject, name, groups } => {
+                self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer)?;
+                let id = format!("<{}@{}>", encode(subject), issuer.split_once("://").map_or(issuer.as_str(), |(_, rest)| rest));
+                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants: self.grants(subject, groups) })
+            }
+        }
+    }
+
+    fn grants(&self, subject: &String, groups: &[String]) -> Vec<(Role, Scope)> {
+        let catalog = self.source.catalog().ok();
+        let applies = |binding: &&Binding| binding.subjects.contains(subject) || binding.groups.iter().any(|group| groups.contains(group));
+        let grant = |binding: &Binding| {
+            let organisation = match &binding.workspace {
+                // A workspace that does not exist gives no role.
+                Some(workspace) => Some(catalog.as_ref()?.organisation_of(workspace)?),
+                None => binding.organisation.as_deref(),
+            };
+            Some((binding.role, Scope::of(organisation, binding.workspace.as_deref())))
+        };
+        self.config.bindings.iter().filter(applies).filter_map(grant).collect()
+    }
+}
+
+/// The action in the audit log that ends all earlier sessions of its actor.
+pub(crate) const SIGN_OUT: &str = "sign out of the console";

@@ -1,0 +1,197 @@
+//! The models, endpoints, prices and teams of one revision of the configuration.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use serde::Serialize;
+use serde_json::Value;
+use tidegate_ledger::{Money, PriceTable, Rate, UsageTotals};
+use tidegate_routing::{Endpoint, EndpointIndex, Preferences, Snapshot};
+
+use crate::market::Market;
+
+/// One revision of the configuration.
+pub struct Catalog {
+    pub(crate) snapshot: Snapshot,
+    /// By slug.
+    pub(crate) models: BTreeMap<String, ModelInfo>,
+    pub(crate) teams: Vec<Team>,
+    /// The provider preferences of every request.
+    pub(crate) defaults: Preferences,
+    /// In the order of the snapshot's endpoints.
+    prices: Vec<Prices>,
+    by_name: HashMap<Arc<str>, EndpointIndex>,
+}
+
+/// What routing does not know of a model.
+#[derive(Debug, Clone)]
+pub struct ModelInfo {
+    /// `author/name`.
+    pub slug: String,
+    /// The display name.
+    pub name: String,
+    /// May be empty.
+    pub description: String,
+    /// The time of its release in Unix seconds; 0 if unknown.
+    pub created: u64,
+    /// What it is for.
+    pub market: Market,
+    /// The country of its author's headquarters.
+    pub country: Option<String>,
+}
+
+/// An organisation, or a workspace in it.
+#[derive(Debug, Clone, Serialize)]
+pub struct Team {
+    /// The organisation.
+    pub organisation: String,
+    /// Absent for the organisation itself.
+    pub workspace: Option<String>,
+    /// Its own limits, as the list of a configuration file. Prepaid credits are a `spend_total`.
+    pub limits: Value,
+}
+
+impl Catalog {
+    /// `prices` has one entry for each endpoint of the snapshot, in its order.
+    pub fn new(snapshot: Snapshot, models: Vec<ModelInfo>, prices: Vec<Prices>, mut teams: Vec<Team>, defaults: Preferences) -> Self {
+        let by_name = snapshot.endpoints().iter().zip(0..).map(|(one, index)| (Arc::clone(&one.name), EndpointIndex::new(index))).collect();
+        teams.sort_by(|a, b| (&a.organisation, &a.workspace).cmp(&(&b.organisation, &b.workspace)));
+        Self { snapshot, models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(), teams, defaults, prices, by_name }
+    }
+
+    pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {
+        self.by_name.get(endpoint).map(|index| self.offer_at(*index))
+    }
+
+    pub(crate) fn offers(&self) -> impl Iterator<Item = Offer<'_>> {
+        (0..).take(self.prices.len()).map(|index| self.offer_at(EndpointIndex::new(index)))
+    }
+
+    pub(crate) fn offers_of(&self, model: &str) -> impl Iterator<Item = Offer<'_>> + Clone + use<'_> {
+        let indices = self.snapshot.model(model).map_or(&[][..], |model| self.snapshot.endpoints_of(model));
+        indices.iter().map(|index| self.offer_at(*index))
+    }
+
+    fn offer_at(&self, index: EndpointIndex) -> Offer<'_> {
+        let endpoint = self.snapshot.endpoint(index);
+        let provider = self.snapshot.provider(endpoint.provider());
+        let prices = self.prices.get(index.get()).copied().unwrap_or_default();
+        Offer { endpoint, provider: provider.slug(), provider_name: provider.name(), prices }
+    }
+
+    /// The display name of a provider, or its slug if it is no longer configured.
+    pub(crate) fn provider_name<'a>(&'a self, slug: &'a str) -> &'a str {
+        self.snapshot.providers().iter().find(|provider| provider.slug() == slug).map_or(slug, |provider| provider.name())
+    }
+
+    pub(crate) fn organisation_of(&self, workspace: &str) -> Option<&str> {
+        self.teams.iter().find(|team| team.workspace.as_deref() == Some(workspace)).map(|team| team.organisation.as_str())
+    }
+}
+
+/// An endpoint with its provider and prices.
+#[derive(Clone, Copy)]
+pub(crate) struct Offer<'a> {
+    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) provider: &'a str,
+    pub(crate) provider_name: &'a str,
+    pub(crate) prices: Prices,
+}
+
+/// The base rates of an endpoint after its discount, without conditional overrides.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Prices {
+    pub(crate) prompt: Rate,
+    pub(crate) completion: Rate,
+    pub(crate) cache_read: Rate,
+    pub(crate) cache_write: Rate,
+}
+
+impl Prices {
+    /// The base rates of a price table.
+    pub fn of(table: &PriceTable) -> Self {
+        let paid = |rate: Rate| rate.times_ppm(WHOLE_PPM.saturating_sub(table.discount_ppm));
+        let or_prompt = |rate: Option<Rate>| paid(rate.unwrap_or(table.prompt));
+        Self {
+            prompt: paid(table.prompt),
+            completion: paid(table.completion),
+            cache_read: or_prompt(table.cache_read),
+            cache_write: or_prompt(table.cache_write),
+        }
+    }
+
+    /// The same from the JSON of an endpoint's `prices`. `None` if it has none, as when the endpoint was removed.
+    pub fn parse(json: &[u8]) -> Option<Self> {
+        let prices: Value = serde_json::from_slice(json).ok()?;
+        let text = |name: &str| prices.get(name).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        let rate = |name: &str| Rate::per_million_usd(&text(name)?).ok();
+        let discount = text("discount").and_then(|text| text.parse::<f64>().ok()).unwrap_or_default();
+        Some(Self::of(&PriceTable {
+            prompt: rate("prompt")?,
+            completion: rate("completion")?,
+            cache_read: rate("cache_read"),
+            cache_write: rate("cache_write"),
+            discount_ppm: (discount * f64::from(WHOLE_PPM)).round() as u32,
+            ..PriceTable::default()
+        }))
+    }
+
+    /// The price on the shelf: US dollars per million tokens, of which three quarters are prompt.
+    pub(crate) fn blended(&self) -> f64 {
+        (3.0 * self.prompt.picodollars() as f64 + self.completion.picodollars() as f64) / 4e6
+    }
+
+    /// What these tokens cost at these rates.
+    pub(crate) fn cost(&self, used: &UsageTotals) -> Money {
+        let plain = used.prompt_tokens.saturating_sub(used.cached_tokens).saturating_sub(used.cache_write_tokens);
+        self.prompt.times(plain)
+            + self.cache_read.times(used.cached_tokens)
+            + self.cache_write.times(used.cache_write_tokens)
+            + self.completion.times(used.completion_tokens)
+    }
+
+    pub(crate) fn times_ppm(self, ppm: u32) -> Self {
+        let [prompt, completion, cache_read, cache_write] =
+            [self.prompt, self.completion, self.cache_read, self.cache_write].map(|rate| rate.times_ppm(ppm));
+        Self { prompt, completion, cache_read, cache_write }
+    }
+}
+
+/// The prices of each endpoint over time.
+#[derive(Debug, Default)]
+pub struct PriceHistory(HashMap<String, Vec<(u64, Option<Prices>)>>);
+
+impl PriceHistory {
+    /// Adds the next change of an endpoint, at a time in Unix milliseconds. `None` removes the endpoint.
+    pub fn push(&mut self, endpoint: &str, time_ms: u64, prices: Option<Prices>) {
+        self.0.entry(endpoint.to_owned()).or_default().push((time_ms, prices));
+    }
+
+    /// Oldest first.
+    pub(crate) fn of(&self, endpoint: &str) -> &[(u64, Option<Prices>)] {
+        self.0.get(endpoint).map_or(&[], Vec::as_slice)
+    }
+
+    /// The prices that were in force just before a time.
+    pub(crate) fn before(&self, endpoint: &str, time_ms: u64) -> Option<Prices> {
+        let changes = self.of(endpoint);
+        changes[..changes.partition_point(|(at, _)| *at < time_ms)].last()?.1
+    }
+}
+
+const WHOLE_PPM: u32 = 1_000_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_prices_get_their_discount_and_the_prompt_rate_for_the_cache() {
+        let prices = Prices::parse(br#"{"prompt": 2, "completion": "8", "cache_read": 0.2, "discount": "0.25"}"#).unwrap();
+        let rates = [prices.prompt, prices.completion, prices.cache_read, prices.cache_write].map(Rate::usd_per_million);
+        assert_eq!(rates, ["1.5", "6", "0.15", "1.5"]);
+        assert_eq!(prices.blended(), 2.625);
+        assert_eq!(Prices::parse(b""), None);
+    }
+}

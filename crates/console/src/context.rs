@@ -1,0 +1,284 @@
+//! One request: its parameters, its viewer and scope, links from it, and its response as HTML, JSON or CSV.
+
+mod layout;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, LOCATION};
+use http::{HeaderMap, Method, Request, StatusCode};
+use maud::Markup;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tidegate_admin::read::RegionProgress;
+use tidegate_admin::{AdminError, PREFIX, Principal, Result, Role as AdminRole};
+use tidegate_ledger::{Period, UnixMillis};
+
+use crate::access::{Right, Rights, Scope, Viewer};
+use crate::app::App;
+use crate::catalog::Catalog;
+use crate::data::{Data, Uptime};
+use crate::params::{Choice, Link, Params, choice, encode};
+use crate::uptime::Span;
+
+/// A request from anybody.
+pub(crate) struct Visit {
+    pub(crate) app: Arc<App>,
+    pub(crate) headers: HeaderMap,
+    /// Below the prefix, as it was sent.
+    pub(crate) path: String,
+    /// The decoded variable part of the path.
+    pub(crate) name: String,
+    pub(crate) query: Params,
+    /// The body of a POST.
+    pub(crate) form: Params,
+    pub(crate) now_ms: u64,
+}
+
+/// A request from a viewer who has a role in its scope.
+pub(crate) struct Context<'a> {
+    visit: &'a Visit,
+    pub(crate) viewer: Viewer,
+    pub(crate) scope: Scope,
+    pub(crate) rights: Rights,
+    pub(crate) data: &'a Data,
+    pub(crate) regions: Arc<[RegionProgress]>,
+    /// What the page lacks, and why.
+    missing: Mutex<BTreeSet<String>>,
+}
+
+/// What a page shows within the frame.
+#[derive(Default)]
+pub(crate) struct Page {
+    pub(crate) title: String,
+    /// Beside the title.
+    pub(crate) note: String,
+    /// Opposite the title.
+    pub(crate) controls: Markup,
+    pub(crate) body: Markup,
+    /// The command that shows the same in a terminal.
+    pub(crate) command: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    Html,
+    Json,
+    Csv,
+}
+
+const FORMATS: [Choice<Format>; 3] = [choice("html", "", Format::Html), choice("json", "", Format::Json), choice("csv", "", Format::Csv)];
+
+impl Visit {
+    pub(crate) fn format(&self) -> Result<Format> {
+        Ok(self.query.choice("format", &FORMATS)?.map_or(Format::Html, |format| format.value))
+    }
+
+    /// A link to a path below the prefix.
+    pub(crate) fn plain_link(&self, path: &str) -> Link {
+        Link::new(format!("{}{path}", self.app.config.url.prefix()))
+    }
+
+    pub(crate) fn redirect(&self, to: &Link) -> Response {
+        (StatusCode::SEE_OTHER, [(LOCATION, format!("{}{to}", self.app.config.url.origin()))]).into_response()
+    }
+
+    pub(crate) fn today(&self) -> u32 {
+        Period::day_of(self.now_ms).number()
+    }
+
+    /// An error for somebody who is not signed in.
+    pub(crate) fn error(&self, error: AdminError) -> Response {
+        match self.format() {
+            Ok(Format::Json | Format::Csv) => error.into_response(),
+            Ok(Format::Html) | Err(_) => (error.status, self.bare_page(title_of(&error), layout::problem(self, &error))).into_response(),
+        }
+    }
+}
+
+impl Deref for Context<'_> {
+    type Target = Visit;
+
+    fn deref(&self) -> &Visit {
+        self.visit
+    }
+}
+
+impl<'a> Context<'a> {
+    /// Fails unless the viewer has a role in the scope that the request names.
+    pub(crate) async fn new(visit: &'a Visit, viewer: Viewer) -> Result<Self> {
+        let no_role = || forbidden(format!("{} has no role here. Ask an operator for an entry in `console.bindings`.", viewer.name));
+        let home = viewer.home().ok_or_else(no_role)?;
+        let scope = match visit.query.get("scope").filter(|text| *text != home.parameter()) {
+            None => Some(home.clone()),
+            Some(text) => scope_named(&visit.app, text)?,
+        };
+        let rights = scope.as_ref().map(|scope| viewer.rights(scope)).unwrap_or_default();
+        // The same error whether the scope is foreign or does not exist.
+        let scope =
+            scope.filter(|_| rights.has(Right::Read)).ok_or_else(|| forbidden("You have no role in this scope, or it does not exist."))?;
+        let shows_demo = visit.query.choice("demo", &[choice("on", "", true), choice("off", "", false)])?.is_none_or(|demo| demo.value);
+        let data = visit.app.demo().filter(|_| shows_demo).unwrap_or(&visit.app.recorded);
+        let mut context = Self { visit, viewer, scope, rights, data, regions: Arc::default(), missing: Mutex::default() };
+        context.regions = context.optional("Usage", data.regions().await).unwrap_or_default();
+        for region in context.regions.iter().filter(|region| region.behind) {
+            let since =
+                region.complete_until.as_deref().and_then(UnixMillis::parse).map(|at| format!(" since {} UTC", crate::format::time(at.0)));
+            context.lacks(format!("Region {} is behind: totals lack some of its usage{}.", region.region, since.unwrap_or_default()));
+        }
+        Ok(context)
+    }
+
+    pub(crate) fn require(&self, right: Right) -> Result<()> {
+        require(&self.rights, right)
+    }
+
+    pub(crate) fn catalog(&self) -> Result<Arc<Catalog>> {
+        self.data.source.catalog()
+    }
+
+    pub(crate) fn region_names(&self) -> Vec<String> {
+        self.data.region_names(&self.regions)
+    }
+
+    pub(crate) fn uptime(&self, span: Span, catalog: &Catalog) -> Result<Arc<Uptime>> {
+        self.data.uptime(span, catalog, &self.region_names(), self.now_ms)
+    }
+
+    /// The names of keys by id. Without them, a page shows the ids.
+    pub(crate) async fn key_names(&self, ids: BTreeSet<String>) -> BTreeMap<String, String> {
+        self.optional("Usage", self.data.source.key_names(ids).await).unwrap_or_default()
+    }
+
+    /// For a part without which the page is still useful. The page then says what it lacks.
+    pub(crate) fn optional<T>(&self, part: &str, result: Result<T>) -> Option<T> {
+        result.inspect_err(|error| self.lacks(format!("{part} is missing: {}.", error.message))).ok()
+    }
+
+    pub(crate) fn lacks(&self, what: String) {
+        self.missing.lock().insert(what);
+    }
+
+    /// A link to a path below the prefix, in the same scope.
+    pub(crate) fn link(&self, path: &str) -> Link {
+        STICKY.iter().fold(self.plain_link(path), |link, name| link.with(name, self.query.get(name).unwrap_or_default()))
+    }
+
+    /// A link to one thing of a kind, such as a model.
+    pub(crate) fn link_to(&self, kind: &str, name: &str) -> Link {
+        self.link(&format!("{kind}/{}", if kind == "/models" { encode(name).replace("%2F", "/") } else { encode(name) }))
+    }
+
+    /// This view, on its first page.
+    pub(crate) fn here(&self) -> Link {
+        Link { params: self.query.clone(), ..self.plain_link(&self.path) }.without("page").without("cursor").without("format")
+    }
+
+    /// Whether changes are possible at all, and this viewer may make this kind.
+    pub(crate) fn may(&self, right: Right) -> bool {
+        self.rights.has(right) && self.data.source.admin().is_some()
+    }
+
+    /// Reads from the admin API what this node has, with or without a leader. The caller has checked the viewer's right.
+    pub(crate) async fn read<T: DeserializeOwned>(&self, path: Link) -> Result<T> {
+        self.call(AdminRole::Viewer, Request::get(format!("{PREFIX}{}", path.with("stale", true))), Bytes::new()).await
+    }
+
+    /// Makes a change through the admin API, in the viewer's name and with `role`. The caller has checked that the viewer may make it.
+    pub(crate) async fn change(&self, role: AdminRole, method: Method, path: &str, mut body: Value) -> Result<Value> {
+        body["reason"] = self.form.required("reason")?.into();
+        let request =
+            Request::builder().method(method).uri(format!("{PREFIX}{path}")).header("idempotency-key", self.form.required("nonce")?);
+        let response = self.call(role, request, body.to_string().into()).await?;
+        // A linearizable read, after which this node has the change. If it fails, the next page may be a moment behind.
+        let _ = self.call::<Value>(AdminRole::Viewer, Request::get(format!("{PREFIX}/overrides")), Bytes::new()).await;
+        self.data.forget_health();
+        Ok(response)
+    }
+
+    pub(crate) async fn call<T: DeserializeOwned>(&self, role: AdminRole, request: http::request::Builder, body: Bytes) -> Result<T> {
+        let read_only = "This edge is configured by its file, so the console is read-only. Edit the file; the edge reloads it.";
+        let admin = self.data.source.admin().ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "read_only", read_only))?;
+        let request = request.body(body).map_err(|error| AdminError::bad_request(error.to_string()))?;
+        let response = admin.call(Principal { name: self.viewer.actor.clone(), roles: [role].into() }, request).await?;
+        serde_json::from_slice(&response).map_err(|error| AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", error.to_string()))
+    }
+
+    /// Responds with `data` in the format that the request asks for.
+    pub(crate) fn respond<T: Serialize>(&self, data: &T, csv: Option<fn(&T) -> String>, page: impl FnOnce() -> Page) -> Result<Response> {
+        #[derive(Serialize)]
+        struct Envelope<'a, T> {
+            updated_at: UnixMillis,
+            scope: &'a Scope,
+            demo: bool,
+            missing: &'a BTreeSet<String>,
+            data: &'a T,
+        }
+        Ok(match (self.format()?, csv) {
+            (Format::Html, _) => layout::framed(self, &page(), Some(csv.is_some())).into_response(),
+            (Format::Json, _) => {
+                let (missing, demo) = (&*self.missing.lock(), self.data.is_demo());
+                tidegate_admin::Json(Envelope { updated_at: UnixMillis(self.now_ms), scope: &self.scope, demo, missing, data })
+                    .into_response()
+            }
+            (Format::Csv, Some(csv)) => {
+                let name = self.path.split('/').nth(1).unwrap_or_default();
+                let file = format!("attachment; filename=\"tidegate-{name}{}.csv\"", if self.data.is_demo() { "-demo" } else { "" });
+                ([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv(data)).into_response()
+            }
+            (Format::Csv, None) => return Err(AdminError::bad_request("This page has no CSV form. Use `format=json`.")),
+        })
+    }
+
+    /// Responds with a page that has no data to download, such as the result of a form.
+    pub(crate) fn show(&self, page: &Page) -> Response {
+        layout::framed(self, page, None).into_response()
+    }
+
+    pub(crate) fn error(&self, error: AdminError) -> Response {
+        if self.format().is_ok_and(|format| format != Format::Html) {
+            return error.into_response();
+        }
+        let page = Page { title: title_of(&error).to_owned(), body: layout::problem(self, &error), ..Page::default() };
+        (error.status, self.show(&page)).into_response()
+    }
+}
+
+/// `None` for a workspace that does not exist.
+pub(crate) fn scope_named(app: &App, text: &str) -> Result<Option<Scope>> {
+    match text.split_once(':').unwrap_or((text, "")) {
+        ("mesh", "") => Ok(Some(Scope::default())),
+        ("organisation", name) if !name.is_empty() => Ok(Some(Scope::of(Some(name), None))),
+        ("workspace", name) => {
+            Ok(app.source.catalog()?.organisation_of(name).map(|organisation| Scope::of(Some(organisation), Some(name))))
+        }
+        _ => Err(AdminError::bad_request("`scope` is `mesh`, `organisation:NAME` or `workspace:NAME`.")),
+    }
+}
+
+pub(crate) fn require(rights: &Rights, right: Right) -> Result<()> {
+    if rights.has(right) { Ok(()) } else { Err(forbidden(format!("This needs {}. Ask an operator for the role.", right.roles()))) }
+}
+
+pub(crate) fn forbidden(message: impl Into<String>) -> AdminError {
+    AdminError::new(StatusCode::FORBIDDEN, "forbidden", message)
+}
+
+fn title_of(error: &AdminError) -> &'static str {
+    match error.status.as_u16() {
+        401 => "Sign-in failed",
+        403 => "Not allowed",
+        404 => "Not found",
+        409 => "Nothing was changed",
+        400..500 => "Invalid input",
+        _ => "Not available",
+    }
+}
+
+/// Parameters that every link keeps.
+const STICKY: [&str; 2] = ["scope", "demo"];

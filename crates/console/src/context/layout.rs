@@ -1,0 +1,178 @@
+//! The frame around every page: head, navigation, freshness and downloads.
+
+use axum::response::Html;
+use maud::{DOCTYPE, Markup, html};
+use tidegate_admin::AdminError;
+
+use super::{Context, Page, Visit};
+use crate::access::{Right, Scope};
+use crate::session::cookie;
+use crate::ui::{self, assets, format};
+
+/// The sections of the navigation. Each entry has a label, the paths that belong to it, and the right that it needs.
+const NAVIGATION: [(&str, &[(&str, &[&str], Right)]); 4] = [
+    (
+        "",
+        &[("Overview", &["/"], Right::Read), ("Provider health", &["/health"], Right::Read), ("Requests", &["/requests"], Right::Details)],
+    ),
+    (
+        "Market",
+        &[
+            ("Models", &["/models", "/compare"], Right::Read),
+            ("Rankings", &["/rankings"], Right::Read),
+            ("Playground", &["/playground"], Right::Read),
+        ],
+    ),
+    (
+        "Spend",
+        &[
+            ("Usage", &["/usage"], Right::Read),
+            ("Budgets", &["/budgets"], Right::Read),
+            ("Keys and teams", &["/keys", "/team"], Right::Details),
+        ],
+    ),
+    ("Operate", &[("Cluster", &["/cluster"], Right::ReadMesh), ("Changes", &["/changes"], Right::ReadMesh)]),
+];
+
+impl Visit {
+    /// A page without navigation, for people who are not signed in.
+    pub(crate) fn bare_page(&self, title: &str, body: Markup) -> Html<String> {
+        document(self, title, html! { main.bare { p.brand { (logo()) "Tidegate" } h1 { (title) } (body) } })
+    }
+}
+
+/// `has_csv` is `None` for a page that has no data to download.
+pub(super) fn framed(cx: &Context<'_>, page: &Page, has_csv: Option<bool>) -> Html<String> {
+    let download = |format: &str| crate::params::Link { params: cx.query.clone(), ..cx.here() }.with("format", format);
+    let missing = cx.missing.lock().clone();
+    let body = html! {
+        a.skip href="#main" { "Skip to the content" }
+        header.side { (side(cx)) }
+        main #main {
+            div.top {
+                div.heading {
+                    h1 { (page.title) }
+                    @if has_csv.is_some() {
+                        p.note #freshness data-follows { @if !page.note.is_empty() { (page.note) " · " } (freshness(cx)) }
+                    }
+                }
+                div.controls { (page.controls) }
+            }
+            div.notices #notices data-follows {
+                @for text in &missing { p.notice.warn { (ui::message(text)) } }
+            }
+            p.notice.warn #offline role="status" hidden { "Live updates have stopped: the console does not respond, or the session has ended. Reload the page." }
+            (page.body)
+            footer {
+                @if let Some(has_csv) = has_csv {
+                    span { "Times are UTC." }
+                    a href=(download("json")) { "JSON" }
+                    @if has_csv { a href=(download("csv")) { "CSV" } }
+                    @if !page.command.is_empty() { span { "In a terminal: " code { (page.command) } } }
+                }
+            }
+        }
+    };
+    document(cx, &page.title, body)
+}
+
+fn freshness(cx: &Context<'_>) -> Markup {
+    let reporting = cx.regions.iter().filter(|region| !region.behind).count();
+    html! {
+        "Updated " (format::clock(cx.now_ms))
+        @if cx.regions.len() > 1 { " · " (reporting) " of " (cx.regions.len()) " regions reporting" }
+        @if cx.data.is_demo() {
+            " · " span.tag.demo { "Demo data" } " " a href=(cx.here().with("demo", "off")) { "Hide" }
+        } @else if cx.app.demo().is_some() {
+            " · " a href=(cx.here().without("demo")) { "Show demo data" }
+        }
+    }
+}
+
+fn side(cx: &Context<'_>) -> Markup {
+    let is_here =
+        |paths: &[&str]| paths.iter().any(|path| cx.path.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')));
+    let section =
+        NAVIGATION.iter().flat_map(|(_, entries)| *entries).find(|(_, paths, _)| is_here(paths)).map_or("/", |(_, paths, _)| paths[0]);
+    let scopes = scopes(cx);
+    html! {
+        a.brand href=(cx.link("/")) { (logo()) "Tidegate" }
+        @if scopes.len() > 1 {
+            form.scope action=(cx.plain_link(section)) {
+                select name="scope" aria-label="Organization or workspace" data-submits {
+                    @for scope in &scopes { option value=(scope.parameter()) selected[*scope == cx.scope] { (scope.label()) } }
+                }
+                @if let Some(demo) = cx.query.get("demo") { input type="hidden" name="demo" value=(demo); }
+                button.without-script { "Switch" }
+            }
+        } @else if !cx.scope.is_mesh() {
+            p.scope { (cx.scope.label()) }
+        }
+        nav aria-label="Pages" {
+            @for (heading, entries) in NAVIGATION {
+                @if !heading.is_empty() && entries.iter().any(|(_, _, right)| cx.rights.has(*right)) { p { (heading) } }
+                @for (label, paths, _) in entries.iter().filter(|(_, _, right)| cx.rights.has(*right)) {
+                    a href=(cx.link(paths[0])) aria-current=[is_here(paths).then_some("page")] { (label) }
+                }
+            }
+        }
+        div.account {
+            p { strong { (cx.viewer.name) } span { (cx.rights.names()) } }
+            form method="post" action=(cx.plain_link("/sign-out")) {
+                button.quiet.with-script type="button" data-theme { "Theme" }
+                button.quiet { "Sign out" }
+            }
+        }
+    }
+}
+
+/// The scopes in which the viewer has a role. A very long list is cut; any scope still works in a URL.
+fn scopes(cx: &Context<'_>) -> Vec<Scope> {
+    let catalog = cx.catalog().ok();
+    let teams =
+        catalog.iter().flat_map(|catalog| &catalog.teams).map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref()));
+    let granted = cx.viewer.grants.iter().map(|(_, scope)| scope.clone());
+    let mut scopes: Vec<Scope> = teams.filter(|scope| cx.viewer.rights(scope).has(Right::Read)).take(300).chain(granted).collect();
+    scopes.push(cx.scope.clone());
+    scopes.sort();
+    scopes.dedup();
+    scopes
+}
+
+pub(super) fn problem(visit: &Visit, error: &AdminError) -> Markup {
+    html! {
+        section.card {
+            p { (ui::message(&error.message)) }
+            @if error.problems.len() > 1 { ul { @for problem in &error.problems { li { (ui::message(&problem.to_string())) } } } }
+            @if error.code == "conflict" { p { "Somebody else made a change in the meantime. Go back, reload the page and try again." } }
+            p.links {
+                a href=(visit.plain_link("/")) { "Overview" }
+                @if matches!(error.status.as_u16(), 401 | 403) { a href=(visit.plain_link("/sign-in")) { "Sign in again" } }
+            }
+        }
+    }
+}
+
+fn document(visit: &Visit, title: &str, body: Markup) -> Html<String> {
+    let theme = cookie(&visit.headers, "tidegate-theme").filter(|theme| ["light", "dark"].contains(theme));
+    let asset = |asset: &assets::Asset| visit.plain_link(&format!("/assets/{}", asset.name)).with("v", assets::version());
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" class=[theme] {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Tidegate" }
+                link rel="stylesheet" href=(asset(&assets::STYLE));
+                link rel="icon" href=(asset(&assets::ICON));
+                script type="module" src=(asset(&assets::SCRIPT)) {}
+            }
+            body { (body) }
+        }
+    };
+    Html(page.into_string())
+}
+
+fn logo() -> Markup {
+    html! { svg.logo viewBox="0 0 24 24" aria-hidden="true" { path d="M2 9q5-5 10 0t10 0M2 16q5-5 10 0t10 0" {} } }
+}

@@ -1,0 +1,227 @@
+//! The source with caches in front of it, and with the demo history where that is on.
+//!
+//! Usage is read in ranges of whole hours or days. A range is cached until the source says that its totals have changed, so a page that covers a
+//! year reads only today again, and is still exact.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use foldhash::{HashMap, HashSet};
+use moka::sync::Cache;
+use tidegate_admin::Result;
+use tidegate_admin::read::{BudgetList, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope};
+use tidegate_ledger::{Facet, Filter, PROBES_KEY, Row, UsageTotals};
+
+use crate::catalog::{Catalog, PriceHistory};
+use crate::demo::Demo;
+use crate::source::Source;
+use crate::uptime::{Series, Span};
+
+pub(crate) struct Data {
+    pub(crate) source: Arc<dyn Source>,
+    demo: Option<Demo>,
+    usage: Cache<(Slice, Range<u32>), (u64, Groups)>,
+    uptime: Cache<Span, Arc<Uptime>>,
+    health: Cache<(), Arc<Health>>,
+    regions: Cache<(), Arc<[RegionProgress]>>,
+}
+
+/// Which usage is wanted, apart from its time.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Slice {
+    hourly: bool,
+    /// Organisation, workspace, key and region.
+    filter: [Option<String>; 4],
+    /// At most three.
+    by: Vec<Facet>,
+    without_probes: bool,
+}
+
+impl Slice {
+    pub(crate) fn days(filter: Filter, by: &[Facet]) -> Self {
+        let filter = [filter.organisation, filter.workspace, filter.key, filter.region];
+        Self { hourly: false, filter, by: by.to_vec(), without_probes: false }
+    }
+
+    pub(crate) fn hours(filter: Filter, by: &[Facet]) -> Self {
+        Self { hourly: true, ..Self::days(filter, by) }
+    }
+
+    /// Leaves out what the gateway's own probes used. They belong to no organisation.
+    pub(crate) fn without_probes(self) -> Self {
+        Self { without_probes: self.filter[..3].iter().all(Option::is_none), ..self }
+    }
+
+    fn query(&self, range: &Range<u32>) -> UsageQuery {
+        let [organisation, workspace, key, region] = self.filter.clone();
+        let filter = Filter { organisation, workspace, key, region, user: None, from: range.start, until: range.end };
+        let period = if self.hourly { UsagePeriod::Hour } else { UsagePeriod::All };
+        UsageQuery { by: self.by.clone(), period, filter, scope: UsageScope::Region }
+    }
+}
+
+/// The totals of one range, in no order.
+pub(crate) type Groups = Arc<[Group]>;
+
+pub(crate) struct Group {
+    /// The values of the slice's facets, in its order.
+    pub(crate) names: [Arc<str>; 3],
+    pub(crate) totals: UsageTotals,
+}
+
+/// The history of every endpoint over one span.
+pub(crate) struct Uptime {
+    pub(crate) span: Span,
+    pub(crate) start_ms: u64,
+    /// By endpoint, then region.
+    series: HashMap<String, BTreeMap<String, Series>>,
+}
+
+impl Uptime {
+    pub(crate) fn get(&self, endpoint: &str, region: &str) -> Option<&Series> {
+        self.series.get(endpoint)?.get(region)
+    }
+}
+
+impl Data {
+    pub(crate) fn new(source: Arc<dyn Source>, demo: Option<Demo>) -> Self {
+        let weight = |_: &_, (_, groups): &(u64, Groups)| u32::try_from(256 + size_of_val(&**groups)).unwrap_or(u32::MAX);
+        Self {
+            source,
+            demo,
+            usage: Cache::builder().max_capacity(USAGE_CACHE_BYTES).weigher(weight).build(),
+            uptime: Cache::builder().time_to_live(Duration::from_secs(20)).build(),
+            health: Cache::builder().time_to_live(Duration::from_secs(1)).build(),
+            regions: Cache::builder().time_to_live(Duration::from_secs(2)).build(),
+        }
+    }
+
+    pub(crate) fn is_demo(&self) -> bool {
+        self.demo.is_some()
+    }
+
+    pub(crate) fn health(&self) -> Result<Arc<Health>> {
+        self.health.try_get_with((), || self.source.health().map(Arc::new)).map_err(Arc::unwrap_or_clone)
+    }
+
+    /// Makes the next page show a change that was just made.
+    pub(crate) fn forget_health(&self) {
+        self.health.invalidate(&());
+    }
+
+    pub(crate) async fn regions(&self) -> Result<Arc<[RegionProgress]>> {
+        if let Some(known) = self.regions.get(&()) {
+            return Ok(known);
+        }
+        let regions: Arc<[RegionProgress]> = self.source.regions().await?.into();
+        self.regions.insert((), Arc::clone(&regions));
+        Ok(regions)
+    }
+
+    /// The regions that report usage or have a health history, sorted.
+    pub(crate) fn region_names(&self, reporting: &[RegionProgress]) -> Vec<String> {
+        let health = self.health().ok();
+        let mut names: BTreeSet<&String> = reporting.iter().map(|region| &region.region).collect();
+        names.extend(health.iter().flat_map(|health| &health.table.rows).map(|row| &row.region));
+        names.into_iter().cloned().collect()
+    }
+
+    pub(crate) fn price_history(&self, catalog: &Catalog) -> Option<Arc<PriceHistory>> {
+        match &self.demo {
+            Some(demo) => Some(Arc::new(demo.price_history(catalog))),
+            None => self.source.price_history(),
+        }
+    }
+
+    /// `regions` are those for which the demo makes up a history.
+    pub(crate) fn uptime(&self, span: Span, catalog: &Catalog, regions: &[String], now_ms: u64) -> Result<Arc<Uptime>> {
+        let health = self.health()?;
+        let load = || {
+            let mut wanted: BTreeSet<(&str, &str)> = health.table.rows.iter().map(|row| (&*row.endpoint, &*row.region)).collect();
+            if self.is_demo() {
+                wanted.extend(catalog.offers().flat_map(|offer| regions.iter().map(move |region| (&*offer.endpoint.name, &**region))));
+            }
+            let mut uptime = Uptime { span, start_ms: span.start_ms(now_ms), series: HashMap::default() };
+            let (first, mut slots) =
+                (uptime.start_ms / span.resolution.millis(), vec![UptimeSlot::default(); span.bars * span.slots_per_bar]);
+            for (endpoint, region) in wanted {
+                self.source.uptime(endpoint, region, span.resolution, first, &mut slots);
+                if let Some((demo, offer)) = self.demo.as_ref().zip(catalog.offer(endpoint)) {
+                    demo.add_uptime(offer.provider, region, span.resolution, first, &mut slots);
+                }
+                uptime.series.entry(endpoint.to_owned()).or_default().insert(region.to_owned(), Series::of(span, uptime.start_ms, &slots));
+            }
+            Arc::new(uptime)
+        };
+        Ok(self.uptime.get_with(span, load))
+    }
+
+    /// The totals of each range of hours or days.
+    pub(crate) async fn usage(&self, slice: &Slice, ranges: &[Range<u32>]) -> Result<Vec<Groups>> {
+        // Read before the totals: if they change in between, the next page reads them again.
+        let versions = self.source.usage_versions(&slice.query(&(0..0)), ranges.to_vec()).await?;
+        let of_demo = match &self.demo {
+            Some(_) => Demo::version(&*self.source, &self.regions().await?)?,
+            None => 0,
+        };
+        let (mut all, mut names) = (Vec::with_capacity(ranges.len()), HashSet::default());
+        for (range, version) in ranges.iter().zip(versions.into_iter().map(|version| version ^ of_demo)) {
+            let key = (slice.clone(), range.clone());
+            let groups = match self.usage.get(&key).filter(|(cached, _)| *cached == version) {
+                Some((_, groups)) => groups,
+                None => {
+                    let groups = self.load(slice, range, &mut names).await?;
+                    self.usage.insert(key, (version, Arc::clone(&groups)));
+                    groups
+                }
+            };
+            all.push(groups);
+        }
+        Ok(all)
+    }
+
+    /// `names` lets all groups share one copy of each name.
+    async fn load(&self, slice: &Slice, range: &Range<u32>, names: &mut HashSet<Arc<str>>) -> Result<Groups> {
+        let query = slice.query(range);
+        let mut rows = self.source.usage(&query).await?;
+        if let Some(demo) = &self.demo {
+            let regions = self.regions().await?;
+            rows.extend(demo.usage(&*self.source, &regions, &query)?);
+        }
+        let mut probes = Vec::new();
+        if slice.without_probes {
+            let filter = Filter { organisation: Some(String::new()), key: Some(PROBES_KEY.to_owned()), ..query.filter.clone() };
+            probes = self.source.usage(&UsageQuery { filter, ..query }).await?;
+        }
+        let mut names_of = |row: &Row| -> [Arc<str>; 3] {
+            std::array::from_fn(|at| {
+                let Some(name) = slice.by.get(at).map(|facet| row.facets.get(*facet)) else { return Arc::default() };
+                names.get(name).cloned().unwrap_or_else(|| {
+                    names.insert(Arc::clone(name));
+                    Arc::clone(name)
+                })
+            })
+        };
+        let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::default();
+        rows.iter().for_each(|row| *groups.entry(names_of(row)).or_default() += row.totals);
+        for row in &probes {
+            groups.entry(names_of(row)).and_modify(|totals| *totals = totals.beyond(&row.totals));
+        }
+        let used = groups.into_iter().filter(|(_, totals)| *totals != UsageTotals::default());
+        Ok(used.map(|(names, totals)| Group { names, totals }).collect())
+    }
+
+    pub(crate) async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        let mut list = self.source.budgets(owners).await?;
+        if let Some(demo) = &self.demo {
+            let regions = self.regions().await?;
+            list.budgets.iter_mut().try_for_each(|budget| demo.add_spend(&*self.source, &regions, budget))?;
+        }
+        Ok(list)
+    }
+}
+
+/// A group takes about 330 bytes. A year of weekly totals of 2,000 endpoints takes 35 MB.
+const USAGE_CACHE_BYTES: u64 = 96 << 20;

@@ -1,0 +1,49 @@
+//! The web console: server-rendered HTML and SVG over the data of a control node or a standalone edge.
+//!
+//! It knows neither Raft nor the request pipeline. It reads through [`Source`], and it changes things only through the admin API. It runs on
+//! threads of its own, so no page delays a request, a probe or a revocation.
+//!
+//! | module | job |
+//! |---|---|
+//! | `server`, `routes` | the listener, the headers of every response, and the table of routes with the right that each needs |
+//! | `pages` | one file per page: loads a serializable value, and renders it |
+//! | `context` | one request: its parameters, its viewer, links, and the response as HTML, JSON or CSV |
+//! | `access`, `session`, `oidc` | roles and scopes; sealed cookies; OpenID Connect |
+//! | `data` | the source, with caches and the demo history |
+//! | `market`, `uptime` | pure figures: rankings, the price index, alternatives; uptime bars and incidents |
+//! | `ui` | charts, number formats and other components |
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod access;
+mod app;
+mod archive;
+mod catalog;
+mod config;
+mod context;
+pub mod csv;
+mod data;
+pub mod demo;
+pub mod market;
+mod oidc;
+mod pages;
+mod params;
+mod recorder;
+mod routes;
+mod server;
+mod session;
+mod source;
+#[cfg(test)]
+mod tests;
+mod ui;
+mod uptime;
+
+pub use access::{Binding, Role};
+pub use catalog::{Catalog, ModelInfo, PriceHistory, Prices, Team};
+pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, SigningAlgorithm};
+pub use recorder::UptimeRecorder;
+pub use server::{Console, StartError};
+pub use session::sign_in_link;
+pub use source::{KeyInfo, Resolution, Source};
+pub use ui::format;

@@ -1,0 +1,23 @@
+//! One module per page. Each loads a serializable value, which is the page's JSON, and renders that value.
+
+mod breakdown;
+pub(crate) mod budgets;
+pub(crate) mod changes;
+pub(crate) mod cluster;
+mod diff;
+mod fields;
+pub(crate) mod health;
+pub(crate) mod keys;
+mod limits;
+mod matrix;
+pub(crate) mod models;
+pub(crate) mod overview;
+pub(crate) mod playground;
+pub(crate) mod rankings;
+pub(crate) mod requests;
+mod shelf;
+pub(crate) mod sign_in;
+pub(crate) mod status;
+pub(crate) mod teams;
+mod traffic;
+pub(crate) mod usage;

@@ -1,0 +1,245 @@
+//! What is left of each spend limit, and when it will run out.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::Result;
+use tidegate_admin::read::{Budget, Owner};
+use tidegate_ledger::{Facet, Money, UnixMillis};
+
+use super::{keys, teams};
+use crate::access::Scope;
+use crate::catalog::Team;
+use crate::context::{Context, Page};
+use crate::csv;
+use crate::data::Slice;
+use crate::ui::{self, Paging, charts, format};
+
+/// One limit; or one region of it, where each region has the whole amount.
+#[derive(Serialize)]
+struct Row {
+    owner: Owner,
+    name: String,
+    /// `day`, `week`, `month`, `total` or `prepaid`.
+    period: String,
+    model: Option<String>,
+    provider: Option<String>,
+    /// Null for a limit that all regions share.
+    counted_in: Option<String>,
+    shadow: bool,
+    limit_micro_usd: u64,
+    /// Spent, or reserved by running requests.
+    used_micro_usd: u64,
+    resets_at: Option<UnixMillis>,
+    /// At the present rate. Null if it lasts until it resets, or there is no rate.
+    runs_out_at: Option<UnixMillis>,
+    #[serde(skip)]
+    warn_at: u8,
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let owners = owners(cx)?;
+    let paging = Paging::new(cx.query.number("page")?, 100, owners.len());
+    let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().collect();
+    let list = cx.data.budgets(names.keys().cloned().collect()).await?;
+    if !list.missing.is_empty() {
+        cx.lacks(format!("No counts from {}. What was used there is missing.", format::list(&list.missing, 5)));
+    }
+    let mut rows = Vec::new();
+    for budget in combined(list.budgets) {
+        let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
+        rows.push(Row {
+            name: names.get(&budget.owner).cloned().unwrap_or_default(),
+            period: if budget.prepaid { "prepaid" } else { budget.dimension.trim_start_matches("spend_") }.to_owned(),
+            counted_in: (!budget.global).then(|| budget.edge.clone().unwrap_or_else(|| budget.region.clone())),
+            runs_out_at: runs_out(&budget, daily, cx.now_ms).map(UnixMillis),
+            resets_at: budget.resets_ms.map(UnixMillis),
+            limit_micro_usd: budget.amount_micro_usd,
+            used_micro_usd: budget.used_micro_usd,
+            warn_at: budget.warn_at.unwrap_or(80),
+            shadow: budget.shadow,
+            model: budget.model,
+            provider: budget.provider,
+            owner: budget.owner,
+        });
+    }
+    rows.sort_by(|a, b| share(b).total_cmp(&share(a)));
+    let note = "From the counters that enforce the limits, so running requests count too. The forecast assumes the average rate of the period so far, or of the last 7 days for a total.";
+    cx.respond(&rows, Some(|rows| as_csv(rows)), || Page {
+        title: "Budgets".into(),
+        body: html! {
+            section.card {
+                @if rows.is_empty() { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
+                @else { (table(cx, &rows)) (paging.links(&cx.here())) p.note { (note) } }
+            }
+        },
+        ..Page::default()
+    })
+}
+
+/// The teams and keys of the scope that have a spend limit, with their names.
+fn owners(cx: &Context<'_>) -> Result<Vec<(Owner, String)>> {
+    let catalog = cx.catalog()?;
+    let teams = catalog.teams.iter().filter(|team| {
+        cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())) && team.limits.to_string().contains("spend_")
+    });
+    let owner = |team: &Team| match &team.workspace {
+        Some(workspace) => (Owner::Workspace(workspace.clone()), workspace.clone()),
+        None => (Owner::Organisation(team.organisation.clone()), team.organisation.clone()),
+    };
+    let mut owners: Vec<(Owner, String)> = teams.map(owner).collect();
+    // Whoever sees the totals of a key sees its budget.
+    cx.data.source.keys(None, &mut |key| {
+        if cx.scope.contains(&keys::scope_of(&key)) && key.policy.windows(6).any(|text| text == b"spend_") {
+            owners.push((Owner::Key(key.id), key.name));
+        }
+        ControlFlow::Continue(())
+    });
+    Ok(owners)
+}
+
+/// Adds up the regions of a limit that they share. Of a regional limit, the places that have used nothing are left out unless all are such.
+fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
+    let mut limits: BTreeMap<Budget, Vec<Budget>> = BTreeMap::new();
+    for budget in budgets {
+        let limit = Budget { region: String::new(), edge: None, used_micro_usd: 0, ..budget.clone() };
+        limits.entry(limit).or_default().push(budget);
+    }
+    let rows = |(limit, mut places): (Budget, Vec<Budget>)| {
+        let used_micro_usd = places.iter().map(|place| place.used_micro_usd).sum();
+        if limit.global {
+            return vec![Budget { used_micro_usd, ..limit }];
+        }
+        places.retain(|place| place.used_micro_usd > 0 || used_micro_usd == 0);
+        places.truncate(if used_micro_usd == 0 { 1 } else { usize::MAX });
+        places
+    };
+    limits.into_iter().flat_map(rows).collect()
+}
+
+/// The owner's average spend of the last 7 days, for a limit that counts all of it.
+async fn daily_spend(cx: &Context<'_>, budget: &Budget) -> Result<Option<Money>> {
+    if budget.model.is_some() || budget.provider.is_some() {
+        return Ok(None);
+    }
+    let (facet, name) = match &budget.owner {
+        Owner::Organisation(name) => (Facet::Organisation, name),
+        Owner::Workspace(name) => (Facet::Workspace, name),
+        Owner::Key(id) => (Facet::Key, id),
+    };
+    let week = cx.today() - 7..cx.today();
+    let used = cx.data.usage(&Slice::days(cx.scope.usage_filter(), &[facet, Facet::Region]), std::slice::from_ref(&week)).await?;
+    let own = used[0].iter().filter(|group| *group.names[0] == **name && (budget.global || *group.names[1] == *budget.region));
+    Ok(Some(Money::from_picodollars(own.map(|group| group.totals.charged).sum::<Money>().picodollars() / 7)))
+}
+
+fn runs_out(budget: &Budget, daily: Option<Money>, now_ms: u64) -> Option<u64> {
+    let left = budget.amount_micro_usd.saturating_sub(budget.used_micro_usd) as f64;
+    let per_ms = match budget.since_ms {
+        Some(since_ms) => budget.used_micro_usd as f64 / now_ms.saturating_sub(since_ms).max(1) as f64,
+        None => daily.map_or(0.0, |daily| daily.picodollars() as f64 / 1e6 / 86_400_000.0),
+    };
+    let in_ms = if left == 0.0 { 0.0 } else { crate::market::ratio(left, per_ms)? };
+    Some(now_ms.saturating_add(in_ms as u64)).filter(|at| *at < budget.resets_ms.unwrap_or(now_ms + LONGEST_FORECAST_MS))
+}
+
+fn share(row: &Row) -> f64 {
+    crate::market::ratio(row.used_micro_usd as f64, row.limit_micro_usd as f64).unwrap_or(1.0)
+}
+
+fn usd(micro_dollars: u64) -> Money {
+    Money::from_picodollars(i128::from(micro_dollars) * 1_000_000)
+}
+
+fn kind(owner: &Owner) -> &'static str {
+    match owner {
+        Owner::Organisation(_) => "organization",
+        Owner::Workspace(_) => "workspace",
+        Owner::Key(_) => "key",
+    }
+}
+
+fn table(cx: &Context<'_>, all: &[Row]) -> Markup {
+    let link = |owner: &Owner| match owner {
+        Owner::Key(id) => cx.data.source.key(id).filter(|key| keys::is_visible(cx, key)).map(|_| cx.link_to("/keys", id)),
+        Owner::Organisation(name) => teams::edit_link(cx, name, None),
+        Owner::Workspace(name) => teams::edit_link(cx, cx.catalog().ok()?.organisation_of(name)?, Some(name)),
+    };
+    let rows = html! {
+        (ui::head(&["Owner", "Period", "(Share used)", "#Used", "#Limit", "#Left", "Resets", "Forecast"]))
+        tbody {
+            @for row in all {
+                @let class = if share(row) >= 1.0 { "bad" } else if share(row) * 100.0 >= f64::from(row.warn_at) || row.runs_out_at.is_some_and(|_| row.resets_at.is_some()) { "warn" } else { "ok" };
+                tr {
+                    th { @if let Some(link) = link(&row.owner) { a href=(link) { (row.name) } } @else { (row.name) } small { (kind(&row.owner)) } }
+                    td {
+                        (row.period)
+                        span.tags {
+                            @for tag in [&row.model, &row.provider].into_iter().flatten() { span.tag { (tag) } }
+                            @if cx.regions.len() > 1 { span.tag { (row.counted_in.as_deref().unwrap_or("all regions")) } }
+                            @if row.shadow { span.tag { "not enforced" } }
+                        }
+                    }
+                    td.wide-cell { (charts::meter(share(row), class)) small { (format::percent(share(row))) } }
+                    @for amount in [row.used_micro_usd, row.limit_micro_usd, row.limit_micro_usd.saturating_sub(row.used_micro_usd)] { td.num { (ui::money(usd(amount))) } }
+                    td { (format::or_dash(row.resets_at, |at| format::time(at.0))) }
+                    td {
+                        @match row.runs_out_at {
+                            _ if share(row) >= 1.0 => (ui::state("bad", "Used up")),
+                            Some(at) => (ui::state(class, &format!("Runs out {}", if row.resets_at.is_some() { format::time(at.0) } else { format::date(at.0) }))),
+                            None if row.resets_at.is_some() => (ui::state("ok", "Lasts the period")),
+                            None => (format::DASH),
+                        }
+                    }
+                }
+            }
+        }
+    };
+    ui::table("Spend limits", rows)
+}
+
+fn as_csv(rows: &[Row]) -> String {
+    let line = |row: &Row| {
+        let [model, provider, place] = [&row.model, &row.provider, &row.counted_in].map(|text| text.clone().unwrap_or_default());
+        let [limit, used] = [row.limit_micro_usd, row.used_micro_usd].map(|amount| usd(amount).to_string());
+        let [resets, runs_out] = [row.resets_at, row.runs_out_at].map(csv::optional);
+        [kind(&row.owner).to_owned(), row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out]
+    };
+    csv::table(
+        ["kind", "name", "period", "model", "provider", "counted_in", "limit_usd", "used_usd", "resets_at", "runs_out_at"],
+        rows.iter().map(line),
+    )
+}
+
+/// Ten years.
+const LONGEST_FORECAST_MS: u64 = 3_650 * 86_400_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::fixture::budget;
+
+    #[test]
+    fn a_shared_limit_is_added_up_and_a_regional_one_is_not() {
+        let in_regions = |global, used: [u64; 3]| {
+            let places = ["ap", "eu", "us"].into_iter().zip(used);
+            let places = places.map(|(region, used)| Budget { global, region: region.into(), ..budget(Owner::Key("k".into()), 100, used) });
+            combined(places.collect()).into_iter().map(|row| row.used_micro_usd).collect::<Vec<_>>()
+        };
+        assert_eq!(in_regions(true, [0, 30, 40]), [70]);
+        assert_eq!(in_regions(false, [0, 30, 40]), [30, 40]);
+        assert_eq!(in_regions(false, [0, 0, 0]), [0]);
+    }
+
+    #[test]
+    fn the_forecast_extends_the_rate_so_far_and_ends_with_the_period() {
+        let periodic = |used| Budget { since_ms: Some(1_000), resets_ms: Some(2_000), ..budget(Owner::Key("k".into()), 100, used) };
+        assert_eq!([0, 20, 50, 120].map(|used| runs_out(&periodic(used), None, 1_250)), [None, None, Some(1_500), Some(1_250)]);
+        let total = Budget { since_ms: None, resets_ms: None, ..periodic(40) };
+        assert_eq!(runs_out(&total, Some(usd(30)), 0).map(|at| (at + 1) / 86_400_000), Some(2));
+        assert_eq!(runs_out(&total, None, 0), None);
+    }
+}

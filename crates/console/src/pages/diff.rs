@@ -1,0 +1,57 @@
+//! The changes of a revision or a plan, setting by setting.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+use serde_json::Value;
+
+use crate::ui::{self, format};
+
+/// `changes` are those of the admin API, with `before` and `after`.
+pub(super) fn cards(changes: &[Value]) -> Markup {
+    html! { @for change in changes { (card(change)) } }
+}
+
+fn card(change: &Value) -> Markup {
+    let [before, after] = [&change["before"], &change["after"]].map(|spec| {
+        let mut settings = BTreeMap::new();
+        flatten(String::new(), spec, &mut settings);
+        settings
+    });
+    let paths: BTreeSet<&String> = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
+    let [action, kind, name] = ["action", "kind", "name"].map(|field| change[field].as_str().unwrap_or_default());
+    let rows = html! {
+        (ui::head(&["Setting", "Before", "After"]))
+        tbody.dense {
+            @for path in paths.iter().take(MOST_SETTINGS) {
+                tr { td { (path) } td { @if let Some(value) = before.get(*path) { del { (value) } } } td { @if let Some(value) = after.get(*path) { ins { (value) } } } }
+            }
+        }
+    };
+    html! {
+        section.card.diff {
+            h2 { span.tag { (action) } " " (kind) " " (name) }
+            @if !paths.is_empty() { (ui::table(&format!("Changes of {kind} {name}"), rows)) }
+            @if paths.len() > MOST_SETTINGS { p.note { (format::count(paths.len() - MOST_SETTINGS, "more setting")) " are in the JSON." } }
+        }
+    }
+}
+
+/// The depth is bounded by the JSON parser.
+fn flatten(path: String, value: &Value, settings: &mut BTreeMap<String, String>) {
+    match value {
+        Value::Null => {}
+        Value::Object(fields) => {
+            fields
+                .iter()
+                .for_each(|(name, value)| flatten(if path.is_empty() { name.clone() } else { format!("{path}.{name}") }, value, settings));
+        }
+        Value::Array(items) if !items.is_empty() => {
+            items.iter().enumerate().for_each(|(at, item)| flatten(format!("{path}[{at}]"), item, settings))
+        }
+        Value::String(text) => drop(settings.insert(path, text.clone())),
+        other => drop(settings.insert(path, other.to_string())),
+    }
+}
+
+const MOST_SETTINGS: usize = 100;

@@ -1,0 +1,98 @@
+//! Uptime by provider and region, and incidents.
+
+mod incidents;
+pub(crate) mod provider;
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::Result;
+
+use super::matrix::{self, IncidentRow, Present, ProviderRow, SPANS};
+use super::traffic::{self, Outage, Traffic};
+use crate::context::{Context, Page};
+use crate::csv;
+use crate::data::Uptime;
+use crate::ui::{self, format};
+use crate::uptime::Span;
+
+#[derive(Serialize)]
+struct Providers {
+    /// The start of the first bar, and the length of each.
+    start_ms: u64,
+    bar_ms: u64,
+    outages: Vec<Outage>,
+    providers: Vec<Row>,
+    incidents: Vec<IncidentRow>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    health: ProviderRow,
+    /// Its share of requests in the hour before, and in this hour.
+    traffic: [Option<f64>; 2],
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
+    let traffic = cx.optional("Usage", Traffic::load(cx).await);
+    let (catalog, regions, health) = (cx.catalog()?, cx.region_names(), cx.data.health()?);
+    let (present, history) = (Present::of(&health), cx.uptime(span.value, &catalog)?);
+    let shares = traffic.as_ref().map(|traffic| traffic.shares(&catalog));
+    let row = |health: ProviderRow| Row { traffic: shares.as_ref().map_or([None; 2], |shares| shares(&health.slug)), health };
+    let incidents =
+        matrix::by_provider(&catalog).into_values().flat_map(|offers| matrix::incidents(&offers, &regions, &present, &history, cx.now_ms));
+    let minutes = cx.uptime(if span.value == Span::HOUR { Span::HOUR } else { Span::DAY }, &catalog)?;
+    let data = Providers {
+        start_ms: history.start_ms,
+        bar_ms: span.value.bar_ms(),
+        outages: traffic::outages(&catalog, &regions, &present, &minutes, cx.now_ms),
+        providers: matrix::providers(&catalog, &regions, &present, &history).into_iter().map(row).collect(),
+        incidents: incidents::newest(incidents.collect()),
+    };
+    cx.respond(&data, Some(as_csv), || Page {
+        title: "Provider health".into(),
+        controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
+        body: html! {
+            div.stack #live data-live {
+                (traffic::banners(cx, &data.outages))
+                @if let Some(traffic) = &traffic { (traffic.tiles()) }
+                (ui::card("Uptime by provider and region", &matrix::legend(span.value), table(cx, &data, &regions, &history)))
+                (incidents::card(cx, &catalog, &data.incidents, span.value))
+            }
+        },
+        command: "tidegate health".into(),
+        ..Page::default()
+    })
+}
+
+fn table(cx: &Context<'_>, data: &Providers, regions: &[String], history: &Uptime) -> Markup {
+    if data.providers.is_empty() {
+        return ui::empty("No providers are configured", "Add one under `providers`, or use `catalog: shipped`.");
+    }
+    let rows = html! {
+        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Traffic, last hour → now" } } }
+        tbody {
+            @for Row { health, traffic } in &data.providers {
+                tr data-provider=(health.slug) {
+                    th {
+                        a href=(cx.link_to("/health", &health.slug).with("range", cx.query.get("range").unwrap_or_default())) { (health.name) }
+                        small { (format::count(health.endpoints, "endpoint")) }
+                    }
+                    @for cell in &health.regions { (cell.render(history)) }
+                    td.num { (traffic::shift(*traffic)) }
+                }
+            }
+        }
+    };
+    ui::table("Uptime by provider and region", rows)
+}
+
+fn as_csv(data: &Providers) -> String {
+    let rows = data.providers.iter().flat_map(|row| row.health.regions.iter().map(|cell| (&row.health.slug, cell))).map(|(slug, cell)| {
+        let [uptime, first_token, speed] = [cell.uptime, cell.first_token_p50_ms, cell.tokens_per_second_p50].map(csv::optional);
+        [slug.clone(), cell.region.clone(), cell.state.label().to_owned(), uptime, first_token, speed]
+    });
+    csv::table(["provider", "region", "state", "uptime", "first_token_p50_ms", "tokens_per_second_p50"], rows)
+}

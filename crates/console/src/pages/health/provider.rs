@@ -1,0 +1,162 @@
+//! The endpoints of one provider, and the forms that drain and pin them.
+
+use axum::response::Response;
+use http::Method;
+use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::json;
+use tidegate_admin::read::OverrideEntry;
+use tidegate_admin::{AdminError, Result, Role};
+
+use super::incidents;
+use crate::access::Right;
+use crate::catalog::Offer;
+use crate::context::{Context, Page};
+use crate::data::Uptime;
+use crate::pages::matrix::{self, Cell, IncidentRow, Present, SPANS};
+use crate::params::{Choice, choice, query_string};
+use crate::session::random_id;
+use crate::ui::{self, Paging, format};
+
+#[derive(Serialize)]
+struct Provider {
+    slug: String,
+    name: String,
+    start_ms: u64,
+    bar_ms: u64,
+    /// One page of them.
+    endpoints: Vec<EndpointRow>,
+    incidents: Vec<IncidentRow>,
+    /// Only for roles of the admin API.
+    overrides: Vec<OverrideEntry>,
+}
+
+#[derive(Serialize)]
+struct EndpointRow {
+    name: String,
+    model: String,
+    regions: Vec<Cell>,
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
+    let (catalog, regions, health) = (cx.catalog()?, cx.region_names(), cx.data.health()?);
+    let mut offers: Vec<Offer<'_>> = catalog.offers().filter(|offer| offer.provider == cx.name).collect();
+    let name =
+        offers.first().ok_or_else(|| AdminError::not_found("No endpoint has this provider. Provider health lists all."))?.provider_name;
+    let (present, history) = (Present::of(&health), cx.uptime(span.value, &catalog)?);
+    let is_down = |offer: &Offer<'_>| regions.iter().any(|region| present.state(*offer, region).is_uptime() == Some(false));
+    offers.sort_by_cached_key(|offer| (!is_down(offer), offer.endpoint.name.clone()));
+    let paging = Paging::new(cx.query.number("page")?, 50, offers.len());
+    let row = |offer: &Offer<'_>| EndpointRow {
+        name: offer.endpoint.name.to_string(),
+        model: offer.endpoint.model.to_string(),
+        regions: regions.iter().map(|region| Cell::of(&[*offer], region, &present, &history)).collect(),
+    };
+    let is_shown =
+        |entry: &&OverrideEntry| cx.rights.has(Right::ReadMesh) && offers.iter().any(|offer| matrix::covers(&entry.spec, *offer));
+    let data = Provider {
+        slug: cx.name.clone(),
+        name: name.to_owned(),
+        start_ms: history.start_ms,
+        bar_ms: span.value.bar_ms(),
+        endpoints: paging.of(&offers).iter().map(row).collect(),
+        incidents: incidents::newest(matrix::incidents(&offers, &regions, &present, &history, cx.now_ms)),
+        overrides: health.overrides.iter().filter(is_shown).cloned().collect(),
+    };
+    cx.respond(&data, None, || Page {
+        title: data.name.clone(),
+        note: format::count(offers.len(), "endpoint"),
+        controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
+        body: html! {
+            @for entry in &data.overrides { (in_force(cx, entry)) }
+            div.stack #live data-live {
+                (ui::card("Uptime by endpoint and region", &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
+                (incidents::card(cx, &catalog, &data.incidents, span.value))
+            }
+            @if cx.may(Right::Operate) { (form(cx, &data, &regions)) }
+        },
+        command: "tidegate health".into(),
+    })
+}
+
+fn table(cx: &Context<'_>, data: &Provider, regions: &[String], history: &Uptime) -> Markup {
+    let rows = html! {
+        thead { tr { th { "Endpoint" } @for region in regions { th { (region) } } th.num { "Tokens/s" } } }
+        tbody {
+            @for row in &data.endpoints {
+                tr {
+                    th { a href=(cx.link_to("/models", &row.model)) { (row.model) } small { (row.name) } }
+                    @for cell in &row.regions { (cell.render(history)) }
+                    td.num { (format::or_dash(matrix::median(row.regions.iter().filter_map(|cell| cell.tokens_per_second_p50)), format::compact)) }
+                }
+            }
+        }
+    };
+    ui::table("Uptime by endpoint and region", rows)
+}
+
+fn in_force(cx: &Context<'_>, OverrideEntry { name, spec, .. }: &OverrideEntry) -> Markup {
+    let done = match spec.action {
+        "drain" => "drained",
+        "pin" => "pinned",
+        _ => "disabled",
+    };
+    html! {
+        div.notice.warn {
+            p.text {
+                strong { (spec.target) " is " (done) " in " (spec.region.as_deref().unwrap_or("all regions")) }
+                @if let Some(at) = spec.expires_at { " until " (format::time(at.saturating_mul(1_000))) }
+                small { (spec.reason) " · " (format::actor(&spec.actor)) }
+            }
+            @if cx.may(Right::Operate) {
+                form.inline method="post" action=(cx.link("/overrides/lift")) {
+                    @for (field, value) in [("nonce", &random_id()), ("name", name), ("provider", &cx.name)] { input type="hidden" name=(field) value=(value); }
+                    input name="reason" required maxlength="200" placeholder="Reason" aria-label="Reason for lifting it";
+                    button { "Lift" }
+                }
+            }
+        }
+    }
+}
+
+fn form(cx: &Context<'_>, data: &Provider, regions: &[String]) -> Markup {
+    let fields = html! {
+        input type="hidden" name="provider" value=(data.slug);
+        (ui::field("Target", html! { select name="endpoint" { option value="" { "All endpoints" } @for row in &data.endpoints { option { (row.name) } } } }))
+        (ui::field("Region", html! {
+            select name="region" { option value="" { "All regions" } @for region in regions { option selected[cx.query.get("region") == Some(region)] { (region) } } }
+        }))
+        (ui::field("For", html! { select name="for" { @for duration in DURATIONS { option value=(duration.name) { (duration.label) } } } }))
+    };
+    let buttons =
+        html! { div.actions { button.primary name="action" value="drain" { "Drain" } button name="action" value="pin" { "Pin" } } };
+    let note = "A drained endpoint gets no new requests; running ones finish. A pinned one stays in use whatever its health.";
+    html! { div #override { (ui::card("Drain or pin", note, ui::change_form(&cx.link("/overrides"), fields, buttons))) } }
+}
+
+pub(crate) async fn put_override(cx: &Context<'_>) -> Result<Response> {
+    let provider = cx.form.required("provider")?;
+    let (kind, target) = cx.form.get("endpoint").map_or(("provider", provider), |endpoint| ("endpoint", endpoint));
+    let seconds = cx.form.choice("for", &DURATIONS)?.and_then(|duration| duration.value);
+    let (action, region) = (cx.form.required("action")?, cx.form.get("region").unwrap_or_default());
+    let body = json!({ "kind": kind, "target": target, "action": action, "region": region, "expires_in_seconds": seconds });
+    cx.change(Role::Operator, Method::PUT, "/overrides", body).await?;
+    Ok(cx.redirect(&cx.link_to("/health", provider)))
+}
+
+pub(crate) async fn lift_override(cx: &Context<'_>) -> Result<Response> {
+    let (back, path) = (
+        cx.link_to("/health", cx.form.required("provider")?),
+        format!("/overrides?{}", query_string([("name", cx.form.required("name")?)])),
+    );
+    cx.change(Role::Operator, Method::DELETE, &path, json!({})).await?;
+    Ok(cx.redirect(&back))
+}
+
+const DURATIONS: [Choice<Option<u64>>; 4] = [
+    choice("1h", "1 hour", Some(3_600)),
+    choice("8h", "8 hours", Some(28_800)),
+    choice("24h", "24 hours", Some(86_400)),
+    choice("lifted", "Until it is lifted", None),
+];

@@ -1,0 +1,135 @@
+//! Creating, rotating and revoking keys, and setting their limits.
+//!
+//! The request to the admin API is built here from a few fields, so no form can set anything else, such as `store_content` or the role.
+
+use axum::response::Response;
+use http::Method;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+use tidegate_admin::{AdminError, Result, Role};
+
+use super::detail::OVERLAPS;
+use super::visibility::{may_change, named, own_keys};
+use crate::access::{Right, Scope};
+use crate::catalog::Team;
+use crate::context::{Context, Page, forbidden, require, scope_named};
+use crate::pages::limits;
+use crate::params::{Choice, choice, encode};
+use crate::source::KeyInfo;
+use crate::ui;
+
+/// In days. Members have only the first three.
+const EXPIRIES: [Choice<Option<u32>>; 5] = [
+    choice("90", "In 90 days", Some(90)),
+    choice("30", "In 30 days", Some(30)),
+    choice("7", "In 7 days", Some(7)),
+    choice("365", "In a year", Some(365)),
+    choice("never", "Never", None),
+];
+/// A member's keys in one workspace. It bounds what one person can add to the configuration and the audit log.
+const MOST_OWN_KEYS: usize = 20;
+
+fn expiries(is_member: bool) -> &'static [Choice<Option<u32>>] {
+    &EXPIRIES[..if is_member { 3 } else { EXPIRIES.len() }]
+}
+
+pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
+    let teams = teams.iter().map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())).take(300);
+    let fields = html! {
+        (ui::field("Name", html! { input name="name" required maxlength="100"; }))
+        (ui::field("Team", html! {
+            select name="team" {
+                @if cx.scope.is_mesh() { option value="mesh" { "None" } }
+                @for team in teams { option value=(team.parameter()) { (team.label()) } }
+            }
+        }))
+        (ui::field("Expires", html! {
+            select name="expires" { @for expiry in expiries(!cx.rights.has(Right::ChangeAllKeys)) { option value=(expiry.name) { (expiry.label) } } }
+        }))
+        (ui::field("Models, separated by commas", html! { input name="models" placeholder="All models"; }))
+        (limits::fields(&Value::Null))
+    };
+    ui::card("New key", "", ui::change_form(&cx.link("/keys"), fields, html! { button.primary { "Create key" } }))
+}
+
+pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
+    let team = scope_named(&cx.app, cx.form.required("team")?)?.filter(|team| cx.scope.contains(team));
+    let team = team.ok_or_else(|| forbidden("This team is not in your scope."))?;
+    let rights = cx.viewer.rights(&team);
+    require(&rights, Right::ChangeKeys)?;
+    let is_member = !rights.has(Right::ChangeAllKeys);
+    if is_member && own_keys(cx).is_some_and(|keys| keys.len() >= MOST_OWN_KEYS) {
+        return Err(forbidden(format!("A member can have {MOST_OWN_KEYS} keys in a workspace. Revoke one first.")));
+    }
+    let days = cx.form.choice("expires", expiries(is_member))?.unwrap_or(EXPIRIES[0]).value;
+    let (catalog, mut policy) = (cx.catalog()?, json!({}));
+    let models: Vec<&str> = cx.form.get("models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+    if let Some(unknown) = models.iter().find(|name| catalog.snapshot.model(name).is_none()) {
+        return Err(AdminError::bad_request(format!("There is no model `{unknown}`. The Models page lists all.")));
+    }
+    if !models.is_empty() {
+        policy["allowed_models"] = json!(models);
+    }
+    limits::apply(&mut policy, &cx.form)?;
+    let body = json!({
+        "name": cx.form.required("name")?,
+        "organisation": team.organisation.unwrap_or_default(),
+        "workspace": team.workspace.unwrap_or_default(),
+        // At midnight, so that a form that is sent twice is the same request.
+        "expires_at": days.map(|days| u64::from(cx.today() + days) * 86_400),
+        "policy": policy,
+    });
+    Ok(issued(cx, "Key created", &cx.change(Role::KeyAdmin, Method::POST, "/keys", body).await?))
+}
+
+pub(crate) async fn rotate(cx: &Context<'_>) -> Result<Response> {
+    let key = changeable(cx, Right::ChangeKeys)?;
+    let body = json!({ "overlap_seconds": cx.form.choice("overlap", &OVERLAPS)?.unwrap_or(OVERLAPS[0]).value });
+    Ok(issued(cx, "Key rotated", &cx.change(Role::KeyAdmin, Method::POST, &format!("/keys/{}/rotate", encode(&key.id)), body).await?))
+}
+
+pub(crate) async fn revoke(cx: &Context<'_>) -> Result<Response> {
+    let key = changeable(cx, Right::ChangeKeys)?;
+    cx.form.required("confirm")?;
+    cx.change(Role::KeyAdmin, Method::POST, &format!("/keys/{}/revoke", encode(&key.id)), json!({})).await?;
+    Ok(cx.redirect(&cx.link("/keys")))
+}
+
+pub(crate) async fn set_limits(cx: &Context<'_>) -> Result<Response> {
+    let key = changeable(cx, Right::ChangeAllKeys)?;
+    let mut policy = key.policy();
+    limits::apply(&mut policy, &cx.form)?;
+    // If this node's copy of the key is not the one in the form, its other settings must not be written back.
+    let revision = cx.form.number::<u64>("revision")?.filter(|revision| *revision == key.revision);
+    let revision = revision
+        .ok_or_else(|| AdminError::new(http::StatusCode::CONFLICT, "conflict", "The key has changed since this form was shown."))?;
+    let body = json!({ "policy": policy, "expected_revision": revision });
+    cx.change(Role::KeyAdmin, Method::PATCH, &format!("/keys/{}", encode(&key.id)), body).await?;
+    Ok(cx.redirect(&cx.link_to("/keys", &key.id)))
+}
+
+fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
+    let key = named(cx)?;
+    if may_change(cx, &key, right) {
+        Ok(key)
+    } else {
+        Err(forbidden("You cannot change this key. Ask an owner, or a `key-admin` for a management key."))
+    }
+}
+
+/// The only page that shows a secret.
+fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
+    let body = html! {
+        section.card {
+            @match response["key"].as_str() {
+                Some(secret) => { p { "Copy the key now. It is not stored, and cannot be shown again." } div #secret { (ui::snippet("The key", secret)) } }
+                None => p { "This form was already sent, and a secret is shown only once. If you did not copy it, rotate the key." },
+            }
+            p.links {
+                a href=(cx.link_to("/keys", response["id"].as_str().unwrap_or_default())) { "Show the key's page" }
+                a href=(cx.link("/playground")) { "Try it in the playground" }
+            }
+        }
+    };
+    cx.show(&Page { title: title.to_owned(), body, ..Page::default() })
+}

@@ -1,0 +1,211 @@
+//! The health of providers or endpoints by region: their state now, and their uptime bars.
+
+use std::collections::BTreeMap;
+
+use foldhash::HashMap;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::OverrideView;
+use tidegate_admin::read::{Health, HealthRow};
+use tidegate_routing::ObservedState;
+
+use crate::catalog::{Catalog, Offer};
+use crate::data::Uptime;
+use crate::params::{Choice, choice};
+use crate::ui::{self, charts, format};
+use crate::uptime::{self, Bar, Incident, Span};
+
+pub(super) const SPANS: [Choice<Span>; 5] = [
+    choice("1h", "1 h", Span::HOUR),
+    choice("24h", "24 h", Span::DAY),
+    choice("7d", "7 d", Span::WEEK),
+    choice("30d", "30 d", Span::MONTH),
+    choice("90d", "90 d", Span::QUARTER),
+];
+
+/// The present health, to be looked up by endpoint and region.
+pub(super) struct Present<'a> {
+    rows: HashMap<(&'a str, &'a str), &'a HealthRow>,
+    overrides: Vec<&'a OverrideView>,
+}
+
+impl<'a> Present<'a> {
+    pub(super) fn of(health: &'a Health) -> Self {
+        let rows = health.table.rows.iter().map(|row| ((&*row.endpoint, &*row.region), row)).collect();
+        Self { rows, overrides: health.overrides.iter().map(|entry| &entry.spec).collect() }
+    }
+
+    pub(super) fn row(&self, endpoint: &str, region: &str) -> Option<&'a HealthRow> {
+        self.rows.get(&(endpoint, region)).copied()
+    }
+
+    /// An override counts at once, before any edge has reported it.
+    pub(super) fn state(&self, offer: Offer<'_>, region: &str) -> ObservedState {
+        let is_out = offer.endpoint.drained || self.is_forced(offer, region, "drain") || self.is_forced(offer, region, "disable");
+        if is_out { ObservedState::Drained } else { self.row(&offer.endpoint.name, region).map_or(ObservedState::Unknown, |row| row.state) }
+    }
+
+    fn is_forced(&self, offer: Offer<'_>, region: &str, action: &str) -> bool {
+        self.overrides.iter().any(|one| one.action == action && one.region.as_ref().is_none_or(|only| only == region) && covers(one, offer))
+    }
+}
+
+pub(super) fn covers(forced: &OverrideView, offer: Offer<'_>) -> bool {
+    forced.target == if forced.kind == "provider" { offer.provider } else { &offer.endpoint.name }
+}
+
+/// One or several endpoints, seen from one region.
+#[derive(Serialize)]
+pub(super) struct Cell {
+    pub(super) region: String,
+    /// The worst of the endpoints that are in use.
+    pub(super) state: ObservedState,
+    /// The endpoints in that state, and those that are up, degraded or down.
+    pub(super) affected: usize,
+    pub(super) in_use: usize,
+    pinned: bool,
+    pub(super) uptime: Option<f64>,
+    /// Over the last 30 minutes: the median of the endpoints' medians.
+    pub(super) first_token_p50_ms: Option<f64>,
+    pub(super) tokens_per_second_p50: Option<f64>,
+    /// The uptime of each bar, oldest first.
+    #[serde(serialize_with = "uptimes")]
+    pub(super) bars: Vec<Bar>,
+}
+
+fn uptimes<S: serde::Serializer>(bars: &[Bar], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(bars.iter().map(|bar| bar.uptime()))
+}
+
+impl Cell {
+    pub(super) fn of(offers: &[Offer<'_>], region: &str, present: &Present<'_>, history: &Uptime) -> Self {
+        use ObservedState::{Degraded, Down, Drained, Unknown, Up};
+        let states: Vec<ObservedState> = offers.iter().map(|offer| present.state(*offer, region)).collect();
+        let count = |state| states.iter().filter(|own| **own == state).count();
+        let state = [Down, Degraded, Up, Unknown].into_iter().find(|state| count(*state) > 0).unwrap_or(Drained);
+        let rows = || offers.iter().filter_map(|offer| present.row(&offer.endpoint.name, region));
+        let bars = uptime::pooled(history.span, offers.iter().filter_map(|offer| history.get(&offer.endpoint.name, region)));
+        Cell {
+            region: region.to_owned(),
+            state,
+            affected: count(state),
+            in_use: count(Down) + count(Degraded) + count(Up),
+            pinned: offers.iter().any(|offer| present.is_forced(*offer, region, "pin")),
+            uptime: uptime::overall(&bars),
+            first_token_p50_ms: median(rows().filter_map(|row| row.first_token_p50_ms)),
+            tokens_per_second_p50: median(rows().filter_map(|row| row.tokens_per_second_p50)),
+            bars,
+        }
+    }
+
+    pub(super) fn label(&self) -> Markup {
+        let (class, label) = words(self.state);
+        let is_partial = matches!(self.state, ObservedState::Down | ObservedState::Degraded) && self.affected < self.in_use;
+        let label = if is_partial { format!("{} of {} {}", self.affected, self.in_use, label.to_lowercase()) } else { label.to_owned() };
+        ui::state(class, &if self.pinned { format!("{label}, pinned") } else { label })
+    }
+
+    pub(super) fn strip(&self, history: &Uptime) -> Markup {
+        let now = self.state.is_uptime().map(|_| words(self.state).0);
+        charts::strip(&self.bars, history.start_ms, history.span.bar_ms(), now)
+    }
+
+    /// A cell of a table.
+    pub(super) fn render(&self, history: &Uptime) -> Markup {
+        html! {
+            td.cell {
+                (self.strip(history))
+                p {
+                    (self.label())
+                    span.num {
+                        (format::or_dash(self.uptime, format::uptime))
+                        @if let Some(millis) = self.first_token_p50_ms { " · TTFT " (format::latency(millis)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// How to read the bars.
+pub(super) fn legend(span: Span) -> String {
+    let bar = format::duration(span.bar_ms() / 1_000).replace(" 0 min", "");
+    format!("Each bar is {bar}: green from 99.9% uptime, amber from 97%, red below that, gray without traffic.")
+}
+
+/// The class and the label of a state.
+pub(super) fn words(state: ObservedState) -> (&'static str, &'static str) {
+    match state {
+        ObservedState::Up => ("ok", "Up"),
+        ObservedState::Degraded => ("warn", "Degraded"),
+        ObservedState::Down => ("bad", "Down"),
+        ObservedState::Drained => ("off", "Drained"),
+        ObservedState::Unknown => ("none", "No traffic"),
+    }
+}
+
+pub(super) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    values.get(values.len().saturating_sub(1) / 2).copied()
+}
+
+/// A provider in all regions.
+#[derive(Serialize)]
+pub(super) struct ProviderRow {
+    pub(super) slug: String,
+    pub(super) name: String,
+    pub(super) endpoints: usize,
+    pub(super) regions: Vec<Cell>,
+}
+
+/// The endpoints of each provider, by its slug.
+pub(super) fn by_provider(catalog: &Catalog) -> BTreeMap<&str, Vec<Offer<'_>>> {
+    let mut providers: BTreeMap<&str, Vec<Offer<'_>>> = BTreeMap::new();
+    catalog.offers().for_each(|offer| providers.entry(offer.provider).or_default().push(offer));
+    providers
+}
+
+pub(super) fn providers(catalog: &Catalog, regions: &[String], present: &Present<'_>, history: &Uptime) -> Vec<ProviderRow> {
+    let row = |(slug, offers): (&str, Vec<Offer<'_>>)| ProviderRow {
+        slug: slug.to_owned(),
+        name: offers[0].provider_name.to_owned(),
+        endpoints: offers.len(),
+        regions: regions.iter().map(|region| Cell::of(&offers, region, present, history)).collect(),
+    };
+    by_provider(catalog).into_iter().map(row).collect()
+}
+
+#[derive(Serialize)]
+pub(super) struct IncidentRow {
+    pub(super) provider: String,
+    pub(super) region: String,
+    #[serde(flatten)]
+    pub(super) incident: Incident,
+    pub(super) ongoing: bool,
+}
+
+/// The incidents of one provider, in no order.
+pub(super) fn incidents(
+    offers: &[Offer<'_>],
+    regions: &[String],
+    present: &Present<'_>,
+    history: &Uptime,
+    now_ms: u64,
+) -> Vec<IncidentRow> {
+    let mut rows = Vec::new();
+    for region in regions {
+        let is_down = offers.iter().any(|offer| present.state(*offer, region) == ObservedState::Down);
+        let series = offers.iter().filter_map(|offer| Some((&*offer.endpoint.name, history.get(&offer.endpoint.name, region)?)));
+        rows.extend(uptime::incidents(series).into_iter().map(|incident| IncidentRow {
+            provider: offers[0].provider.to_owned(),
+            region: region.clone(),
+            ongoing: is_down && incident.outage.end_ms + HISTORY_LAG_MS > now_ms,
+            incident,
+        }));
+    }
+    rows
+}
+
+/// A minute is recorded when it is over, and the history is cached.
+const HISTORY_LAG_MS: u64 = 150_000;

@@ -1,0 +1,183 @@
+//! One model: its providers, its use and prices over time, and how to call it.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::{Period, Rate};
+use tidegate_routing::DataPolicy;
+
+use super::snippets;
+use crate::catalog::{Catalog, Offer, PriceHistory};
+use crate::context::{Context, Page};
+use crate::data::Uptime;
+use crate::market::{Market, Sums};
+use crate::pages::breakdown;
+use crate::pages::matrix::{self, Cell, Present};
+use crate::pages::shelf::{self, Item, per_million};
+use crate::ui::charts::{self, Axis, Series};
+use crate::ui::{self, format};
+use crate::uptime::Span;
+
+#[derive(Serialize)]
+struct Model<'a> {
+    #[serde(flatten)]
+    item: Item,
+    description: &'a str,
+    /// Cheapest first.
+    endpoints: Vec<EndpointRow<'a>>,
+    weeks_ms: Vec<u64>,
+    weekly_tokens_by_endpoint: Vec<Series>,
+    /// US dollars per million tokens at the end of each week, three quarters prompt. Null on a standalone edge.
+    weekly_price_by_endpoint: Option<Vec<Series>>,
+}
+
+#[derive(Serialize)]
+struct EndpointRow<'a> {
+    name: &'a str,
+    provider: &'a str,
+    #[serde(skip)]
+    offer: Offer<'a>,
+    context_length: u32,
+    quantization: &'static str,
+    data_policy: DataPolicy,
+    #[serde(rename = "prompt_usd_per_million", serialize_with = "per_million")]
+    prompt: Rate,
+    #[serde(rename = "completion_usd_per_million", serialize_with = "per_million")]
+    completion: Rate,
+    #[serde(rename = "cache_read_usd_per_million", serialize_with = "per_million")]
+    cache_read: Rate,
+    regions: Vec<Cell>,
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let catalog = cx.catalog()?;
+    let item = shelf::load(cx, &catalog, None, |model, _| model.slug == cx.name).await?.pop();
+    let (item, model) = item
+        .zip(catalog.models.get(&cx.name))
+        .ok_or_else(|| AdminError::not_found("No endpoint serves this model. The Models page lists all."))?;
+    let mut weeks = breakdown::weeks(cx.today(), 51);
+    weeks.push(breakdown::monday(cx.today())..breakdown::monday(cx.today()) + 7);
+    let used = cx.optional("Usage", cx.data.usage(&shelf::market_slice(cx.scope.usage_filter()), &weeks).await).unwrap_or_default();
+    let (health, history, regions) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?, cx.region_names());
+    let endpoints = endpoints(&catalog, &model.slug, &regions, &Present::of(&health), &history);
+    let data = Model {
+        weeks_ms: breakdown::starts_ms(&weeks),
+        weekly_tokens_by_endpoint: breakdown::series(
+            &used,
+            endpoints.iter().map(|row| row.name),
+            |group| (*group.names[0] == *model.slug).then(|| &*group.names[1]),
+            |totals| Sums::from(totals).tokens as f64,
+        ),
+        weekly_price_by_endpoint: cx
+            .data
+            .price_history(&catalog)
+            .map(|prices| endpoints.iter().take(9).map(|row| weekly_price(row.name, &prices, &weeks)).collect()),
+        description: &model.description,
+        endpoints,
+        item,
+    };
+    let examples = snippets::card(cx, &model.slug, model.market)?;
+    let released = (model.created > 0).then(|| format!("Released {}", format::date(model.created.saturating_mul(1_000))));
+    cx.respond(&data, None, || Page {
+        title: model.name.clone(),
+        note: model.slug.clone(),
+        controls: html! { @if model.market == Market::Chat { a.button href=(cx.link("/playground").with("model", &model.slug)) { "Try it in the playground" } } },
+        body: html! {
+            div.links { @if !data.description.is_empty() { p { (data.description) } } (data.item.tags()) @if let Some(released) = released { span.note { (released) } } }
+            (tiles(&data.item))
+            (ui::card("Providers", "Prices are US dollars per million tokens. Bars show the last 24 hours.", table(cx, &data, &regions, &history)))
+            div.columns { (tokens_card(&data)) (price_card(&data)) }
+            (examples)
+        },
+        command: format!("tidegate ask --model {} Hello", model.slug),
+    })
+}
+
+fn endpoints<'a>(catalog: &'a Catalog, model: &str, regions: &[String], present: &Present<'_>, history: &Uptime) -> Vec<EndpointRow<'a>> {
+    let mut offers: Vec<Offer<'a>> = catalog.offers_of(model).collect();
+    offers.sort_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()));
+    let row = |offer: Offer<'a>| EndpointRow {
+        name: &offer.endpoint.name,
+        provider: offer.provider,
+        context_length: offer.endpoint.context_length,
+        quantization: offer.endpoint.quantization.as_str(),
+        data_policy: offer.endpoint.data,
+        prompt: offer.prices.prompt,
+        completion: offer.prices.completion,
+        cache_read: offer.prices.cache_read,
+        regions: regions.iter().map(|region| Cell::of(&[offer], region, present, history)).collect(),
+        offer,
+    };
+    offers.into_iter().map(row).collect()
+}
+
+fn weekly_price(endpoint: &str, history: &PriceHistory, weeks: &[std::ops::Range<u32>]) -> Series {
+    let values = weeks.iter().map(|week| Some(history.before(endpoint, Period::Day(week.end).begins_ms())?.blended()));
+    Series { name: endpoint.to_owned(), values: values.collect() }
+}
+
+fn tiles(item: &Item) -> Markup {
+    let price = match item.market {
+        Market::Chat => format!("${} / ${}", format::rate(item.prompt), format::rate(item.completion)),
+        Market::Embeddings | Market::Rerank => format!("${}", format::rate(item.prompt)),
+    };
+    let growth = item.growth.map(|growth| format!("{} on the 7 days before", format::growth(growth))).unwrap_or_default();
+    html! {
+        div.tiles {
+            (ui::tile("Lowest price", price, "per million input / output tokens", &[]))
+            (ui::tile("Context", format::context(item.context_length), "tokens, at most", &[]))
+            (ui::tile("Time to first token, p50", format::or_dash(item.first_token_p50_ms, format::latency), "last 30 minutes", &[]))
+            (ui::tile("Tokens, last 7 days", format::compact(item.tokens as f64), &growth, &item.weekly_tokens))
+        }
+    }
+}
+
+fn table(cx: &Context<'_>, data: &Model<'_>, regions: &[String], history: &Uptime) -> Markup {
+    let rows = html! {
+        thead { tr {
+            th { "Provider" }
+            @for label in ["Context", "Input", "Cached", "Output", "Tokens/s"] { th.num { (label) } }
+            @for region in regions { th { (region) } }
+        } }
+        tbody {
+            @for row in &data.endpoints {
+                @let policy = match row.data_policy { DataPolicy { trains: true, .. } => "may train", DataPolicy { retains: true, .. } => "retains", _ => "zero retention" };
+                tr {
+                    th {
+                        a href=(cx.link_to("/health", row.provider)) title=(row.name) { (row.offer.provider_name) }
+                        span.tags {
+                            @if row.quantization != "unknown" { span.tag { (row.quantization) } }
+                            @if let Some(region) = &row.offer.endpoint.region { span.tag { (region) } }
+                            span.tag { (policy) }
+                        }
+                    }
+                    td.num { (format::context(row.context_length)) }
+                    @for rate in [row.prompt, row.cache_read, row.completion] { td.num { (format::rate(rate)) } }
+                    td.num { (format::or_dash(matrix::median(row.regions.iter().filter_map(|cell| cell.tokens_per_second_p50)), format::compact)) }
+                    @for cell in &row.regions { (cell.render(history)) }
+                }
+            }
+        }
+    };
+    ui::table("Endpoints of this model", rows)
+}
+
+fn tokens_card(data: &Model<'_>) -> Markup {
+    let series = &data.weekly_tokens_by_endpoint;
+    let body = match series.iter().flat_map(|series| &series.values).any(|value| *value > Some(0.0)) {
+        true => {
+            html! { (charts::legend(series)) (charts::stacked("Tokens per week by endpoint", &Axis::of(&data.weeks_ms), series, format::compact)) }
+        }
+        false => ui::empty("Not used in the last year", "The snippets below show how to call it."),
+    };
+    ui::card("Tokens per week", "The last week is not over.", body)
+}
+
+fn price_card(data: &Model<'_>) -> Markup {
+    let body = match &data.weekly_price_by_endpoint {
+        Some(series) => charts::lines("Price by endpoint", &Axis::of(&data.weeks_ms), series, format::dollars),
+        None => ui::empty("A standalone edge keeps no price history", "Control nodes record every price change."),
+    };
+    ui::card("Price history", "Per million tokens, three quarters input and one quarter output.", body)
+}

@@ -1,0 +1,169 @@
+//! Is anything wrong now, is it the gateway or a provider, and what did routing do about it?
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::Result;
+use tidegate_admin::read::CredentialRow;
+
+use super::matrix::{self, Present, ProviderRow};
+use super::traffic::{self, Outage, Summary, Traffic};
+use super::{breakdown, cluster};
+use crate::access::Right;
+use crate::catalog::Catalog;
+use crate::context::{Context, Page};
+use crate::market::{self, Measure, Ranked};
+use crate::ui::charts::{self, Axis, Series};
+use crate::ui::{self, format};
+use crate::uptime::Span;
+
+#[derive(Serialize)]
+struct Overview {
+    /// Only for roles of the admin API.
+    gateway_problems: Vec<String>,
+    outages: Vec<Outage>,
+    last_24_hours: Option<Summary>,
+    hours_ms: Vec<u64>,
+    requests_by_provider: Vec<Series>,
+    /// Those with problems first, then the busiest.
+    providers: Vec<ProviderRow>,
+    models: Vec<Ranked>,
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let (catalog, regions) = (cx.catalog()?, cx.region_names());
+    let traffic = cx.optional("Usage", Traffic::load(cx).await);
+    let mut gateway_problems = if cx.may(Right::ReadMesh) {
+        cx.optional("The cluster's status", cluster::problems(cx).await).unwrap_or_default()
+    } else {
+        Vec::new()
+    };
+    let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?);
+    if cx.rights.has(Right::ReadMesh) {
+        gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
+    }
+    let present = Present::of(&health);
+    let (requests_by_provider, models) = traffic.as_ref().map(|traffic| busiest(traffic, &catalog)).unwrap_or_default();
+    let mut providers = matrix::providers(&catalog, &regions, &present, &history);
+    providers.sort_by_cached_key(|row| {
+        let has_problem = row.regions.iter().any(|cell| ["bad", "warn"].contains(&matrix::words(cell.state).0));
+        (!has_problem, requests_by_provider.iter().position(|series| series.name == row.name).unwrap_or(usize::MAX))
+    });
+    providers.truncate(8);
+    let data = Overview {
+        gateway_problems,
+        outages: traffic::outages(&catalog, &regions, &present, &history, cx.now_ms),
+        last_24_hours: traffic.as_ref().map(Traffic::summary),
+        hours_ms: traffic.as_ref().map(|traffic| traffic.starts_ms.clone()).unwrap_or_default(),
+        requests_by_provider,
+        providers,
+        models,
+    };
+    cx.respond(&data, None, || Page {
+        title: "Overview".into(),
+        body: html! {
+            div.stack #live data-live {
+                (verdict(cx, &data))
+                @if let Some(traffic) = &traffic { (traffic.tiles()) }
+                (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
+                div.columns {
+                    (ui::card("Providers", "", provider_table(cx, &data, &regions)))
+                    (ui::card("Models, 24 h", "", model_table(cx, &data)))
+                }
+            }
+        },
+        command: "tidegate top".into(),
+        ..Page::default()
+    })
+}
+
+fn rejected_credential(row: &CredentialRow) -> String {
+    format!(
+        "{} rejects the credential `{}`: {}. Replace it, or top up the account.",
+        row.provider,
+        row.credential,
+        row.reason.replace('_', " ")
+    )
+}
+
+/// Requests per hour of the busiest providers, and the models with the most tokens.
+fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
+    let provider = |group: &crate::data::Group| Some(catalog.offer(&group.names[0]).map_or(charts::OTHERS, |offer| offer.provider_name));
+    let (mut providers, mut models) = (market::Window::new(), market::Window::new());
+    for groups in &traffic.hours {
+        breakdown::window(groups, provider).into_iter().for_each(|(name, sums)| *providers.entry(name).or_default() += sums);
+        breakdown::window(groups, |group| Some(&group.names[1]))
+            .into_iter()
+            .for_each(|(name, sums)| *models.entry(name).or_default() += sums);
+    }
+    providers.remove(charts::OTHERS);
+    let providers = market::rank(&[providers], Measure::Requests);
+    let series = breakdown::series(&traffic.hours, providers.iter().map(|row| &*row.name), provider, |totals| totals.requests as f64);
+    (series, market::rank(&[models], Measure::Tokens).into_iter().take(8).collect())
+}
+
+fn verdict(cx: &Context<'_>, data: &Overview) -> Markup {
+    html! {
+        @for problem in &data.gateway_problems {
+            div.notice.warn { (ui::state("warn", "")) p.text { strong { "Gateway: " } (ui::message(problem)) } }
+        }
+        (traffic::banners(cx, &data.outages))
+        @if data.gateway_problems.is_empty() && data.outages.is_empty() {
+            div.notice.ok {
+                (ui::state("ok", ""))
+                p.text { strong { "No provider is down." } @if cx.may(Right::ReadMesh) { " The control plane has a leader, and all edges follow it." } }
+            }
+        }
+    }
+}
+
+fn hourly(data: &Overview) -> Markup {
+    html! {
+        @if data.requests_by_provider.is_empty() {
+            (ui::empty("No requests in the last 24 hours", "Send one from the Playground, or copy a snippet from a model's page."))
+        } @else {
+            (charts::legend(&data.requests_by_provider))
+            (charts::stacked("Requests per hour by provider", &Axis::of(&data.hours_ms), &data.requests_by_provider, format::compact))
+        }
+    }
+}
+
+fn provider_table(cx: &Context<'_>, data: &Overview, regions: &[String]) -> Markup {
+    let rows = html! {
+        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Uptime, 24 h" } } }
+        tbody {
+            @for row in &data.providers {
+                @let bars: Vec<_> = row.regions.iter().flat_map(|cell| cell.bars.iter().copied()).collect();
+                tr {
+                    th { a href=(cx.link_to("/health", &row.slug)) { (row.name) } }
+                    @for cell in &row.regions { td { (cell.label()) } }
+                    td.num { (format::or_dash(crate::uptime::overall(&bars), format::uptime)) }
+                }
+            }
+        }
+    };
+    html! {
+        @if data.providers.is_empty() { (ui::empty("No providers are configured", "Add one under `providers`, or use `catalog: shipped`.")) }
+        @else { (ui::table("Providers by region", rows)) a href=(cx.link("/health")) { "All providers" } }
+    }
+}
+
+fn model_table(cx: &Context<'_>, data: &Overview) -> Markup {
+    let rows = html! {
+        (ui::head(&["Model", "(Share of tokens)", "#Tokens", "#Cost"]))
+        tbody.dense {
+            @for row in &data.models {
+                tr {
+                    td { a href=(cx.link_to("/models", &row.name)) { (row.name) } }
+                    td.wide-cell { (charts::meter(row.sums.tokens as f64 / data.models[0].sums.tokens.max(1) as f64, "c0")) }
+                    td.num { (format::compact(row.sums.tokens as f64)) }
+                    td.num { (ui::money(row.sums.spend)) }
+                }
+            }
+        }
+    };
+    html! {
+        @if data.models.is_empty() { (ui::empty("No model was used", "Models appear here with their first request.")) }
+        @else { (ui::table("Most used models", rows)) a href=(cx.link("/rankings")) { "Rankings" } }
+    }
+}

@@ -1,0 +1,67 @@
+//! One prompt, streamed from several models side by side.
+//!
+//! The browser calls the edge itself. The key's field has no name and the form has no action, so the console never gets the key.
+
+use axum::response::Response;
+use http::HeaderValue;
+use http::header::CONTENT_SECURITY_POLICY;
+use maud::{Markup, html};
+use tidegate_admin::Result;
+
+use super::shelf;
+use crate::access::Right;
+use crate::context::{Context, Page};
+use crate::market::Market;
+use crate::ui::{self, assets::POLICY};
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let mut items = shelf::load(cx, &*cx.catalog()?, None, |model, _| model.market == Market::Chat).await?;
+    items.sort_by_key(|item| std::cmp::Reverse(item.tokens));
+    let models: Vec<&str> = items.iter().map(|item| &*item.slug).collect();
+    let mut chosen: Vec<&str> = cx.query.all("model").take(MOST_COLUMNS).collect();
+    let next = |chosen: &[&str]| models.iter().copied().find(|model| !chosen.contains(model)).unwrap_or_default();
+    while chosen.len() < 2 {
+        chosen.push(next(&chosen));
+    }
+    let edge = cx.app.config.edge_url.as_ref();
+    let requests = if cx.rights.has(Right::Details) { cx.link("/requests/{id}").to_string() } else { String::new() };
+    let one_more = chosen.iter().chain([&next(&chosen)]).fold(cx.link("/playground"), |link, model| link.and("model", model));
+    let mut response = cx.respond(&models, None, || Page {
+        title: "Playground".into(),
+        controls: html! { @if edge.is_some() && chosen.len() < MOST_COLUMNS { a.button href=(one_more) { "Add a model" } } },
+        body: match edge {
+            Some(edge) => html! { form.stack data-edge=(edge) data-requests=(requests) { (prompt(&models)) div.columns { @for (at, model) in chosen.iter().enumerate() { (column(at + 1, model)) } } } },
+            None => html! { section.card { (ui::empty("The playground needs the address of an edge", "Set `console.edge_url` to where browsers reach your edges.")) } },
+        },
+        ..Page::default()
+    })?;
+    let policy = edge.and_then(|edge| HeaderValue::try_from(format!("{POLICY} {}", edge.origin())).ok());
+    response.headers_mut().extend(policy.map(|policy| (CONTENT_SECURITY_POLICY, policy)));
+    Ok(response)
+}
+
+fn prompt(models: &[&str]) -> Markup {
+    html! {
+        section.card {
+            noscript { p.notice.warn { "The playground needs JavaScript." } }
+            (ui::field("API key. It goes from this page to the edge, and is not stored. Requests are charged to it.", html! { input #key type="password" required autocomplete="off"; }))
+            (ui::field("Prompt", html! { textarea #prompt rows="3" required { "Explain in three sentences why there are two tides a day." } }))
+            div.actions { button.primary { "Run" } button type="button" data-stop { "Stop" } }
+            datalist #models { @for model in models { option value=(model) {} } }
+        }
+    }
+}
+
+fn column(number: usize, model: &str) -> Markup {
+    let figures = [("provider", "Provider"), ("first", "First token"), ("total", "Total time"), ("tokens", "Tokens"), ("cost", "Cost")];
+    html! {
+        section.card data-column {
+            (ui::field(&format!("Model {number}"), html! { input list="models" value=(model) autocomplete="off"; }))
+            div.output data-output role="region" aria-label={ "Response " (number) } tabindex="0" {}
+            dl.facts { @for (name, label) in figures { dt { (label) } dd data-figure=(name) { "–" } } }
+            a hidden { "Show this request" }
+        }
+    }
+}
+
+const MOST_COLUMNS: usize = 4;

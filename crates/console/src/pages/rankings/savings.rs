@@ -1,0 +1,110 @@
+//! Where the same model is cheaper, healthy and allowed, and what that would have saved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use foldhash::HashMap;
+use maud::{Markup, html};
+use serde::Serialize;
+use tidegate_admin::Result;
+use tidegate_ledger::{Facet, Money, PROBES_KEY};
+use tidegate_routing::{ObservedState, Preferences, RegionVerdict};
+
+use crate::catalog::Catalog;
+use crate::context::Context;
+use crate::data::{Group, Slice};
+use crate::market::{Market, alternatives};
+use crate::pages::matrix::Present;
+use crate::ui::{self, format};
+use crate::uptime::{self, Span};
+
+#[derive(Serialize)]
+pub(super) struct Saving {
+    model: String,
+    endpoint: String,
+    provider: String,
+    alternative: String,
+    alternative_provider: String,
+    /// The names of the keys whose traffic it is.
+    keys: Vec<String>,
+    /// An estimate, at today's rates.
+    saving_usd: String,
+    #[serde(skip)]
+    saving: Money,
+}
+
+/// The largest savings of a window.
+pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32>, market: Market) -> Result<Vec<Saving>> {
+    let slice = Slice::days(cx.scope.usage_filter(), &[Facet::Endpoint, Facet::Region, Facet::Key]);
+    let used = cx.data.usage(&slice, std::slice::from_ref(window)).await?;
+    let mut groups: Vec<&Group> = used[0].iter().filter(|group| *group.names[2] != *PROBES_KEY).collect();
+    groups.sort_unstable_by_key(|group| std::cmp::Reverse(group.totals.cost));
+    let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
+    let present = Present::of(&health);
+    let mut policies: HashMap<&str, Option<Preferences>> = HashMap::default();
+    let mut found: BTreeMap<(&str, &str), (Money, BTreeSet<String>)> = BTreeMap::new();
+    for Group { names: [endpoint, region, key], totals } in groups.into_iter().take(MOST_GROUPS) {
+        let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
+        let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
+        let policy = policies
+            .entry(key)
+            .or_insert_with(|| cx.data.source.key_preferences(key).map(|own| Preferences::merge(&catalog.defaults, own)));
+        // A key that is revoked sends no more traffic.
+        let Some(preferences) = policy else { continue };
+        let is_healthy = |endpoint: &str| {
+            catalog.offer(endpoint).is_some_and(|offer| present.state(offer, region) == ObservedState::Up)
+                && present.row(endpoint, region).is_some_and(|row| row.verdict == RegionVerdict::Healthy)
+                && history.get(endpoint, region).and_then(|series| uptime::overall(&series.bars)) >= Some(0.99)
+        };
+        if let Some(alternative) = alternatives::cheapest(catalog, offer, totals, preferences, is_healthy) {
+            let (saving, keys) = found.entry((&offer.endpoint.name, &alternative.offer.endpoint.name)).or_default();
+            *saving += alternative.saving;
+            keys.insert(key.to_string());
+        }
+    }
+    let mut found: Vec<_> = found.into_iter().collect();
+    found.sort_by_key(|(_, (saving, _))| std::cmp::Reverse(*saving));
+    found.truncate(6);
+    let names = cx.key_names(found.iter().flat_map(|(_, (_, keys))| keys.iter().cloned()).collect()).await;
+    let row = |((endpoint, alternative), (saving, keys)): ((&str, &str), (Money, BTreeSet<String>))| {
+        let (used_at, cheaper) = (catalog.offer(endpoint)?, catalog.offer(alternative)?);
+        Some(Saving {
+            model: used_at.endpoint.model.to_string(),
+            endpoint: endpoint.to_owned(),
+            provider: used_at.provider_name.to_owned(),
+            alternative: alternative.to_owned(),
+            alternative_provider: cheaper.provider_name.to_owned(),
+            keys: keys.into_iter().map(|id| names.get(&id).cloned().unwrap_or(id)).collect(),
+            saving_usd: saving.to_string(),
+            saving,
+        })
+    };
+    Ok(found.into_iter().filter_map(row).collect())
+}
+
+pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup {
+    let rows = html! {
+        (ui::head(&["Model", "Served by", "Alternative", "Keys", "#Saving"]))
+        tbody {
+            @for row in savings {
+                tr {
+                    td { a href=(cx.link_to("/models", &row.model)) { (row.model) } }
+                    td title=(row.endpoint) { (row.provider) }
+                    td title=(row.alternative) { (row.alternative_provider) }
+                    td.muted.clip { (format::list(&row.keys, 1)) }
+                    td.num { strong.gain { (ui::money(row.saving)) } }
+                }
+            }
+        }
+    };
+    let advice = "No endpoint is up, allowed for the key, no worse in context, precision and data policy, and at least 5% cheaper.";
+    let body = if savings.is_empty() { ui::empty("No saving found", advice) } else { ui::table("Cheaper endpoints", rows) };
+    ui::card(
+        "Same model, cheaper and healthy",
+        &format!("{window}, estimated at today's prices. A key's `preferences.order` moves its traffic."),
+        body,
+    )
+}
+
+/// The combinations of endpoint, region and key with the highest cost. Each key's policy has to be parsed.
+const MOST_GROUPS: usize = 500;

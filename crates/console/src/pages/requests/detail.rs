@@ -1,0 +1,188 @@
+//! One request: its attempts on a timeline, its cost by line item, and why it went where it went.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::Value;
+use tidegate_admin::read::{Explanation, RequestQuery, RequestSummary};
+use tidegate_admin::{AdminError, Result};
+
+use super::outcome;
+use crate::archive::Archived;
+use crate::context::{Context, Page};
+use crate::pages::fields::{items, text};
+use crate::pages::keys;
+use crate::ui::{self, charts, format};
+
+#[derive(Serialize)]
+struct Request {
+    request: RequestSummary,
+    /// As `GET /v1/generation` shows it. Null for a rejected or archived request.
+    generation: Value,
+    attempts: Vec<Attempt>,
+    line_items: Vec<LineItem>,
+    /// The routing decision, or the message of a rejection. Null for an archived request.
+    explanation: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Attempt {
+    endpoint: String,
+    status: Option<u64>,
+    outcome: String,
+    /// From the start of the first attempt: when it was sent, when its response began or it failed, and when the response ended.
+    start_ms: f64,
+    response_ms: f64,
+    end_ms: f64,
+}
+
+#[derive(Serialize)]
+struct LineItem {
+    unit: String,
+    quantity: u64,
+    amount_usd: f64,
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let visible = RequestQuery { keys: keys::own_keys(cx), ..cx.scope.request_query() };
+    let mut found = match cx.data.source.explain(&cx.name).await {
+        Ok(explanation) => Some(Request::from(explanation)),
+        Err(error) if error.status == http::StatusCode::NOT_FOUND => None,
+        Err(error) => return Err(error),
+    };
+    if let (None, Some(archive)) = (&found, &cx.app.archive) {
+        found = archive.get(&cx.name).await?.map(Request::from);
+    }
+    // The same error whether it is foreign or does not exist.
+    let not_found = "There is no such request in this scope. Edges keep a request for `generations.ttl`, and not over a restart.";
+    let data = found.filter(|found| visible.matches(&found.request)).ok_or_else(|| AdminError::not_found(not_found))?;
+    let names = cx.key_names([data.request.key.clone()].into()).await;
+    let is_rejected = data.request.ending == "rejected";
+    cx.respond(&data, None, || Page {
+        title: "Request".into(),
+        note: data.request.id.clone(),
+        body: html! {
+            div.columns {
+                (ui::card("Details", "", facts(cx, &data, names.get(&data.request.key).unwrap_or(&data.request.key))))
+                @if is_rejected {
+                    (ui::card("Why it was rejected", "The message that the client got. No provider was called.", html! { p { (data.explanation.as_deref().unwrap_or_default()) } }))
+                } @else {
+                    (ui::card("Cost", "", cost(&data)))
+                }
+            }
+            @if !data.attempts.is_empty() { (ui::card("Attempts", "The first part of a bar is the wait for the response, the second its transfer.", timeline(&data.attempts))) }
+            @match &data.explanation {
+                Some(_) if is_rejected => {}
+                Some(explanation) => (ui::card("Why it went there", "", ui::snippet("Routing decision", explanation))),
+                None => p.notice.none { "This request is from the archive, which has neither the attempts nor the routing decision." },
+            }
+        },
+        command: if is_rejected { String::new() } else { format!("tidegate explain {}", data.request.id) },
+        ..Page::default()
+    })
+}
+
+impl From<Explanation> for Request {
+    fn from(Explanation { request, generation, record, text: explanation, .. }: Explanation) -> Self {
+        let (responses, choices) = (items(&generation["provider_responses"]), items(&record["attempts"]));
+        let sent_us = |number: &Value| choices.iter().find(|choice| choice["number"] == *number).and_then(|choice| choice["at"].as_f64());
+        let first_us = responses.first().and_then(|first| sent_us(&first["attempt"])).unwrap_or_default();
+        let attempt = |response: &Value| {
+            let start_ms = sent_us(&response["attempt"]).map_or(0.0, |sent| (sent - first_us) / 1e3);
+            let response_ms = start_ms + response["latency"].as_f64().unwrap_or_default();
+            let has_served = response["endpoint_id"] == *request.endpoint && response["status"] == 200;
+            let end_ms =
+                generation["generation_time"].as_f64().filter(|_| has_served).map_or(response_ms, |time| response_ms.max(start_ms + time));
+            let (endpoint, outcome) = (text(&response["endpoint_id"]).to_owned(), text(&response["outcome"]).to_owned());
+            Attempt { endpoint, status: response["status"].as_u64(), outcome, start_ms, response_ms, end_ms }
+        };
+        let line_item = |item: &Value| LineItem {
+            unit: text(&item["unit"]).to_owned(),
+            quantity: item["quantity"].as_u64().unwrap_or_default(),
+            amount_usd: item["amount"].as_f64().unwrap_or_default(),
+        };
+        let (attempts, line_items) =
+            (responses.iter().map(attempt).collect(), items(&generation["tidegate"]["line_items"]).iter().map(line_item).collect());
+        Request { attempts, line_items, explanation: Some(explanation), request, generation }
+    }
+}
+
+impl From<Archived> for Request {
+    fn from(Archived { request, line_items }: Archived) -> Self {
+        let line_items =
+            line_items.into_iter().map(|(unit, quantity, amount)| LineItem { unit, quantity, amount_usd: format::usd(amount) });
+        Request { request, generation: Value::Null, attempts: Vec::new(), line_items: line_items.collect(), explanation: None }
+    }
+}
+
+fn facts(cx: &Context<'_>, Request { request, generation, .. }: &Request, key_name: &str) -> Markup {
+    let team = [&request.organisation, &request.workspace].into_iter().flatten().cloned().collect::<Vec<_>>().join(" / ");
+    let first_token = request.first_token_ms.map(format::latency).unwrap_or_default();
+    // Clients choose the last four, so they are text and never links.
+    let facts = [
+        ("Region", &*request.region),
+        ("Endpoint", &request.endpoint),
+        ("First token", &first_token),
+        ("API", text(&generation["tidegate"]["api"])),
+        ("Key", key_name),
+        ("Team", &team),
+        ("App", &request.app),
+        ("End user", text(&generation["external_user"])),
+        ("Session", text(&generation["session_id"])),
+        ("User agent", text(&generation["user_agent"])),
+    ];
+    let is_known = cx.catalog().is_ok_and(|catalog| catalog.models.contains_key(&request.model));
+    html! {
+        dl.facts {
+            dt { "Outcome" } dd { (outcome::label(request)) }
+            dt { "Time" } dd { (format::utc(request.created_ms, "%Y-%m-%d %H:%M:%S%.3f")) }
+            @if !request.model.is_empty() {
+                dt { "Model" } dd { @if is_known { a href=(cx.link_to("/models", &request.model)) { (request.model) } } @else { (request.model) } }
+            }
+            @for (label, value) in facts.iter().filter(|(_, value)| !value.is_empty()) { dt { (label) } dd { (value) } }
+        }
+    }
+}
+
+fn cost(data: &Request) -> Markup {
+    let own = &data.generation["tidegate"];
+    let rows = html! {
+        (ui::head(&["Line item", "#Quantity", "#Amount"]))
+        tbody {
+            @for item in &data.line_items {
+                tr { td { (item.unit.replace('_', " ")) } td.num { (format::grouped(item.quantity)) } td.num title=(item.amount_usd) { (format::dollars(item.amount_usd)) } }
+            }
+            @if let Some(fee) = own["fee"].as_f64().filter(|fee| *fee > 0.0) { tr { td { "fee" } td {} td.num { (format::dollars(fee)) } } }
+        }
+        tfoot { tr { td { "Charged" } td {} td.num { (outcome::charged(&data.request)) } } }
+    };
+    let unpriced: Vec<&str> = items(&own["unpriced"]).iter().map(text).collect();
+    html! {
+        (ui::table("Line items", rows))
+        @if !unpriced.is_empty() { p.notice.warn { "No price is configured for " (format::list(&unpriced, 5)) ", so the charge is too low." } }
+        @if own["usage_estimated"] == true { p.note { "The provider reported no usage, so the tokens are estimated." } }
+        @if data.generation["is_byok"] == true { p.note { "It used your own provider credential, so only the fee is charged." } }
+    }
+}
+
+fn timeline(attempts: &[Attempt]) -> Markup {
+    let whole = attempts.iter().map(|attempt| attempt.end_ms).fold(1.0, f64::max);
+    let rows = html! {
+        (ui::head(&["Attempt", "Endpoint", "Result", &format!("0 to {}", format::latency(whole)), "#Sent at", "#Took"]))
+        tbody {
+            @for (at, attempt) in attempts.iter().enumerate() {
+                @let class = if attempt.outcome == "success" { "ok" } else if attempt.outcome.contains("cancel") { "off" } else { "bad" };
+                @let status = attempt.status.map(|status| format!("{status} ")).unwrap_or_default();
+                tr {
+                    td.narrow { (at + 1) }
+                    td { (attempt.endpoint) }
+                    td { (ui::state(class, &format!("{status}{}", attempt.outcome.replace('_', " ")))) }
+                    td.bars { (charts::span([attempt.start_ms, attempt.response_ms, attempt.end_ms].map(|time| time / whole), class)) }
+                    td.num { (format::latency(attempt.start_ms)) }
+                    td.num { (format::latency(attempt.end_ms - attempt.start_ms)) }
+                }
+            }
+        }
+    };
+    ui::table("Timeline", rows)
+}

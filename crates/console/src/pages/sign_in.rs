@@ -1,0 +1,164 @@
+//! Signing in and out.
+
+use std::time::Duration;
+
+use axum::response::{AppendHeaders, IntoResponse, Response};
+use http::StatusCode;
+use http::header::{LOCATION, SET_COOKIE};
+use maud::html;
+use tidegate_admin::{AdminError, Result};
+
+use crate::access::Role;
+use crate::app::SIGN_OUT;
+use crate::context::{Visit, forbidden};
+use crate::oidc::{Attempt, Oidc};
+use crate::params::Link;
+use crate::session::{self, Identity, LIFETIME, Purpose, Session, SignInLink, set_cookie};
+use crate::ui;
+
+pub(crate) async fn page(visit: &Visit) -> Result<Response> {
+    Ok(form(visit, None))
+}
+
+fn form(visit: &Visit, problem: Option<&str>) -> Response {
+    let with_next = |path| visit.plain_link(path).with("next", visit.query.get("next").unwrap_or_default());
+    let has_oidc = visit.app.oidc.is_some();
+    let body = html! {
+        @if let Some(problem) = problem { p.notice.bad role="alert" { (problem) } }
+        // A link, because the Content Security Policy stops a form that redirects to another origin.
+        @if has_oidc { a.button.primary href=(with_next("/sign-in/oidc")) { "Sign in with your organization" } }
+        form.card method="post" action=(with_next("/sign-in")) {
+            (ui::field("Admin token or API key", html! { input type="password" name="secret" required autocomplete="off"; }))
+            button.primary[!has_oidc] { "Sign in" }
+            p.note { (ui::message("An API key shows only its own usage and requests. Operators can also get a link from `tidegate console link`.")) }
+        }
+    };
+    (if problem.is_some() { StatusCode::UNAUTHORIZED } else { StatusCode::OK }, visit.bare_page("Sign in", body)).into_response()
+}
+
+pub(crate) async fn with_secret(visit: &Visit) -> Result<Response> {
+    Ok(match visit.app.identify(visit.form.required("secret")?, visit.now_ms) {
+        Some(identity) => start_session(visit, identity, visit.query.get("next")),
+        None => form(visit, Some("This is neither an admin token of this node nor a valid API key.")),
+    })
+}
+
+pub(crate) async fn with_link(visit: &Visit) -> Result<Response> {
+    let unusable = || {
+        unauthorized(
+            "This link has expired or was already used. `tidegate console link` makes a new one, and so does restarting `tidegate dev`.",
+        )
+    };
+    let link: SignInLink = visit.app.sealer.open(Purpose::Link, visit.query.required("code")?, visit.now_ms).ok_or_else(unusable)?;
+    let action = format!("sign in to the console with link {}", link.id);
+    let _one_at_a_time = visit.app.links.acquire().await;
+    if visit.app.source.has_record(link.issued_ms, &|_, recorded| recorded == action) {
+        // Clicking it again in the same browser is no error.
+        return visit
+            .app
+            .viewer_of_cookie(&visit.headers, visit.now_ms)
+            .map(|_| visit.redirect(&visit.plain_link("/")))
+            .ok_or_else(unusable);
+    }
+    visit.app.source.record("sign-in link", &action).await?;
+    Ok(start_session(visit, Identity::Link, None))
+}
+
+pub(crate) async fn begin_oidc(visit: &Visit) -> Result<Response> {
+    let (address, attempt) = oidc(visit)?.begin(local_path(visit.query.get("next")).to_owned(), visit.now_ms).await?;
+    let sealed = visit.app.sealer.seal(Purpose::SignIn, &attempt, visit.now_ms + ATTEMPT.as_millis() as u64);
+    let cookie = set_cookie(&visit.app.config.url, Purpose::SignIn, &sealed, ATTEMPT);
+    Ok((StatusCode::SEE_OTHER, [(LOCATION, address), (SET_COOKIE, cookie)]).into_response())
+}
+
+pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
+    let (oidc, config) = (oidc(visit)?, &visit.app.config);
+    let sealed = session::cookie(&visit.headers, &session::cookie_name(&config.url, Purpose::SignIn));
+    let attempt = sealed.and_then(|sealed| visit.app.sealer.open::<Attempt>(Purpose::SignIn, sealed, visit.now_ms));
+    let attempt = attempt.filter(|attempt| visit.query.get("state") == Some(&attempt.state));
+    let attempt =
+        attempt.ok_or_else(|| unauthorized("This sign-in began in another browser, or more than 10 minutes ago. Start again."))?;
+    if let Some(error) = visit.query.get("error") {
+        let description = visit.query.get("error_description").unwrap_or_default();
+        return Err(unauthorized(format!("The identity provider did not sign you in: {error}. {description}")));
+    }
+    let person = oidc.finish(&attempt, visit.query.required("code")?, visit.now_ms).await?;
+    let is_bound = |group: &String| config.bindings.iter().any(|binding| binding.groups.contains(group));
+    let groups: Vec<String> = person.groups.iter().flatten().filter(|group| is_bound(group)).cloned().collect();
+    if groups.iter().map(|group| group.len() + 3).sum::<usize>() > GROUP_BYTES {
+        return Err(forbidden(
+            "You are in too many groups that have a binding to fit them into a cookie. An operator can bind your subject instead.",
+        ));
+    }
+    let identity =
+        Identity::Person { issuer: oidc.issuer().to_owned(), subject: person.subject.clone(), name: person.name.clone(), groups };
+    if visit.app.viewer(&identity, visit.now_ms).is_none_or(|viewer| viewer.grants.is_empty()) {
+        let cause = match person.groups {
+            None => "The identity provider left your groups out, because there are too many. An operator can restrict the claim, or bind",
+            Some(_) => "Ask an operator to add an entry to `console.bindings` for one of your groups, or for",
+        };
+        return Err(forbidden(format!("{} has no role here. {cause} the subject `{}`.", person.name, person.subject)));
+    }
+    let used_up = AppendHeaders([(SET_COOKIE, set_cookie(&config.url, Purpose::SignIn, "", Duration::ZERO))]);
+    Ok((used_up, start_session(visit, identity, Some(&attempt.next))).into_response())
+}
+
+pub(crate) async fn sign_out(visit: &Visit) -> Result<Response> {
+    let forget = [(SET_COOKIE, set_cookie(&visit.app.config.url, Purpose::Session, "", Duration::ZERO))];
+    let viewer = visit.app.viewer_of_cookie(&visit.headers, visit.now_ms);
+    // Not for holders of API keys: any client could fill the audit log that way.
+    if let Some(viewer) = viewer.filter(|viewer| viewer.grants.iter().all(|(role, _)| *role != Role::KeyHolder))
+        && let Err(error) = visit.app.source.record(&viewer.actor, SIGN_OUT).await
+    {
+        let message = format!("This browser is signed out, but your other sessions are not: {}.", error.message);
+        return Ok((forget, visit.error(AdminError { message, ..error })).into_response());
+    }
+    Ok((forget, visit.redirect(&visit.plain_link("/sign-in"))).into_response())
+}
+
+fn start_session(visit: &Visit, identity: Identity, next: Option<&str>) -> Response {
+    let session = Session { identity, issued_ms: visit.now_ms };
+    let sealed = visit.app.sealer.seal(Purpose::Session, &session, visit.now_ms + LIFETIME.as_millis() as u64);
+    let cookie = set_cookie(&visit.app.config.url, Purpose::Session, &sealed, LIFETIME);
+    let next: Link = visit.plain_link(local_path(next));
+    ([(SET_COOKIE, cookie)], visit.redirect(&next)).into_response()
+}
+
+/// `next` if it stays below the prefix, else the first page.
+fn local_path(next: Option<&str>) -> &str {
+    let is_local = |next: &&str| {
+        let path = next.split('?').next().unwrap_or_default().to_ascii_lowercase().replace("%2e", ".");
+        let is_plain = next.len() <= 1_000 && next.bytes().all(|byte| byte.is_ascii_graphic() && !b"\\#".contains(&byte));
+        is_plain && path.starts_with('/') && !path.contains("//") && !path.split('/').any(|segment| segment == "..")
+    };
+    next.filter(is_local).unwrap_or("/")
+}
+
+fn oidc(visit: &Visit) -> Result<&Oidc> {
+    visit.app.oidc.as_ref().ok_or_else(|| AdminError::not_found("No identity provider is configured. An operator can set `console.oidc`."))
+}
+
+fn unauthorized(message: impl Into<String>) -> AdminError {
+    AdminError::new(StatusCode::UNAUTHORIZED, "unauthorized", message)
+}
+
+/// The time for signing in at the identity provider.
+const ATTEMPT: Duration = Duration::from_secs(600);
+/// Browsers drop a cookie of more than 4,096 bytes without a word.
+const GROUP_BYTES: usize = 2_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_after_sign_in_is_below_the_prefix() {
+        for good in ["/", "/models/a/b-1.5?q=..%2F&x=//"] {
+            assert_eq!(local_path(Some(good)), good);
+        }
+        for bad in ["https://other.test", "//other.test", "/\\other.test", "@other.test", "/../x", "/a/%2E%2e/x", "/..#", "/a\r\nb", "/é"]
+        {
+            assert_eq!(local_path(Some(bad)), "/", "{bad}");
+        }
+    }
+}

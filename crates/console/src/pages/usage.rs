@@ -1,0 +1,250 @@
+//! What was used and charged, by any name and by day.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use axum::response::Response;
+use foldhash::HashMap;
+use maud::{Markup, html};
+use serde::{Serialize, Serializer};
+use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::{Facet, Filter, Period, UnixMillis, UsageTotals};
+
+use super::breakdown;
+use crate::context::{Context, Format, Page, forbidden};
+use crate::csv;
+use crate::data::{Groups, Slice};
+use crate::params::{Choice, Link, choice};
+use crate::ui::charts::{self, Axis, Series};
+use crate::ui::{self, Paging, format};
+
+#[derive(Serialize)]
+struct Usage {
+    by: &'static str,
+    /// Both are included.
+    from: String,
+    to: String,
+    #[serde(serialize_with = "exact")]
+    total: UsageTotals,
+    /// By what was charged, highest first. On a page: 50 of them. As JSON or CSV: all.
+    rows: Vec<Row>,
+    periods_ms: Vec<u64>,
+    charged_usd: Vec<Series>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    /// Empty where the name does not apply. A key has its id here.
+    name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_name: Option<String>,
+    #[serde(flatten, serialize_with = "exact")]
+    totals: UsageTotals,
+}
+
+/// `None` is by day.
+const BY: [Choice<Option<Facet>>; 9] = [
+    choice("model", "Model", Some(Facet::Model)),
+    choice("provider", "Provider", Some(Facet::Provider)),
+    choice("organisation", "Organization", Some(Facet::Organisation)),
+    choice("workspace", "Workspace", Some(Facet::Workspace)),
+    choice("key", "Key", Some(Facet::Key)),
+    choice("user", "End user", Some(Facet::User)),
+    choice("app", "App", Some(Facet::App)),
+    choice("region", "Region", Some(Facet::Region)),
+    choice("day", "Day", None),
+];
+/// Days up to and including today.
+const RANGES: [Choice<u32>; 5] =
+    [choice("1", "Today", 1), choice("7", "7 d", 7), choice("30", "30 d", 30), choice("90", "90 d", 90), choice("365", "1 y", 365)];
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let (by, days, filter) = (cx.query.choice("by", &BY)?.unwrap_or(BY[0]), days(cx)?, filter(cx)?);
+    let periods = periods(&days, by.value.is_none());
+    let used = cx.data.usage(&Slice::days(filter, by.value.as_slice()), &periods).await?;
+    let mut rows = if by.value.is_some() { by_name(&used) } else { by_day(&periods, &used) };
+    let mut charged_usd = match by.value {
+        Some(_) => {
+            breakdown::series(&used, rows.iter().map(|row| &*row.name), |group| Some(&group.names[0]), |totals| format::usd(totals.charged))
+        }
+        None => breakdown::series(&used, ["Charged"], |_| Some("Charged"), |totals| format::usd(totals.charged)),
+    };
+    let paging = Paging::new(cx.query.number("page")?, 50, rows.len());
+    if cx.format()? == Format::Html {
+        rows = rows.drain(paging.skipped()..).take(50).collect();
+    }
+    if by.value == Some(Facet::Key) {
+        let names =
+            cx.key_names(rows.iter().map(|row| row.name.clone()).chain(charged_usd.iter().map(|one| one.name.clone())).collect()).await;
+        rows.iter_mut().for_each(|row| row.key_name = Some(names.get(&row.name).unwrap_or(&row.name).clone()));
+        charged_usd.iter_mut().for_each(|series| series.name = names.get(&series.name).unwrap_or(&series.name).clone());
+    }
+    charged_usd.iter_mut().filter(|series| series.name.is_empty()).for_each(|series| series.name = NONE.to_owned());
+    let [from, to] = [days.start, days.end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
+    let total = breakdown::sum(used.iter().flat_map(|groups| groups.iter()));
+    let data = Usage { by: by.name, from, to, total, rows, periods_ms: breakdown::starts_ms(&periods), charged_usd };
+    let preset = RANGES.iter().find(|range| days == (cx.today() + 1 - range.value..cx.today() + 1)).map_or("", |range| range.name);
+    cx.respond(&data, Some(as_csv), || Page {
+        title: "Usage".into(),
+        controls: ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset),
+        body: html! {
+            div.top { (ui::tabs("Group by", &cx.here(), "by", &BY, by.name)) (dates(cx, &data)) }
+            (tiles(&data.total, &used))
+            @if data.rows.is_empty() {
+                @let advice = if by.name == "user" { "Totals per end user need `ledger.end_users`, and requests with a `user`." } else { "Choose a longer time range, or send a request." };
+                section.card { (ui::empty("No usage in this time range", advice)) }
+            } @else {
+                @let title = if periods.iter().any(|period| period.len() > 1) { "Charged per week" } else { "Charged per day" };
+                (ui::card(title, "", html! { (charts::legend(&data.charged_usd)) (charts::stacked(title, &Axis::of(&data.periods_ms), &data.charged_usd, format::dollars)) }))
+                section.card { (table(cx, &data, by)) (paging.links(&cx.here())) }
+            }
+        },
+        command: command(cx, &data),
+        ..Page::default()
+    })
+}
+
+fn days(cx: &Context<'_>) -> Result<Range<u32>> {
+    let day = |name: &str| {
+        let invalid = || AdminError::bad_request(format!("`{name}` is not a date such as `2026-11-30`."));
+        cx.query.get(name).map(|text| UnixMillis::parse_date(text).map(|at| Period::day_of(at.0).number()).ok_or_else(invalid)).transpose()
+    };
+    let end = day("to")?.unwrap_or(cx.today()) + 1;
+    let start = day("from")?.unwrap_or(end.saturating_sub(cx.query.choice("days", &RANGES)?.unwrap_or(RANGES[2]).value));
+    if start >= end || end - start > MOST_DAYS {
+        return Err(AdminError::bad_request(format!("`from` must not be after `to`, and the range can have at most {MOST_DAYS} days.")));
+    }
+    Ok(start..end)
+}
+
+/// The scope, narrowed by the parameters.
+fn filter(cx: &Context<'_>) -> Result<Filter> {
+    let (scope, key) = (cx.scope.usage_filter(), cx.query.text("key"));
+    if scope.key.is_some() && key.is_some() && key != scope.key {
+        return Err(forbidden("A key shows only its own usage."));
+    }
+    Ok(Filter { key: scope.key.clone().or(key), region: cx.query.text("region"), ..scope })
+}
+
+/// Days, or ISO weeks for a long range.
+fn periods(days: &Range<u32>, daily: bool) -> Vec<Range<u32>> {
+    let is_start = |day: &u32| daily || days.len() <= 92 || *day == days.start || *day == breakdown::monday(*day);
+    let starts: Vec<u32> = days.clone().filter(is_start).chain([days.end]).collect();
+    starts.windows(2).map(|pair| pair[0]..pair[1]).collect()
+}
+
+fn by_name(used: &[Groups]) -> Vec<Row> {
+    let mut sums: HashMap<&str, UsageTotals> = HashMap::default();
+    used.iter().flat_map(|groups| groups.iter()).for_each(|group| *sums.entry(&group.names[0]).or_default() += group.totals);
+    let mut rows: Vec<Row> = sums.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, totals }).collect();
+    rows.sort_unstable_by(|a, b| b.totals.charged.cmp(&a.totals.charged).then_with(|| a.name.cmp(&b.name)));
+    rows
+}
+
+fn by_day(periods: &[Range<u32>], used: &[Groups]) -> Vec<Row> {
+    let days = breakdown::starts_ms(periods).into_iter().zip(used).rev().filter(|(_, groups)| !groups.is_empty());
+    days.map(|(start_ms, groups)| Row { name: format::date(start_ms), key_name: None, totals: breakdown::sum(groups.iter()) }).collect()
+}
+
+fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
+    let fields = html! {
+        @for (name, label, value) in [("from", "From", &data.from), ("to", "To", &data.to)] { input type="date" name=(name) value=(value) aria-label=(label); }
+        @for name in ["key", "region"] {
+            @if let Some(value) = cx.query.get(name) { input type="hidden" name=(name) value=(value); span.tag { (name) " " (value) } }
+        }
+    };
+    ui::filters(&cx.here(), &["from", "to", "key", "region"], fields)
+}
+
+fn tiles(total: &UsageTotals, used: &[Groups]) -> Markup {
+    let sums: Vec<UsageTotals> = used.iter().map(|groups| breakdown::sum(groups.iter())).collect();
+    let trend = |value: fn(&UsageTotals) -> f64| sums.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
+    let tokens = |totals: &UsageTotals| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
+    let cached = format::or_dash(crate::market::ratio(total.cached_tokens as f64, total.prompt_tokens as f64), format::percent);
+    html! {
+        div.tiles {
+            (ui::tile("Charged", ui::money(total.charged), &format!("with {} of fees", format::money(total.fee)), &trend(|totals| format::usd(totals.charged))))
+            (ui::tile("Saved by prompt caching", ui::money(total.cache_savings), &format!("{cached} of input tokens were cached"), &trend(|totals| format::usd(totals.cache_savings))))
+            (ui::tile("Tokens", format::compact(tokens(total)), &format!("{} of them output", format::compact(total.completion_tokens as f64)), &trend(tokens)))
+            (ui::tile("Requests", format::compact(total.requests as f64), &format!("{} failed", format::grouped(total.failed)), &trend(|totals| totals.requests as f64)))
+        }
+    }
+}
+
+/// The view of what is within a row.
+fn within(cx: &Context<'_>, facet: Facet, name: &str) -> Option<Link> {
+    let view = cx.here();
+    match facet {
+        _ if name.is_empty() || cx.scope.key.is_some() => None,
+        Facet::Organisation if cx.scope.is_mesh() => Some(view.with("scope", format!("organisation:{name}")).with("by", "workspace")),
+        Facet::Workspace => Some(view.with("scope", format!("workspace:{name}")).with("by", "key")),
+        Facet::Key | Facet::Region => Some(view.with(facet.as_str(), name).with("by", "model")),
+        Facet::Model => Some(cx.link_to("/models", name)),
+        _ => None,
+    }
+}
+
+fn table(cx: &Context<'_>, data: &Usage, by: Choice<Option<Facet>>) -> Markup {
+    let cells = |totals: &UsageTotals| {
+        html! {
+            td.num { (format::grouped(totals.requests)) }
+            @for tokens in [totals.prompt_tokens, totals.cached_tokens, totals.completion_tokens] { td.num { (format::compact(tokens as f64)) } }
+            @for amount in [totals.cache_savings, totals.cost, totals.fee] { td.num { (ui::money(amount)) } }
+            td.num { strong { (ui::money(totals.charged)) } }
+        }
+    };
+    let rows = html! {
+        (ui::head(&[by.label, "#Requests", "#Input", "#Cached", "#Output", "#Cache savings", "#Cost", "#Fee", "#Charged"]))
+        tbody {
+            @for row in &data.rows {
+                @let name = row.key_name.as_deref().unwrap_or(if row.name.is_empty() { NONE } else { &row.name });
+                tr {
+                    td.clip { @if let Some(link) = by.value.and_then(|facet| within(cx, facet, &row.name)) { a href=(link) { (name) } } @else { (name) } }
+                    (cells(&row.totals))
+                }
+            }
+        }
+        tfoot { tr #total { td { "Total" } (cells(&data.total)) } }
+    };
+    ui::table("Usage totals", rows)
+}
+
+fn command(cx: &Context<'_>, data: &Usage) -> String {
+    let options = [("organisation", &cx.scope.organisation), ("workspace", &cx.scope.workspace), ("key", &cx.query.text("key"))];
+    let options: String =
+        options.iter().filter_map(|(name, value)| Some(format!(" --{name} '{}'", value.as_ref()?.replace('\'', "'\\''")))).collect();
+    let by = if data.by == "day" { "--by region".to_owned() } else { format!("--by {} --period all", data.by) };
+    // The command cannot filter by region.
+    if cx.query.get("region").is_some() {
+        String::new()
+    } else {
+        format!("tidegate usage {by} --since {} --until {}{options}", data.from, data.to)
+    }
+}
+
+const COUNTS: [&str; 5] = ["requests", "failed", "prompt_tokens", "cached_tokens", "completion_tokens"];
+const AMOUNTS: [&str; 4] = ["cache_savings_usd", "cost_usd", "fee_usd", "charged_usd"];
+
+fn columns(totals: &UsageTotals) -> ([u64; 5], [String; 4]) {
+    let counts = [totals.requests, totals.failed, totals.prompt_tokens, totals.cached_tokens, totals.completion_tokens];
+    (counts, [totals.cache_savings, totals.cost, totals.fee, totals.charged].map(|amount| amount.to_string()))
+}
+
+fn exact<S: Serializer>(totals: &UsageTotals, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    let (counts, amounts) = columns(totals);
+    let fields = COUNTS.into_iter().zip(counts.map(serde_json::Value::from)).chain(AMOUNTS.into_iter().zip(amounts.map(Into::into)));
+    fields.collect::<BTreeMap<_, _>>().serialize(serializer)
+}
+
+fn as_csv(data: &Usage) -> String {
+    let head = csv::line([data.by].into_iter().chain((data.by == "key").then_some("key_name")).chain(COUNTS).chain(AMOUNTS));
+    let line = |row: &Row| {
+        let (counts, amounts) = columns(&row.totals);
+        csv::line([row.name.clone()].into_iter().chain(row.key_name.clone()).chain(counts.map(|count| count.to_string())).chain(amounts))
+    };
+    std::iter::once(head).chain(data.rows.iter().map(line)).collect()
+}
+
+const NONE: &str = "(none)";
+/// Twice the default retention.
+const MOST_DAYS: u32 = 800;

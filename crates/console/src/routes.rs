@@ -1,0 +1,162 @@
+//! Every route, with the right that it needs, and what happens before its handler runs.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{RawPathParams, Request, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use http::StatusCode;
+use tidegate_admin::{AdminError, Result, read_body};
+use tidegate_runtime::mesh::BoxFuture;
+
+use crate::access::Right;
+use crate::app::App;
+use crate::context::{Context, Format, Visit, forbidden};
+use crate::pages::{
+    budgets, changes, cluster, health, keys, models, overview, playground, rankings, requests, sign_in, status, teams, usage,
+};
+use crate::params::{Link, Params};
+use crate::ui::assets;
+
+pub(crate) struct Route {
+    pub(crate) is_change: bool,
+    pub(crate) path: &'static str,
+    pub(crate) handler: Handler,
+}
+
+pub(crate) enum Handler {
+    Public(for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Response>>),
+    /// The right is checked in the scope of the request. A handler that acts on one key or team checks it again in the scope of that.
+    Private(Right, for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>),
+}
+
+macro_rules! routes {
+    ($($method:ident $path:literal $($right:ident)? => $handler:path;)*) => {
+        &[$(Route { is_change: routes!(@$method), path: $path, handler: routes!(@handler $handler $(, $right)?) }),*]
+    };
+    (@GET) => { false };
+    (@POST) => { true };
+    (@handler $handler:path) => { Handler::Public(|visit| Box::pin($handler(visit))) };
+    (@handler $handler:path, $right:ident) => { Handler::Private(Right::$right, |cx| Box::pin($handler(cx))) };
+}
+
+pub(crate) const ROUTES: &[Route] = routes! {
+    GET "/assets/{name}" => asset;
+    GET "/status" => status::page;
+    GET "/sign-in" => sign_in::page;
+    POST "/sign-in" => sign_in::with_secret;
+    GET "/sign-in/oidc" => sign_in::begin_oidc;
+    GET "/sign-in/callback" => sign_in::finish_oidc;
+    GET "/sign-in/link" => sign_in::with_link;
+    POST "/sign-out" => sign_in::sign_out;
+
+    GET "/" Read => overview::page;
+    GET "/health" Read => health::page;
+    GET "/health/{provider}" Read => health::provider::page;
+    POST "/overrides" Operate => health::provider::put_override;
+    POST "/overrides/lift" Operate => health::provider::lift_override;
+    GET "/requests" Details => requests::page;
+    GET "/requests/{id}" Details => requests::detail::page;
+    GET "/models" Read => models::page;
+    GET "/models/{*slug}" Read => models::detail::page;
+    GET "/compare" Read => models::compare::page;
+    GET "/rankings" Read => rankings::page;
+    GET "/playground" Read => playground::page;
+    GET "/usage" Read => usage::page;
+    GET "/budgets" Read => budgets::page;
+    GET "/keys" Details => keys::page;
+    POST "/keys" ChangeKeys => keys::changes::create;
+    GET "/keys/{id}" Details => keys::detail::page;
+    POST "/keys/{id}/rotate" ChangeKeys => keys::changes::rotate;
+    POST "/keys/{id}/revoke" ChangeKeys => keys::changes::revoke;
+    POST "/keys/{id}/limits" ChangeAllKeys => keys::changes::set_limits;
+    GET "/team" ChangeTeams => teams::page;
+    POST "/team/plan" ChangeTeams => teams::plan;
+    POST "/team/apply" ChangeTeams => teams::apply;
+    GET "/cluster" ReadMesh => cluster::page;
+    POST "/rollouts/{revision}/revert" Operate => cluster::revert;
+    GET "/changes" ReadMesh => changes::page;
+    GET "/changes/{revision}" ReadMesh => changes::revision;
+};
+
+pub(crate) fn router(app: &Arc<App>) -> Router {
+    let prefix = app.config.url.prefix();
+    let add = |router: Router<Arc<App>>, route: &'static Route| {
+        let handler = move |State(app), params: RawPathParams, request| {
+            let name = params.iter().next().map(|(_, value)| value.to_owned()).unwrap_or_default();
+            dispatch(app, Some(route), name, request)
+        };
+        router.route(&format!("{prefix}{}", route.path), on(if route.is_change { MethodFilter::POST } else { MethodFilter::GET }, handler))
+    };
+    let unrouted = |State(app), request| dispatch(app, None, String::new(), request);
+    ROUTES.iter().fold(Router::new(), add).fallback(unrouted).method_not_allowed_fallback(unrouted).with_state(Arc::clone(app))
+}
+
+async fn dispatch(app: Arc<App>, route: Option<&'static Route>, name: String, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.path().strip_prefix(app.config.url.prefix()).unwrap_or(parts.uri.path()).to_owned();
+    let (query, now_ms) = (Params::parse(parts.uri.query().unwrap_or_default().as_bytes()), app.clock.unix_millis());
+    let mut visit = Visit { app, headers: parts.headers, path, name, query, form: Params::default(), now_ms };
+    let Some(route) = route else {
+        return match visit.path.as_str() {
+            "" | "/" if parts.method.is_safe() => visit.redirect(&visit.plain_link("/")),
+            _ => visit.error(AdminError::not_found("There is no such page. Check the address.")),
+        };
+    };
+    if route.is_change {
+        if !is_same_origin(&visit) {
+            return visit.error(forbidden("This form was not sent from a page of the console. Open the console and try again."));
+        }
+        match read_body(body, LARGEST_FORM).await {
+            Ok(body) => visit.form = Params::parse(&body),
+            Err(error) => return visit.error(error),
+        }
+    }
+    let result = match route.handler {
+        Handler::Public(handler) => handler(&visit).await,
+        Handler::Private(right, handler) => signed_in(&visit, route.is_change, right, handler).await,
+    };
+    result.unwrap_or_else(|error| visit.error(error))
+}
+
+async fn signed_in(
+    visit: &Visit,
+    is_change: bool,
+    right: Right,
+    handler: for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>,
+) -> Result<Response> {
+    let of_bearer = || visit.app.viewer_of_bearer(&visit.headers, visit.now_ms).filter(|_| !is_change);
+    let Some(viewer) = visit.app.viewer_of_cookie(&visit.headers, visit.now_ms).or_else(of_bearer) else {
+        if is_change || visit.format()? != Format::Html {
+            let message =
+                "You are not signed in, or the session has ended. Sign in; a script can send `Authorization: Bearer` with an admin token.";
+            return Err(AdminError::new(StatusCode::UNAUTHORIZED, "unauthorized", message));
+        }
+        let next = Link { path: visit.path.clone(), params: visit.query.clone() };
+        return Ok(visit.redirect(&visit.plain_link("/sign-in").with("next", next)));
+    };
+    let context = Context::new(visit, viewer).await?;
+    let result = match context.require(right).and_then(|()| visit.format()) {
+        Ok(_) => handler(&context).await,
+        Err(error) => Err(error),
+    };
+    Ok(result.unwrap_or_else(|error| context.error(error)))
+}
+
+/// Browsers set both headers, and a page cannot forge them.
+fn is_same_origin(visit: &Visit) -> bool {
+    match visit.headers.get("sec-fetch-site") {
+        Some(site) => site == "same-origin",
+        None => visit.headers.get(http::header::ORIGIN).is_some_and(|origin| *origin == *visit.app.config.url.origin()),
+    }
+}
+
+async fn asset(visit: &Visit) -> Result<Response> {
+    let asset = assets::ALL.iter().find(|asset| asset.name == visit.name).ok_or_else(|| AdminError::not_found("There is no such file."))?;
+    // During a rolling update, a page of one version may ask a node of another.
+    let caching = if visit.query.get("v") == Some(assets::version()) { "max-age=31536000, immutable" } else { "no-store" };
+    Ok(([("content-type", asset.content_type), ("cache-control", caching)], asset.text).into_response())
+}
+
+const LARGEST_FORM: usize = 64 << 10;

@@ -1,0 +1,175 @@
+//! The console's listener and threads, and the headers of every response.
+
+use std::io::Write;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HOST};
+use http::{HeaderName, HeaderValue, StatusCode};
+use thiserror::Error;
+use tidegate_admin::{Limits, Token};
+use tidegate_runtime::listen::{self, BindError};
+use tidegate_runtime::mesh::PlainListener;
+use tidegate_runtime::{Clock, Tasks};
+use tokio::runtime::Runtime;
+
+use crate::app::App;
+use crate::config::{ConsoleConfig, PublicUrl};
+use crate::pages::rankings;
+use crate::routes;
+use crate::source::Source;
+use crate::ui::assets::POLICY;
+
+/// A running console. Dropping it stops it at once.
+pub struct Console {
+    url: PublicUrl,
+    address: SocketAddr,
+    tasks: Tasks,
+    runtime: Option<Runtime>,
+}
+
+/// Why the console did not start.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// Its address is taken.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// A setting cannot be used.
+    #[error("{0}")]
+    Setting(String),
+    /// Its threads or its socket.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+}
+
+impl Console {
+    /// Binds the address and serves. `tokens` are the admin tokens of the process, which also sign in.
+    pub fn start(mut config: ConsoleConfig, tokens: Vec<Token>, source: Arc<dyn Source>) -> Result<Self, StartError> {
+        let listener = listen::bind(config.listen).map_err(|error| error.with_setting("console.listen"))?;
+        let address = listener.local_addr()?;
+        config.url = config.url.with_bound_port(address.port());
+        let (url, tasks) = (config.url.clone(), Tasks::new());
+        let app = Arc::new(App::new(config, tokens, source, Clock::start()).map_err(StartError::Setting)?);
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).thread_name("tidegate-console").enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let console = Self { url, address, tasks: tasks.clone(), runtime: Some(runtime) };
+        let _inside = handle.enter();
+        let listener = Arc::new(PlainListener::new(listen::into_tokio(listener)?));
+        tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, Limits::CONSOLE, tasks.clone()));
+        tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
+        Ok(console)
+    }
+
+    /// Where browsers reach it.
+    pub fn url(&self) -> &PublicUrl {
+        &self.url
+    }
+
+    /// The address that was bound.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Lets running requests end, and stops.
+    pub async fn shutdown(self) {
+        if let Err(unfinished) = self.tasks.close(Duration::from_secs(2)).await {
+            tracing::debug!(%unfinished, "requests to the console were cut off");
+        }
+    }
+}
+
+impl Drop for Console {
+    fn drop(&mut self) {
+        // A plain drop would block, which panics inside another runtime.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// Keeps the weekly totals in the cache, so that no visitor waits for a year of them. Unchanged ones are not read again.
+async fn warm_up(app: Arc<App>, tasks: Tasks) {
+    // A standalone edge may have its totals in the Redis that counts limits, which is read only when somebody asks.
+    if app.source.admin().is_none() && !app.config.demo {
+        return;
+    }
+    let forever = async {
+        loop {
+            tokio::time::sleep(WARM_UP_EVERY).await;
+            // A page that needs these totals reports the error.
+            let _ = rankings::warm_up(app.demo().unwrap_or(&app.recorded), app.clock.unix_millis()).await;
+        }
+    };
+    // Dropping either branch is safe: a cache entry is inserted whole or not at all.
+    tokio::select! {
+        () = tasks.shutdown().requested() => {}
+        () = forever => {}
+    }
+}
+
+pub(crate) fn router(app: &Arc<App>) -> Router {
+    Router::new().fallback_service(routes::router(app)).layer(from_fn_with_state(Arc::clone(app), front))
+}
+
+async fn front(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+    let url = &app.config.url;
+    let host = request.uri().authority().map(|authority| authority.as_str()).or(header(&request, HOST)).unwrap_or_default();
+    let default_port = if url.is_https() { ":443" } else { ":80" };
+    // Secrets are only in the responses to forms. Those are not compressed, so that their size says nothing.
+    let compresses = request.method().is_safe()
+        && header(&request, ACCEPT_ENCODING).is_some_and(|codings| codings.split(',').any(|one| one.trim() == "gzip"));
+    let mut response = if request.uri().path() == "/livez" {
+        // For load balancers, which probe with an IP address as the host.
+        "alive\n".into_response()
+    } else if host.strip_suffix(default_port).unwrap_or(host).eq_ignore_ascii_case(&url.authority()) {
+        next.run(request).await
+    } else {
+        (StatusCode::MISDIRECTED_REQUEST, format!("The console is at {url}/. Open that address, or change `console.url`.\n"))
+            .into_response()
+    };
+    let hsts = url.is_https().then_some(("strict-transport-security", "max-age=31536000"));
+    for (name, value) in HEADERS.into_iter().chain([("content-security-policy", POLICY)]).chain(hsts) {
+        response.headers_mut().entry(HeaderName::from_static(name)).or_insert(HeaderValue::from_static(value));
+    }
+    if compresses { compressed(response).await } else { response }
+}
+
+fn header(request: &Request, name: HeaderName) -> Option<&str> {
+    request.headers().get(name)?.to_str().ok()
+}
+
+async fn compressed(response: Response) -> Response {
+    let (mut parts, body) = response.into_parts();
+    // Every body is already in memory.
+    let plain = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::new(4));
+    match (plain.len() > 1_024).then(|| encoder.write_all(&plain).and_then(|()| encoder.finish())) {
+        Some(Ok(packed)) => {
+            parts.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            parts.headers.remove(CONTENT_LENGTH);
+            Response::from_parts(parts, Body::from(packed))
+        }
+        Some(Err(_)) | None => Response::from_parts(parts, Body::from(plain)),
+    }
+}
+
+/// With `no-referrer`, browsers would send `Origin: null` with our own forms.
+const HEADERS: [(&str, &str); 5] = [
+    ("cache-control", "no-store"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("vary", "accept-encoding"),
+    ("x-content-type-options", "nosniff"),
+];
+/// One slow page does not hold up all others, and the console never takes more than two cores.
+const THREADS: usize = 2;
+const WARM_UP_EVERY: Duration = Duration::from_secs(30);

@@ -1,0 +1,164 @@
+//! Values that the browser keeps for us, encrypted and authenticated: the session, a sign-in in progress, and sign-in links.
+//!
+//! Nodes store nothing, so any node that has the key serves any browser.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use chacha20poly1305::aead::{Aead, KeyInit, Payload};
+use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use http::HeaderMap;
+use http::header::COOKIE;
+use secrecy::{ExposeSecret, SecretString};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::config::PublicUrl;
+
+/// The content of the session cookie. It has no roles: they are worked out for each request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Session {
+    pub(crate) identity: Identity,
+    pub(crate) issued_ms: u64,
+}
+
+/// Who signed in. A fingerprint ends the session when the secret is replaced; it cannot be used as the secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Identity {
+    /// `groups` has only those that a binding names.
+    Person {
+        issuer: String,
+        subject: String,
+        name: String,
+        groups: Vec<String>,
+    },
+    Token {
+        name: String,
+        fingerprint: String,
+    },
+    Key {
+        id: String,
+        fingerprint: String,
+    },
+    /// Had a sign-in link, and so the session key.
+    Link,
+}
+
+/// Says what a sealed value is for, so that it cannot be used as another.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Purpose {
+    Session,
+    SignIn,
+    Link,
+}
+
+impl Purpose {
+    fn as_str(self) -> &'static str {
+        match self {
+            Purpose::Session => "session",
+            Purpose::SignIn => "sign-in",
+            Purpose::Link => "link",
+        }
+    }
+}
+
+pub(crate) struct Sealer(XChaCha20Poly1305);
+
+impl Sealer {
+    pub(crate) fn new(secret: &SecretString) -> Self {
+        let key = blake3::derive_key("Tidegate console session key, version 1", secret.expose_secret().trim().as_bytes());
+        Self(XChaCha20Poly1305::new(&key.into()))
+    }
+
+    pub(crate) fn seal(&self, purpose: Purpose, value: &impl Serialize, expires_ms: u64) -> String {
+        let nonce: [u8; NONCE_BYTES] = random();
+        let json = serde_json::to_vec(&(expires_ms, value)).unwrap_or_default();
+        let sealed = self.0.encrypt(&XNonce::from(nonce), Payload { msg: &json, aad: purpose.as_str().as_bytes() }).unwrap_or_default();
+        URL_SAFE_NO_PAD.encode([&nonce[..], &sealed].concat())
+    }
+
+    /// `None` if the text was changed, has expired, or was sealed with another key or for another purpose.
+    pub(crate) fn open<T: DeserializeOwned>(&self, purpose: Purpose, text: &str, now_ms: u64) -> Option<T> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+        let (nonce, sealed) = bytes.split_first_chunk::<NONCE_BYTES>()?;
+        let json = self.0.decrypt(&XNonce::from(*nonce), Payload { msg: sealed, aad: purpose.as_str().as_bytes() }).ok()?;
+        let (expires_ms, value): (u64, T) = serde_json::from_slice(&json).ok()?;
+        (now_ms < expires_ms).then_some(value)
+    }
+}
+
+/// The content of a sign-in link.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SignInLink {
+    pub(crate) id: String,
+    pub(crate) issued_ms: u64,
+}
+
+/// A link that signs in with all roles, once. `now_ms` is Unix milliseconds.
+pub fn sign_in_link(url: &PublicUrl, session_key: &SecretString, now_ms: u64, valid_for: Duration) -> String {
+    let (link, expires_ms) = (SignInLink { id: random_id(), issued_ms: now_ms }, now_ms.saturating_add(valid_for.as_millis() as u64));
+    format!("{url}/sign-in/link?code={}", Sealer::new(session_key).seal(Purpose::Link, &link, expires_ms))
+}
+
+/// 128 random bits as text.
+pub(crate) fn random_id() -> String {
+    URL_SAFE_NO_PAD.encode(random::<16>())
+}
+
+pub(crate) fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).expect("the operating system has randomness after it has booted");
+    bytes
+}
+
+pub(crate) fn fingerprint(digest: &[u8; 32]) -> String {
+    URL_SAFE_NO_PAD.encode(&blake3::derive_key("Tidegate console fingerprint, version 1", digest)[..12])
+}
+
+/// The value of a `Set-Cookie` header. A lifetime of zero deletes the cookie.
+pub(crate) fn set_cookie(url: &PublicUrl, purpose: Purpose, value: &str, lifetime: Duration) -> String {
+    // `Strict` cookies would be missing when the identity provider sends the browser back.
+    let secure = if url.is_https() { "; Secure" } else { "" };
+    format!("{}={value}; Path=/; Max-Age={}; HttpOnly; SameSite=Lax{secure}", cookie_name(url, purpose), lifetime.as_secs())
+}
+
+/// Cookies ignore ports, and `__Host-` needs the path `/`. So the name tells apart the consoles of one host.
+pub(crate) fn cookie_name(url: &PublicUrl, purpose: Purpose) -> String {
+    let (host, port) = (if url.is_https() { "__Host-" } else { "" }, url.port().map(|port| format!("-{port}")).unwrap_or_default());
+    format!("{host}tidegate-{}{port}{}", purpose.as_str(), url.prefix().replace('/', "-"))
+}
+
+pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let mut pairs = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(';'));
+    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+}
+
+/// A working day.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(8 * 3_600);
+const NONCE_BYTES: usize = 24;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sealed_value_opens_only_unchanged_in_time_and_for_its_purpose() {
+        let sealer = Sealer::new(&"one".into());
+        let text = sealer.seal(Purpose::Link, &7, 100);
+        assert_eq!(Sealer::new(&"one\n".into()).open(Purpose::Link, &text, 99), Some(7));
+        assert_eq!(sealer.open::<u8>(Purpose::Link, &text, 100), None);
+        assert_eq!(sealer.open::<u8>(Purpose::Session, &text, 0), None);
+        assert_eq!(Sealer::new(&"two".into()).open::<u8>(Purpose::Link, &text, 0), None);
+        for at in 0..text.len() {
+            let other = if &text[at..=at] == "A" { "B" } else { "A" };
+            assert_eq!(sealer.open::<u8>(Purpose::Link, &format!("{}{other}{}", &text[..at], &text[at + 1..]), 0), None, "{at}");
+        }
+    }
+
+    #[test]
+    fn a_cookie_over_tls_is_bound_to_its_host() {
+        let cookie = set_cookie(&PublicUrl::parse("https://a.test/a/b").unwrap(), Purpose::Session, "v", LIFETIME);
+        assert_eq!(cookie, "__Host-tidegate-session-a-b=v; Path=/; Max-Age=28800; HttpOnly; SameSite=Lax; Secure");
+    }
+}

@@ -1,0 +1,135 @@
+//! What the console needs from the process that serves it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use tidegate_admin::read::{BudgetList, Explanation, Health, Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery};
+use tidegate_admin::{InProcess, Result};
+use tidegate_ledger::Row;
+use tidegate_routing::Preferences;
+
+use crate::catalog::{Catalog, PriceHistory};
+
+/// A control node or a standalone edge. It applies no access control: the console does.
+///
+/// Its functions run on the console's threads, and may block them for some milliseconds.
+#[async_trait]
+pub trait Source: Send + Sync + 'static {
+    /// The models, endpoints and teams in use.
+    fn catalog(&self) -> Result<Arc<Catalog>>;
+    /// `None` on a standalone edge, which keeps none.
+    fn price_history(&self) -> Option<Arc<PriceHistory>>;
+    /// The present health of endpoints.
+    fn health(&self) -> Result<Health>;
+    /// Fills `slots` with the minutes or hours of an endpoint in a region, from the one numbered `first` on.
+    fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]);
+
+    /// The rows that pass the query's filter. They need not be grouped.
+    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>>;
+    /// For each range of periods, a number that changes when its totals do. Results are cached for as long as it stays the same.
+    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>>;
+    /// The regions that have edges, and how far each has reported its usage.
+    async fn regions(&self) -> Result<Vec<RegionProgress>>;
+    /// Recent requests.
+    async fn requests(&self, query: RequestQuery) -> Result<RequestList>;
+    /// One recent request.
+    async fn explain(&self, id: &str) -> Result<Explanation>;
+    /// Spend limits and their use.
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList>;
+
+    /// Visits the keys after an id, in the order of their ids.
+    fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>);
+    /// The key with this id.
+    fn key(&self, id: &str) -> Option<KeyInfo>;
+    /// The id of the key that may have this secret, and the secret's digest. The caller compares it with [`KeyInfo::secrets`].
+    fn find_secret(&self, secret: &str) -> Option<(String, [u8; 32])>;
+    /// The provider preferences of a key, without the defaults of the mesh.
+    fn key_preferences(&self, id: &str) -> Option<Preferences>;
+    /// The names of keys by id, revoked ones included where they are known.
+    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>>;
+
+    /// The admin API. `None` where a file is the source of truth, which makes the console read-only.
+    fn admin(&self) -> Option<&InProcess>;
+    /// Records, for all nodes, that an actor did something that changes no resource.
+    async fn record(&self, actor: &str, action: &str) -> Result<()>;
+    /// Whether such a record since a time (Unix milliseconds) may exist. `matches` gets actor and action. True if records that old are gone.
+    fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool;
+}
+
+/// The length of a slot of uptime. Slots are numbered from 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Resolution {
+    /// Kept for a day.
+    Minute,
+    /// Kept for 90 days.
+    Hour,
+}
+
+impl Resolution {
+    pub(crate) const fn millis(self) -> u64 {
+        match self {
+            Resolution::Minute => 60_000,
+            Resolution::Hour => 3_600_000,
+        }
+    }
+}
+
+/// An API key, without its secret.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct KeyInfo {
+    /// Unique. Usage and requests name the key by it.
+    pub id: String,
+    /// For people.
+    pub name: String,
+    /// Its own organisation, or that of its workspace.
+    pub organisation: Option<String>,
+    /// Its workspace.
+    pub workspace: Option<String>,
+    /// Whether it manages other keys instead of calling models.
+    pub management: bool,
+    /// Whether it is switched off.
+    pub disabled: bool,
+    /// Unix seconds.
+    pub expires_at: Option<u64>,
+    /// Unix seconds. Absent for a key from a file.
+    pub created_at: Option<u64>,
+    /// The actor who created it.
+    pub creator: String,
+    /// The revision that last changed it.
+    pub revision: u64,
+    /// Its limits and restrictions as JSON, as in a configuration file. Empty for the default policy.
+    #[serde(serialize_with = "as_json")]
+    pub policy: Bytes,
+    /// The digest of each secret, and when it expires in Unix seconds.
+    #[serde(skip)]
+    pub secrets: Vec<([u8; 32], Option<u64>)>,
+}
+
+impl KeyInfo {
+    pub(crate) fn policy(&self) -> Value {
+        parse(&self.policy)
+    }
+
+    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
+        self.expires_at.is_some_and(|at| at <= now_ms / 1_000)
+    }
+
+    /// The digests of the secrets that an edge accepts now.
+    pub(crate) fn valid_secrets(&self, now_ms: u64) -> impl Iterator<Item = &[u8; 32]> {
+        let is_valid = !self.disabled && !self.is_expired(now_ms);
+        self.secrets.iter().filter(move |(_, until)| is_valid && until.is_none_or(|until| until > now_ms / 1_000)).map(|(digest, _)| digest)
+    }
+}
+
+fn parse(policy: &[u8]) -> Value {
+    serde_json::from_slice(policy).ok().filter(Value::is_object).unwrap_or_else(|| Value::Object(Default::default()))
+}
+
+fn as_json<S: Serializer>(policy: &Bytes, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    parse(policy).serialize(serializer)
+}

@@ -1,0 +1,268 @@
+//! A source with two tenants. Everything of the second has `globex` in its name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tidegate_admin::Permission::{Needs, Read};
+use tidegate_admin::read::{
+    Budget, BudgetList, Explanation, Health, HealthTable, Owner, RegionProgress, RequestList, RequestQuery, RequestSummary, UptimeSlot,
+    UsagePeriod, UsageQuery,
+};
+use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
+use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
+use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, Preferences, ProviderSpec, Snapshot, SnapshotSpec};
+use tidegate_runtime::Clock;
+
+use crate::market::Market;
+use crate::{Catalog, KeyInfo, ModelInfo, PriceHistory, Prices, Resolution, Source, Team};
+
+/// Endpoints with their prompt price in cents per million tokens.
+pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) -> Catalog {
+    let names = |name: fn(&EndpointSpec) -> &str| endpoints.iter().map(|(spec, _)| name(spec).to_owned()).collect::<BTreeSet<_>>();
+    let provider =
+        |slug: String| ProviderSpec { name: slug.to_uppercase(), slug, credentials: vec![CredentialSpec { name: "c".into(), weight: 1 }] };
+    let model =
+        |slug: String| ModelInfo { name: slug.clone(), slug, description: String::new(), created: 0, market: Market::Chat, country: None };
+    let snapshot = Snapshot::build(SnapshotSpec {
+        providers: names(|spec| &spec.provider).into_iter().map(provider).collect(),
+        models: names(|spec| &spec.model).into_iter().map(|slug| ModelSpec { slug, ..ModelSpec::default() }).collect(),
+        endpoints: endpoints.iter().map(|(spec, _)| spec.clone()).collect(),
+        ..SnapshotSpec::default()
+    });
+    let prices = endpoints
+        .iter()
+        .map(|(_, cents)| Prices::of(&PriceTable { prompt: Rate::from_picodollars(cents * 10_000), ..PriceTable::default() }));
+    Catalog::new(
+        snapshot.unwrap(),
+        names(|spec| &spec.model).into_iter().map(model).collect(),
+        prices.collect(),
+        teams,
+        Preferences::default(),
+    )
+}
+
+pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -> Budget {
+    Budget {
+        owner,
+        dimension: "spend_day".into(),
+        model: None,
+        provider: None,
+        prepaid: false,
+        shadow: false,
+        global: false,
+        amount_micro_usd,
+        warn_at: None,
+        region: "eu".into(),
+        edge: None,
+        used_micro_usd,
+        since_ms: Some(0),
+        resets_ms: Some(86_400_000),
+    }
+}
+
+/// Id, organisation, workspace and creator. Each has one request, `gen-ID`, and costs a dollar a day.
+pub(crate) const KEYS: [[&str; 4]; 4] = [
+    ["globex-key", "globex", "globex-claims", "root"],
+    ["other-key", "acme", "search", "root"],
+    ["own-key", "acme", "search", "Mia <member@idp.test>"],
+    ["support-key", "acme", "support", "root"],
+];
+/// The name of every request's app.
+pub(crate) const MARKUP: &str = "=<img src=x onerror=alert(1)>";
+
+pub(crate) struct Fixture {
+    catalog: Arc<Catalog>,
+    admin: InProcess,
+    /// The path and body of each change.
+    pub(crate) changes: Arc<Mutex<Vec<(String, Value)>>>,
+    records: Mutex<Vec<(u64, String, String)>>,
+    /// Multiplies all usage, and is its version.
+    pub(crate) factor: AtomicU64,
+    pub(crate) reads: AtomicU64,
+    clock: Clock,
+}
+
+impl Fixture {
+    pub(crate) fn new(provider: &str, clock: Clock) -> Self {
+        let team = |organisation: &str, workspace: Option<&str>| Team {
+            organisation: organisation.into(),
+            workspace: workspace.map(Into::into),
+            limits: json!([{ "spend_per_day": 5 }]),
+        };
+        let teams = vec![
+            team("acme", None),
+            team("acme", Some("search")),
+            team("acme", Some("support")),
+            team("globex", None),
+            team("globex", Some("globex-claims")),
+        ];
+        let changes = Arc::default();
+        Self {
+            catalog: Arc::new(catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams)),
+            admin: admin(Arc::clone(&changes)),
+            changes,
+            records: Mutex::default(),
+            factor: AtomicU64::new(1),
+            reads: AtomicU64::new(0),
+            clock,
+        }
+    }
+
+    fn all_requests() -> impl Iterator<Item = RequestSummary> {
+        KEYS.into_iter().map(|[key, organisation, workspace, _]| RequestSummary {
+            id: format!("gen-{key}"),
+            key: key.into(),
+            organisation: Some(organisation.into()),
+            workspace: Some(workspace.into()),
+            app: MARKUP.into(),
+            ending: "completed".into(),
+            ..RequestSummary::default()
+        })
+    }
+}
+
+/// The routes of the admin API that the console calls, with their permissions.
+fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
+    async fn read(caller: Caller) -> Json<Value> {
+        let organisation = if caller.path.contains("globex") { "globex" } else { "acme" };
+        let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
+        Json(json!({ "revision": 1, "spec": spec }))
+    }
+    async fn change(State(changes): State<Arc<Mutex<Vec<(String, Value)>>>>, caller: Caller, body: bytes::Bytes) -> Json<Value> {
+        changes.lock().push((caller.path, serde_json::from_slice(&body).unwrap()));
+        Json(json!({ "id": "new", "key": "secret" }))
+    }
+    let (keys, operator) = (Needs(Role::KeyAdmin).to("", ""), Needs(Role::Operator).to("", ""));
+    let reads =
+        ["/status", "/cluster", "/edges", "/rollouts", "/audit", "/history", "/overrides", "/revisions/{n}", "/resources/{kind}/{name}"];
+    let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));
+    let routes = routes
+        .post("/plan", read, Read.to("", ""))
+        .post("/apply", change, operator)
+        .put("/overrides", change, operator)
+        .delete("/overrides", change, operator)
+        .post("/rollouts/{n}/revert", change, operator)
+        .post("/keys", change, keys)
+        .patch("/keys/{id}", change, keys)
+        .post("/keys/{id}/{action}", change, keys);
+    routes.under(PREFIX).with_state(changes).in_process()
+}
+
+#[async_trait]
+impl Source for Fixture {
+    fn catalog(&self) -> Result<Arc<Catalog>> {
+        Ok(Arc::clone(&self.catalog))
+    }
+
+    fn price_history(&self) -> Option<Arc<PriceHistory>> {
+        None
+    }
+
+    fn health(&self) -> Result<Health> {
+        let (rows, credentials_out, refusals) = Default::default();
+        let table = HealthTable {
+            region: "eu".into(),
+            active_edges: 1,
+            suspect_edges: 0,
+            concludes: true,
+            leader_time_ms: 0,
+            rows,
+            credentials_out,
+            refusals,
+        };
+        Ok(Health { table, overrides: Vec::new() })
+    }
+
+    fn uptime(&self, _: &str, _: &str, _: Resolution, _: u64, slots: &mut [UptimeSlot]) {
+        slots.fill(UptimeSlot::default());
+    }
+
+    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        let periods = u64::from(query.filter.until - query.filter.from);
+        let times = self.factor.load(Ordering::Relaxed) * if query.period == UsagePeriod::Hour { 1 } else { periods };
+        let cost = Money::from_picodollars(1_000_000_000_001 * i128::from(times));
+        let totals = UsageTotals { requests: 100 * times, prompt_tokens: 1_000 * times, cost, charged: cost, ..UsageTotals::default() };
+        let row = |[key, organisation, workspace, _]: [&str; 4]| {
+            let [key, organisation, workspace, user, app, model, endpoint] =
+                [key, organisation, workspace, &format!("user of {key}"), &format!("{MARKUP} {organisation}"), "x/m", "e"].map(Into::into);
+            Row {
+                period: Period::Total,
+                facets: Facets { key, organisation, workspace, user, app, model, endpoint, ..Facets::default() },
+                totals,
+            }
+        };
+        Ok(KEYS.into_iter().chain([[PROBES_KEY, "", "", ""]]).map(row).filter(|row| query.filter.wants(row)).collect())
+    }
+
+    async fn usage_versions(&self, _: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
+        Ok(vec![self.factor.load(Ordering::Relaxed); ranges.len()])
+    }
+
+    async fn regions(&self) -> Result<Vec<RegionProgress>> {
+        let region = |name: &str, behind| RegionProgress { region: name.into(), behind, complete_until: None, edges_behind: Vec::new() };
+        Ok(vec![region("eu", false), region("us", true)])
+    }
+
+    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
+        Ok(RequestList { requests: Self::all_requests().filter(|request| query.matches(request)).collect(), ..RequestList::default() })
+    }
+
+    async fn explain(&self, id: &str) -> Result<Explanation> {
+        let request = Self::all_requests().find(|request| request.id == id).ok_or_else(|| AdminError::not_found("no such request"))?;
+        Ok(Explanation { request, ..Explanation::default() })
+    }
+
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), missing: Vec::new() })
+    }
+
+    fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
+        let _ = KEYS.iter().filter(|[id, ..]| Some(*id) > after).filter_map(|[id, ..]| self.key(id)).try_for_each(visit);
+    }
+
+    fn key(&self, id: &str) -> Option<KeyInfo> {
+        let [id, organisation, workspace, creator] = KEYS.into_iter().find(|[known, ..]| *known == id)?;
+        Some(KeyInfo {
+            id: id.into(),
+            name: id.into(),
+            organisation: Some(organisation.into()),
+            workspace: Some(workspace.into()),
+            creator: creator.into(),
+            revision: 1,
+            policy: r#"{"limits": [{"spend_per_day": 5}]}"#.into(),
+            secrets: vec![(*blake3::hash(format!("secret of {id}").as_bytes()).as_bytes(), None)],
+            ..KeyInfo::default()
+        })
+    }
+
+    fn find_secret(&self, secret: &str) -> Option<(String, [u8; 32])> {
+        Some((secret.rsplit(' ').next()?.to_owned(), *blake3::hash(secret.as_bytes()).as_bytes()))
+    }
+
+    fn key_preferences(&self, _: &str) -> Option<Preferences> {
+        Some(Preferences::default())
+    }
+
+    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
+        Ok(ids.into_iter().map(|id| (id.clone(), id)).collect())
+    }
+
+    fn admin(&self) -> Option<&InProcess> {
+        Some(&self.admin)
+    }
+
+    async fn record(&self, actor: &str, action: &str) -> Result<()> {
+        self.records.lock().push((self.clock.unix_millis(), actor.into(), action.into()));
+        Ok(())
+    }
+
+    fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {
+        self.records.lock().iter().any(|(at, actor, action)| *at >= since_ms && matches(actor, action))
+    }
+}

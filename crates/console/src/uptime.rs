@@ -1,0 +1,185 @@
+//! Uptime bars and incidents, from the minutes or hours of each endpoint. Pure.
+//!
+//! Uptime is time up divided by time known, not a share of requests.
+
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+
+use serde::Serialize;
+use tidegate_admin::read::UptimeSlot;
+
+use crate::source::Resolution;
+
+/// A stretch of time that ends now, cut into bars.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Span {
+    pub(crate) resolution: Resolution,
+    pub(crate) slots_per_bar: usize,
+    pub(crate) bars: usize,
+}
+
+impl Span {
+    pub(crate) const HOUR: Span = Span { resolution: Resolution::Minute, slots_per_bar: 1, bars: 60 };
+    pub(crate) const DAY: Span = Span { resolution: Resolution::Minute, slots_per_bar: 30, bars: 48 };
+    pub(crate) const WEEK: Span = Span { resolution: Resolution::Hour, slots_per_bar: 3, bars: 56 };
+    pub(crate) const MONTH: Span = Span { resolution: Resolution::Hour, slots_per_bar: 12, bars: 60 };
+    pub(crate) const QUARTER: Span = Span { resolution: Resolution::Hour, slots_per_bar: 24, bars: 90 };
+
+    pub(crate) fn bar_ms(self) -> u64 {
+        self.slots_per_bar as u64 * self.resolution.millis()
+    }
+
+    /// The start of the first bar. The last bar contains `now_ms`.
+    pub(crate) fn start_ms(self, now_ms: u64) -> u64 {
+        (now_ms / self.bar_ms() + 1).saturating_sub(self.bars as u64) * self.bar_ms()
+    }
+}
+
+/// Seconds up and down.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Bar {
+    pub(crate) up: u64,
+    pub(crate) down: u64,
+}
+
+impl Bar {
+    pub(crate) fn uptime(self) -> Option<f64> {
+        crate::market::ratio(self.up as f64, (self.up + self.down) as f64)
+    }
+}
+
+impl AddAssign for Bar {
+    fn add_assign(&mut self, other: Bar) {
+        self.up += other.up;
+        self.down += other.down;
+    }
+}
+
+/// Adds up the bars of several endpoints.
+pub(crate) fn pooled<'a>(span: Span, all: impl IntoIterator<Item = &'a Series>) -> Vec<Bar> {
+    let mut bars = vec![Bar::default(); span.bars];
+    for series in all {
+        bars.iter_mut().zip(&series.bars).for_each(|(sum, bar)| *sum += *bar);
+    }
+    bars
+}
+
+pub(crate) fn overall(bars: &[Bar]) -> Option<f64> {
+    Bar { up: bars.iter().map(|bar| bar.up).sum(), down: bars.iter().map(|bar| bar.down).sum() }.uptime()
+}
+
+/// The history of one endpoint in one region.
+#[derive(Debug, Default)]
+pub(crate) struct Series {
+    pub(crate) bars: Box<[Bar]>,
+    /// Oldest first.
+    pub(crate) outages: Vec<Outage>,
+}
+
+/// Consecutive minutes or hours with downtime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub(crate) struct Outage {
+    pub(crate) start_ms: u64,
+    pub(crate) end_ms: u64,
+    pub(crate) down_seconds: u64,
+    pub(crate) failed_attempts: u64,
+}
+
+impl Series {
+    /// `slots` begin at `start_ms`.
+    pub(crate) fn of(span: Span, start_ms: u64, slots: &[UptimeSlot]) -> Series {
+        let (step, mut outages) = (span.resolution.millis(), Vec::<Outage>::new());
+        let mut bars = Vec::with_capacity(span.bars);
+        for (chunk, bar_ms) in slots.chunks(span.slots_per_bar).zip((start_ms..).step_by(span.bar_ms() as usize)) {
+            let (up, down) = chunk.iter().fold((0, 0), |(up, down), slot| (up + slot.up, down + slot.down));
+            bars.push(Bar { up: up.into(), down: down.into() });
+            for (slot, at) in chunk.iter().zip(0..).take(if down > 0 { chunk.len() } else { 0 }).filter(|(slot, _)| slot.down > 0) {
+                let start_ms = bar_ms + at * step;
+                let outage =
+                    Outage { start_ms, end_ms: start_ms + step, down_seconds: slot.down.into(), failed_attempts: slot.failed.into() };
+                match outages.last_mut().filter(|last| last.end_ms == start_ms) {
+                    Some(last) => last.extend(&outage),
+                    None => outages.push(outage),
+                }
+            }
+        }
+        outages.drain(..outages.len().saturating_sub(MOST_OUTAGES));
+        Series { bars: bars.into(), outages }
+    }
+}
+
+impl Outage {
+    fn extend(&mut self, later: &Outage) {
+        self.end_ms = self.end_ms.max(later.end_ms);
+        self.down_seconds += later.down_seconds;
+        self.failed_attempts += later.failed_attempts;
+    }
+}
+
+/// Outages of a provider's endpoints in one region that overlap or touch.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Incident {
+    /// `down_seconds` are those of the endpoint that was down longest.
+    #[serde(flatten)]
+    pub(crate) outage: Outage,
+    pub(crate) endpoints: Vec<String>,
+}
+
+/// Oldest first.
+pub(crate) fn incidents<'a>(endpoints: impl Iterator<Item = (&'a str, &'a Series)>) -> Vec<Incident> {
+    let mut outages: Vec<(&str, &Outage)> =
+        endpoints.flat_map(|(name, series)| series.outages.iter().map(move |one| (name, one))).collect();
+    outages.sort_by_key(|(_, outage)| outage.start_ms);
+    let mut merged: Vec<(Outage, BTreeMap<&str, u64>)> = Vec::new();
+    for (endpoint, outage) in outages {
+        match merged.last_mut().filter(|(whole, _)| outage.start_ms <= whole.end_ms) {
+            Some((whole, down)) => {
+                whole.extend(outage);
+                *down.entry(endpoint).or_default() += outage.down_seconds;
+            }
+            None => merged.push((*outage, [(endpoint, outage.down_seconds)].into())),
+        }
+    }
+    let incident = |(whole, down): (Outage, BTreeMap<&str, u64>)| Incident {
+        outage: Outage { down_seconds: down.values().copied().max().unwrap_or_default(), ..whole },
+        endpoints: down.into_keys().map(str::to_owned).collect(),
+    };
+    merged.into_iter().map(incident).collect()
+}
+
+/// Per endpoint and region; the newest are kept.
+const MOST_OUTAGES: usize = 50;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SPAN: Span = Span { resolution: Resolution::Minute, slots_per_bar: 2, bars: 3 };
+
+    fn series(down: [u32; 6]) -> Series {
+        Series::of(SPAN, 0, &down.map(|down| UptimeSlot { up: 60 - down, down, failed: down / 10 }))
+    }
+
+    #[test]
+    fn the_last_bar_contains_the_present_and_unknown_time_is_not_downtime() {
+        assert_eq!(Span::QUARTER.start_ms(100 * 86_400_000 + 5), 11 * 86_400_000);
+        let (flaky, unknown) = (series([0, 0, 30, 0, 0, 0]), Series::of(SPAN, 0, &[UptimeSlot::default(); 6]));
+        assert_eq!(overall(&unknown.bars), None);
+        let bars: Vec<_> = pooled(SPAN, [&flaky, &unknown]).into_iter().map(Bar::uptime).collect();
+        assert_eq!(bars, [Some(1.0), Some(0.75), Some(1.0)]);
+    }
+
+    #[test]
+    fn outages_that_touch_are_one_incident_whose_downtime_is_not_added_up_over_endpoints() {
+        let (a, b) = (series([0, 20, 60, 0, 0, 10]), series([0, 0, 60, 10, 0, 0]));
+        let found = incidents([("a", &a), ("b", &b)].into_iter());
+        let outage = |from: u64, to: u64, down_seconds, failed_attempts| Outage {
+            start_ms: from * 60_000,
+            end_ms: to * 60_000,
+            down_seconds,
+            failed_attempts,
+        };
+        assert_eq!(found[0], Incident { outage: outage(1, 4, 80, 15), endpoints: vec!["a".into(), "b".into()] });
+        assert_eq!(found[1..], [Incident { outage: outage(5, 6, 10, 1), endpoints: vec!["a".into()] }]);
+    }
+}
