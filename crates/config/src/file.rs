@@ -4,6 +4,7 @@
 //! edge and holds the rules. The JSON Schema and `docs/configuration.md` are made from them, so the doc comments here are read by
 //! operators: they say what a key does, its unit, and what happens without it.
 
+pub(crate) mod console;
 mod control;
 pub mod control_node;
 mod endpoint;
@@ -51,6 +52,8 @@ pub struct File {
     pub(crate) operations: Operations,
     /// Who may read `/admin/v1` on the operations port. Fixed until a restart.
     pub(crate) admin: EdgeAdmin,
+    /// The web console, read-only, for an edge without `control`. Off unless it is set. Fixed until a restart.
+    pub(crate) console: Option<console::Console>,
     /// Threads that serve requests. Fixed until a restart.
     pub(crate) runtime: Runtime,
     /// Sizes and times that a stranger cannot exceed. Fixed until a restart.

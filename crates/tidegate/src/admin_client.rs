@@ -56,6 +56,8 @@ impl Reason {
 
 /// A control node on this machine.
 pub(crate) const DEFAULT_CONTROL: &str = "http://127.0.0.1:7203";
+/// The operations port of an edge on this machine.
+pub(crate) const LOCAL_EDGE: &str = "http://127.0.0.1:9090";
 /// A joining node may have to catch up before it responds. The size allows for a backup of a million keys.
 const LIMITS: Limits = Limits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
 /// Wait between two tries.
@@ -103,6 +105,20 @@ impl AdminClient {
             token: plane.token.clone(),
             retry_for: Duration::from_secs(plane.patience),
         })
+    }
+
+    /// For the read routes, which a standalone edge serves too. If no control node is named and none runs on this machine, it calls the local edge.
+    pub(crate) fn for_reads(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
+        let is_absent = |url: &str| {
+            let client = Self::new(&ControlPlane { url: url.to_owned(), patience: 0, ..plane.clone() });
+            client.and_then(|client| client.get("/models")).is_err_and(|error| is_connect_error(&error))
+        };
+        let is_standalone = plane.url == DEFAULT_CONTROL && is_absent(DEFAULT_CONTROL) && !is_absent(LOCAL_EDGE);
+        Self::new(&ControlPlane { url: if is_standalone { LOCAL_EDGE.to_owned() } else { plane.url.clone() }, ..plane.clone() })
+    }
+
+    pub(crate) fn url(&self) -> &str {
+        &self.url
     }
 
     /// Reads JSON.

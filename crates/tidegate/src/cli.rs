@@ -9,6 +9,7 @@ use crate::admin_client::ControlPlane;
 use crate::commands::apply::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
 use crate::commands::ask::AskArgs;
 use crate::commands::certs::CertsCommand;
+use crate::commands::console::ConsoleCommand;
 use crate::commands::control::ControlArgs;
 use crate::commands::dev::DevArgs;
 use crate::commands::health::HealthArgs;
@@ -16,6 +17,8 @@ use crate::commands::kek::KekCommand;
 use crate::commands::keys::KeysCommand;
 use crate::commands::kubernetes::KubernetesCommand;
 use crate::commands::overrides::{DrainArgs, PinArgs};
+use crate::commands::rankings::RankingsArgs;
+use crate::commands::top::TopArgs;
 use crate::commands::version;
 use crate::key::KeyEnvName;
 
@@ -117,6 +120,13 @@ Example:
     Kubernetes(KubernetesCommand),
     /// What was used and charged.
     Usage(UsageArgs),
+    /// Rank models, authors, countries or apps by tokens, spend or requests.
+    Rankings(RankingsArgs),
+    /// Watch provider health and traffic live.
+    Top(TopArgs),
+    /// Sign in to the web console.
+    #[command(subcommand)]
+    Console(ConsoleCommand),
     /// Callers' limits.
     #[command(subcommand)]
     Quota(QuotaCommand),

@@ -6,6 +6,7 @@ mod catalog;
 pub(crate) mod certs;
 mod check;
 mod completions;
+pub(crate) mod console;
 pub(crate) mod control;
 pub(crate) mod dev;
 mod edge;
@@ -18,8 +19,10 @@ pub(crate) mod kubernetes;
 mod operations;
 pub(crate) mod overrides;
 mod quota;
+pub(crate) mod rankings;
 mod schema;
 mod status;
+pub(crate) mod top;
 mod usage;
 pub(crate) mod version;
 
@@ -61,6 +64,9 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Kek(command) => kek::run(&command, output),
         Command::Status(args) => status::run(&args, output),
         Command::Usage(args) => usage::run(&args, output),
+        Command::Rankings(args) => rankings::run(&args, output),
+        Command::Top(args) => top::run(&args),
+        Command::Console(command) => console::run(&command, output),
         Command::Quota(QuotaCommand::Explain(args)) => quota::explain(&args, output),
         Command::Completions { shell } => Ok(completions::run(shell, output)),
         Command::Version => Ok(version::run(output)),

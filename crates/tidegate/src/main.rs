@@ -9,6 +9,7 @@ mod admin_client;
 mod blocking_client;
 mod cli;
 mod commands;
+mod console;
 mod key;
 mod output;
 mod price_jump;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::console::Console;
 use super::process::{Address, Log, Operations};
 use crate::scalar::{SecretRef, Size, Span};
 
@@ -33,6 +34,8 @@ pub struct ControlFile {
     /// Where operators connect.
     #[serde(default)]
     pub(crate) admin: AdminListener,
+    /// The web console. Off unless it is set.
+    pub(crate) console: Option<Console>,
     /// Folder with `tls.crt`, `tls.key` and `ca.crt` of this node: mutual TLS on every listener. Without it everything is plain, which is
     /// accepted on loopback addresses only.
     pub(crate) identity: Option<PathBuf>,

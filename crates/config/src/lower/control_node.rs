@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidegate_consensus::{ConsensusConfig, Timing};
+use tidegate_console::ConsoleConfig;
 use tidegate_control::admin::{Access, Certificate, Role, Token};
 use tidegate_control::usage::UsageConfig;
 use tidegate_control::{AutoJoin, BOOTSTRAP_DELAY, ControlConfig};
@@ -25,6 +26,7 @@ use crate::read::{self, Environment, Reading};
 pub struct ControlNode {
     pub node: ControlConfig,
     pub log: LogConfig,
+    pub console: Option<ConsoleConfig>,
 }
 
 /// Reads and checks the file of a control node; the report holds every problem.
@@ -41,9 +43,11 @@ pub(crate) fn control_node(
     let all = Place::of(whole.as_ref().unwrap_or(&tree));
     let mut lowering = Lowering::new(environment, secrets, Sealed::Nowhere, report, all);
     let node = lowering.control_node(&file, Place::within(&tree, whole.as_ref()));
+    let taken: Vec<SocketAddr> = [node.raft_listen, node.sync_listen, node.admin_listen].into_iter().chain(node.operations).collect();
+    let console = file.console.as_ref().and_then(|raw| lowering.console(raw, &taken, Place::within(&tree, whole.as_ref()).get("console")));
     let mut report = lowering.report;
     report.tidy();
-    let control = (!report.has_errors()).then(|| ControlNode { node, log: log(&file.log) });
+    let control = (!report.has_errors()).then(|| ControlNode { node, log: log(&file.log), console });
     (control, report)
 }
 

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tidegate_console::ConsoleConfig;
 use tidegate_edge::config as domain;
 use tidegate_edge::config::{AccessLogConfig, CertificateFiles, EdgeConfig, ListenerConfig, ListenerTls, RuntimeModel, WorkerConfig};
 use tidegate_runtime::logging::{LogConfig, LogFormat};
@@ -22,6 +23,8 @@ pub struct ProcessConfig {
     pub control: Option<ControlFiles>,
     /// What a reload may take away at once.
     pub may_remove: Vec<Removable>,
+    /// `None` while the console is off.
+    pub console: Option<ConsoleConfig>,
 }
 
 /// Where an edge listens when the file does not say.
@@ -44,7 +47,17 @@ impl Lowering<'_> {
         }
         let (control, control_files) = self.control(file, root);
         let telemetry = self.telemetry(file, &region, root.get("telemetry"));
-        let process = ProcessConfig { log: log(&file.log), telemetry, control: control_files, may_remove: file.may_remove.clone() };
+        if file.console.is_some() && file.control.is_some() {
+            self.error(
+                root.get("console"),
+                "an edge that follows control nodes serves no console",
+                "move `console` to the files of the control nodes",
+            );
+        }
+        let taken: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).chain(operations).collect();
+        let console = file.console.as_ref().and_then(|raw| self.console(raw, &taken, root.get("console")));
+        let process =
+            ProcessConfig { log: log(&file.log), telemetry, control: control_files, may_remove: file.may_remove.clone(), console };
         let edge = EdgeConfig {
             listeners,
             operations,

@@ -27,6 +27,7 @@ use super::kubernetes::{PodDialer, stops_for_good};
 use super::{BAD_CONFIG, edge, show_problems};
 use crate::admin_client::{ControlPlane, Reason};
 use crate::cli::Global;
+use crate::console::{self, ControlSource};
 use crate::output::Output;
 use crate::watch::{POLL, Watch};
 
@@ -200,6 +201,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
         build: env!("CARGO_PKG_VERSION").to_owned(),
     };
     let address = control.node.consensus.address.clone();
+    let (tokens, pepper) = (control.node.access.tokens.clone(), control.node.pepper.clone());
     let started = Node::start_with_dialer(control.node, services, |dial| PodDialer::wrap(dial, &address));
     let node = started.await.context("start the control node")?;
     let bound = node.bound();
@@ -209,6 +211,11 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     if let Some(address) = bound.operations {
         tracing::info!(%address, "operations port");
     }
+    let console = control.console.map(|config| {
+        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &config));
+        console::start(config, tokens, source)
+    });
+    let console = console.transpose()?;
     let mut hangups = reload_signals().context("listen for SIGHUP")?;
     let mut ticks = tokio::time::interval(POLL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
@@ -235,6 +242,10 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
         node.leave(LEAVE).await;
     }
     node.shutdown(STOP).await;
+    // Last, because connections to other nodes that a page opened first run on its threads.
+    if let Some(console) = console {
+        console.shutdown().await;
+    }
     tracing::info!("stopped");
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }

@@ -1,8 +1,9 @@
 //! `tidegate dev`: everything on one machine, with nothing to configure.
 //!
-//! One process runs an edge, five simulated providers and, when their keys are in the environment, real ones. Nothing is left behind but
+//! One process runs an edge, its console, five simulated providers and, when their keys are in the environment, real ones. Nothing is left behind but
 //! the data directory with the development CA and the key, so that scripts keep working from one start to the next.
 
+mod console;
 mod control;
 mod events;
 mod fleet;
@@ -11,6 +12,7 @@ mod providers;
 mod real;
 mod sample;
 mod screen;
+mod tenants;
 mod traffic;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -23,6 +25,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use tidegate_config::file::LogFormatName;
+use tidegate_console::demo::TENANTS;
 use tidegate_edge::config::{
     AccessLogConfig, CertificateFiles, Defaults, EdgeConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls, MeshConfig,
     QuotaConfig, RuntimeModel, WorkerConfig,
@@ -30,6 +33,7 @@ use tidegate_edge::config::{
 use tidegate_edge::{Edge, Services};
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::Settings;
+use tidegate_runtime::Tasks;
 use tidegate_runtime::api_key::{ApiKey, KeyEnv};
 use tidegate_runtime::dev_ca::{DevCa, DevCertificates};
 use tidegate_runtime::logging::{self, LogConfig, LogFormat};
@@ -67,6 +71,9 @@ pub(crate) struct DevArgs {
     /// Address of the operations port.
     #[arg(long, default_value = "127.0.0.1:9090", value_name = "ADDRESS")]
     ops: SocketAddr,
+    /// Address of the web console. Default: 127.0.0.1:7204, or a free port if that is in use.
+    #[arg(long, value_name = "ADDRESS")]
+    console: Option<SocketAddr>,
     /// Where the development CA and the key are kept. Default: the user's data folder.
     #[arg(long, value_name = "FOLDER", env = "TIDEGATE_DEV_DATA")]
     data_dir: Option<PathBuf>,
@@ -82,7 +89,7 @@ pub(crate) struct DevArgs {
     /// No lines that rewrite themselves.
     #[arg(long)]
     plain: bool,
-    /// Write addresses and key to this file as JSON once everything runs.
+    /// Write addresses, key and the console's sign-in link to this file as JSON once everything runs.
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
 }
@@ -132,21 +139,28 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
     // The demo traffic has a key of its own: the daily budget of the other key is for the person at the terminal.
     let demo_key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
     let simulated = fleet::start(args.reliable, LOCAL).context("start the simulated providers")?;
-    let fleet::FleetMesh { mut providers, mut models, mut endpoints } = fleet::mesh(&simulated)?;
+    let fleet::FleetMesh { mut providers, mut models, mut endpoints } = fleet::mesh(&simulated);
     let real = if args.no_real_providers { real::RealProviders::default() } else { real::from_environment() };
     let announced = real.announced();
     providers.extend(real.providers);
     models.extend(real.models);
     endpoints.extend(real.endpoints);
+    let (organisations, workspaces) = tenants::owners();
+    let tenant_keys = TENANTS.iter().map(|_| Ok(key::generate(KeyEnv::Test)?.expose().to_owned())).collect::<anyhow::Result<Vec<_>>>()?;
+    let plain_key = |name: &str, secret: &str| KeyConfig::new(name, tidegate_edge::auth::digest(secret, None));
+    let mut keys = vec![key_config(&key), plain_key("demo traffic", demo_key.expose())];
+    for (tenant, secret) in TENANTS.iter().zip(&tenant_keys) {
+        keys.push(KeyConfig { workspace: Some(tenant.workspace.to_owned()), ..plain_key(tenant.key, secret) });
+    }
     let mesh = MeshConfig {
         overrides: Vec::new(),
         revision: 1,
         providers,
         models,
         endpoints,
-        organisations: Vec::new(),
-        workspaces: Vec::new(),
-        keys: vec![key_config(&key), KeyConfig::new("demo traffic", tidegate_edge::auth::digest(demo_key.expose(), None))],
+        organisations,
+        workspaces,
+        keys,
         keys_pepper: None,
         presets: Vec::new(),
         defaults: Defaults { model: Some(DEFAULT_MODEL.to_owned()), ..Defaults::default() },
@@ -156,18 +170,21 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
     let edge = Edge::start(edge_config(args, &certificates), mesh, services).await.map_err(with_advice)?;
 
     let addresses = Addresses::of(&edge, args);
-    let traffic = (args.traffic > 0.0).then(|| traffic::Traffic::start(addresses.http, demo_key.expose(), args.traffic));
+    let recording = Tasks::new();
+    let (_console, link) = console::start(&edge, addresses.http, args.console, &recording)?;
+    let traffic = (args.traffic > 0.0).then(|| traffic::Traffic::start(addresses.http, demo_key.expose(), tenant_keys, args.traffic));
     screen::welcome(&Welcome {
         http: &format!("http://{}", addresses.http),
         https: &format!("https://{}", addresses.https),
         ops: &format!("http://{}", addresses.ops),
+        console: &link,
         key: key.expose(),
         ca: &certificates.ca_cert_path,
         real: &announced,
         model: DEFAULT_MODEL,
     })?;
     if let Some(path) = &args.ready_file {
-        addresses.write_ready(path, key.expose(), &certificates.ca_cert_path, &simulated)?;
+        addresses.write_ready(path, (key.expose(), &link), &certificates.ca_cert_path, &simulated)?;
     }
     let (began, mut story) = (Instant::now(), EventLog::default());
     let mut ticks = tokio::time::interval(TICK);
@@ -207,7 +224,7 @@ impl Addresses {
         Self { http: listener("http", args.http), https: listener("https", args.https), ops: bound.operations.unwrap_or(args.ops) }
     }
 
-    fn write_ready(&self, path: &Path, key: &str, ca: &Path, simulated: &[Simulated]) -> anyhow::Result<()> {
+    fn write_ready(&self, path: &Path, (key, console): (&str, &str), ca: &Path, simulated: &[Simulated]) -> anyhow::Result<()> {
         let sims: Vec<_> = simulated
             .iter()
             .map(|simulated| {
@@ -222,16 +239,21 @@ impl Addresses {
             "http": format!("http://{}", self.http),
             "https": format!("https://localhost:{}", self.https.port()),
             "ops": format!("http://{}", self.ops),
+            "console": console,
             "key": key,
             "ca": ca,
-            "models": fleet::slugs().map(|slug| serde_json::json!({ "slug": slug })).collect::<Vec<_>>(),
+            "models": fleet::slugs().take(3).map(|slug| serde_json::json!({ "slug": slug })).collect::<Vec<_>>(),
             "sims": sims,
         });
-        // A reader that waits for the file must never see half of it.
-        let partial = path.with_extension("partial");
-        std::fs::write(&partial, ready.to_string()).with_context(|| format!("write {}", partial.display()))?;
-        std::fs::rename(&partial, path).with_context(|| format!("write {}", path.display()))
+        write_ready(path, &ready)
     }
+}
+
+fn write_ready(path: &Path, ready: &serde_json::Value) -> anyhow::Result<()> {
+    // A reader that waits for the file must never see half of it.
+    let partial = path.with_extension("partial");
+    std::fs::write(&partial, ready.to_string()).with_context(|| format!("write {}", partial.display()))?;
+    std::fs::rename(&partial, path).with_context(|| format!("write {}", path.display()))
 }
 
 fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
@@ -247,7 +269,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
         workers: WorkerConfig { threads: 0, model: RuntimeModel::PerCore },
         limits: Limits { drain: Duration::from_secs(15), ..Limits::default() },
         access_log: AccessLogConfig::Off,
-        region: "local".to_owned(),
+        region: REGION.to_owned(),
         control: None,
         generations_kept: 10_000,
         generations_ttl: Duration::from_secs(3600),
@@ -329,6 +351,7 @@ fn key_config(key: &ApiKey) -> KeyConfig {
     KeyConfig { raw_errors: true, limits, ..KeyConfig::new("dev", tidegate_edge::auth::digest(key.expose(), None)) }
 }
 
+const REGION: &str = "local";
 /// The model for requests that name none, and for the examples.
 const DEFAULT_MODEL: &str = "tidal/harbor";
 /// What the key of `dev` may do per minute: more than a demonstration takes.

@@ -24,6 +24,7 @@ use tidegate_runtime::{Clock, Shutdown, Tasks};
 
 use super::{BAD_CONFIG, show_problems};
 use crate::cli::{EdgeArgs, Global};
+use crate::console::{self, StandaloneSource};
 use crate::output::Output;
 use crate::watch::{POLL, Watch};
 use changes::Changes;
@@ -91,11 +92,17 @@ async fn serve(config: Config, environment: Environment, watch: Watch, log: Opti
     if let Some(link) = &running.edge.control {
         tracing::info!(control_nodes = link.endpoints.len(), edge = %link.edge, "following the control plane");
     }
+    let console = config.process.console.map(|config| {
+        let source = StandaloneSource::start(&edge, &running.edge.region, &config, &exports);
+        console::start(config, running.edge.admin_tokens.clone(), source)
+    });
+    let console = console.transpose()?;
     tracing::info!(endpoints, models, keys, "serving");
 
     let mut reloader = Reloader { watch, running, environment, reloads, log, identity };
     let signal = reloader.run_until(&edge, &mut stops).await?;
     tracing::info!(signal, "stopping: new connections are refused, running requests may end");
+    drop(console);
     // Losing a branch is safe: a shutdown that is dropped ends with the process, which a second signal asks for.
     let code = tokio::select! {
         Stopped { cut, unsaved } = edge.shutdown() => {

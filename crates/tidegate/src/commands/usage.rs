@@ -12,7 +12,7 @@ use tidegate_config::visible;
 use tidegate_ledger::Money;
 
 use super::operations;
-use crate::admin_client::{AdminClient, DEFAULT_CONTROL, encode};
+use crate::admin_client::{AdminClient, DEFAULT_CONTROL, LOCAL_EDGE, encode};
 use crate::blocking_client::is_connect_error;
 use crate::cli::{UsageArgs, UsageFacet, UsagePeriod};
 use crate::output::Output;
@@ -51,7 +51,7 @@ fn of_mesh(path: &str, args: &UsageArgs, output: &mut Output) -> anyhow::Result<
 }
 
 /// A warning for each region that is behind.
-fn behind(report: &Value) -> impl Iterator<Item = String> {
+pub(super) fn behind(report: &Value) -> impl Iterator<Item = String> {
     let text = |value: &Value| visible(value.as_str().unwrap_or_default()).into_owned();
     report["regions"].as_array().into_iter().flatten().filter(|region| region["behind"] == true).map(move |region| {
         let edges: Vec<String> = region["edges_behind"].as_array().into_iter().flatten().map(text).collect();
@@ -188,16 +188,7 @@ impl Rows {
     }
 
     fn csv(&self, args: &UsageArgs) -> String {
-        let quoted = |text: &String| {
-            // Names of applications are chosen by callers.
-            let text = visible(text);
-            // A leading apostrophe keeps a spreadsheet from taking the text for a formula.
-            let is_formula = text.starts_with(['=', '+', '-', '@']) && Money::parse_usd(&text).is_err();
-            let text = if is_formula { format!("'{text}") } else { text.into_owned() };
-            if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
-        };
-        let line = |row: &[String]| row.iter().map(quoted).collect::<Vec<_>>().join(",") + "\n";
-        std::iter::once(self.head(args)).chain(self.texts(args)).map(|row| line(&row)).collect()
+        std::iter::once(self.head(args)).chain(self.texts(args)).map(tidegate_console::csv::line).collect()
     }
 
     fn table(&self, args: &UsageArgs) -> String {
@@ -246,7 +237,6 @@ impl Totals {
 
 const COUNTS: [&str; 6] = ["requests", "failed", "cancelled", "cut", "prompt_tokens", "completion_tokens"];
 const AMOUNTS: [&str; 3] = ["cost_usd", "fee_usd", "charged_usd"];
-const LOCAL_EDGE: &str = "http://127.0.0.1:9090";
 /// Seconds.
 const DAY: u64 = 86_400;
 

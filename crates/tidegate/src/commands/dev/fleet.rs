@@ -1,9 +1,10 @@
 //! The simulated providers of `tidegate dev`, and the mesh that routes over them.
 //!
-//! Five vendors host the same few models at different prices, speeds and reliabilities. One of them goes down and comes back like the
+//! Five vendors host the same models at different prices, speeds and reliabilities. One of them goes down and comes back like the
 //! tide, so that failing over can be watched without breaking anything.
 
 mod config_file;
+mod models;
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, UpstreamHttp};
-use tidegate_ledger::{MoneyError, PriceTable, Rate};
+use tidegate_ledger::{PriceTable, Rate};
 use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
-use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
+use tidegate_routing::{DataPolicy, ModalitySet, Quantization, Tier};
 use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
 
 pub(super) use config_file::{CREDENTIAL, declared};
+use models::{MODELS, Model};
 
 /// A running simulated provider.
 pub(super) struct Simulated {
@@ -41,21 +43,6 @@ pub(super) struct Vendor {
     trains: bool,
     /// Price relative to the model's list price, in percent.
     price_percent: u64,
-    models: &'static [&'static str],
-}
-
-struct Model {
-    slug: &'static str,
-    name: &'static str,
-    description: &'static str,
-    /// US dollars per million tokens.
-    prompt: u64,
-    completion: u64,
-    context: u32,
-    output: u32,
-    images: bool,
-    /// Its one kind of output.
-    gives: &'static str,
 }
 
 pub(super) static VENDORS: [Vendor; 5] = [
@@ -71,7 +58,6 @@ pub(super) static VENDORS: [Vendor; 5] = [
         quantization: Quantization::Bf16,
         trains: false,
         price_percent: 100,
-        models: &["tidal/harbor", "tidal/reef-mini", "tidal/abyss", "tidal/chart-embed", "tidal/pilot-rerank"],
     },
     Vendor {
         slug: "kelpforge",
@@ -85,7 +71,6 @@ pub(super) static VENDORS: [Vendor; 5] = [
         quantization: Quantization::Fp8,
         trains: true,
         price_percent: 50,
-        models: &["tidal/harbor", "tidal/reef-mini", "tidal/chart-embed", "tidal/pilot-rerank"],
     },
     Vendor {
         slug: "saltmarsh",
@@ -99,7 +84,6 @@ pub(super) static VENDORS: [Vendor; 5] = [
         quantization: Quantization::Unknown,
         trains: false,
         price_percent: 140,
-        models: &["tidal/harbor", "tidal/abyss"],
     },
     Vendor {
         slug: "gulfstream",
@@ -113,7 +97,6 @@ pub(super) static VENDORS: [Vendor; 5] = [
         quantization: Quantization::Unknown,
         trains: false,
         price_percent: 90,
-        models: &["tidal/harbor", "tidal/reef-mini", "tidal/abyss", "tidal/chart-embed"],
     },
     Vendor {
         slug: "driftwood",
@@ -127,65 +110,6 @@ pub(super) static VENDORS: [Vendor; 5] = [
         quantization: Quantization::Int4,
         trains: true,
         price_percent: 60,
-        models: &["tidal/harbor", "tidal/reef-mini"],
-    },
-];
-
-static MODELS: [Model; 5] = [
-    Model {
-        slug: "tidal/harbor",
-        name: "Harbor",
-        description: "A simulated all-round model; every simulated provider hosts it.",
-        prompt: 2,
-        completion: 8,
-        context: 128_000,
-        output: 16_384,
-        images: true,
-        gives: "text",
-    },
-    Model {
-        slug: "tidal/reef-mini",
-        name: "Reef Mini",
-        description: "A simulated small model.",
-        prompt: 1,
-        completion: 3,
-        context: 32_000,
-        output: 8_192,
-        images: false,
-        gives: "text",
-    },
-    Model {
-        slug: "tidal/abyss",
-        name: "Abyss",
-        description: "A simulated reasoning model.",
-        prompt: 5,
-        completion: 25,
-        context: 200_000,
-        output: 64_000,
-        images: true,
-        gives: "text",
-    },
-    Model {
-        slug: "tidal/chart-embed",
-        name: "Chart Embed",
-        description: "A simulated model for vectors: texts with common words are near each other.",
-        prompt: 1,
-        completion: 0,
-        context: 8_192,
-        output: 1,
-        images: false,
-        gives: "embeddings",
-    },
-    Model {
-        slug: "tidal/pilot-rerank",
-        name: "Pilot Rerank",
-        description: "A simulated model that ranks texts by the words they share with a question.",
-        prompt: 1,
-        completion: 0,
-        context: 32_000,
-        output: 1,
-        images: false,
-        gives: "rerank",
     },
 ];
 
@@ -198,7 +122,7 @@ pub(super) fn start(reliable: bool, first: SocketAddr) -> io::Result<Vec<Simulat
             address: SocketAddr::new(first.ip(), port),
             name: vendor.name.to_owned(),
             seed: u64::from(number) + 1,
-            models: vendor.models.iter().map(|slug| upstream_name(slug).to_owned()).collect(),
+            models: vendor.models().map(|model| upstream_name(model.slug).to_owned()).collect(),
             keys: vec![SIM_KEY.to_owned()],
             timing: if reliable {
                 Timing { first_token: Duration::from_millis(5), spread: 0.0, tokens_per_second: 2_000.0, tokens_per_chunk: 2 }
@@ -222,24 +146,28 @@ pub(super) struct FleetMesh {
 }
 
 /// Providers, models and endpoints over the running fleet.
-pub(super) fn mesh(fleet: &[Simulated]) -> Result<FleetMesh, MoneyError> {
+pub(super) fn mesh(fleet: &[Simulated]) -> FleetMesh {
     let providers = fleet.iter().map(|simulated| simulated.vendor.provider(simulated.handle.addr())).collect();
     let models = MODELS.iter().map(Model::config).collect();
     let mut endpoints = Vec::new();
     for vendor in &VENDORS {
-        for model in MODELS.iter().filter(|model| vendor.models.contains(&model.slug)) {
-            endpoints.push(vendor.endpoint(model)?);
+        for model in vendor.models() {
+            endpoints.push(vendor.endpoint(model));
         }
     }
-    Ok(FleetMesh { providers, models, endpoints })
+    FleetMesh { providers, models, endpoints }
 }
 
-/// Slugs of the simulated models that converse.
+/// Slugs of the simulated models that converse. The first three are for test suites.
 pub(super) fn slugs() -> impl Iterator<Item = &'static str> {
     MODELS.iter().filter(|model| model.gives == "text").map(|model| model.slug)
 }
 
 impl Vendor {
+    fn models(&self) -> impl Iterator<Item = &'static Model> {
+        MODELS.iter().filter(|model| model.hosts.contains(&self.slug[..1]))
+    }
+
     fn faults(&self) -> Vec<FaultRule> {
         let mut faults = Vec::new();
         if self.tidal {
@@ -288,30 +216,26 @@ impl Vendor {
         }
     }
 
-    /// The vendor's price for a list price of so many dollars. Written with cents, so that a percentage of a whole dollar stays exact.
-    fn price(&self, dollars: u64) -> String {
-        format!("{}.{:02}", dollars * self.price_percent / 100, dollars * self.price_percent % 100)
+    /// The vendor's price for a list price in cents per million tokens.
+    fn price(&self, cents: u64) -> Rate {
+        Rate::from_picodollars(cents * self.price_percent * 100)
     }
 
-    fn endpoint(&self, model: &Model) -> Result<EndpointConfig, MoneyError> {
-        let rate = |dollars: u64| Rate::per_million_usd(&self.price(dollars));
-        let tenth = |dollars: u64| {
-            Rate::per_million_usd(&format!("{}.{:03}", dollars * self.price_percent / 1000, dollars * self.price_percent % 1000))
-        };
+    fn endpoint(&self, model: &Model) -> EndpointConfig {
         let mut inputs = ModalitySet::TEXT | ModalitySet::FILE;
         if model.images {
             inputs = inputs | ModalitySet::IMAGE;
         }
-        Ok(EndpointConfig {
+        EndpointConfig {
             name: format!("{}/{}", self.slug, upstream_name(model.slug)),
             provider: self.slug.to_owned(),
             model: model.slug.to_owned(),
             tag: self.slug.to_owned(),
             upstream_model: upstream_name(model.slug).to_owned(),
             prices: PriceTable {
-                prompt: rate(model.prompt)?,
-                completion: rate(model.completion)?,
-                cache_read: Some(tenth(model.prompt)?),
+                prompt: self.price(model.prompt),
+                completion: self.price(model.completion),
+                cache_read: Some(self.price(model.prompt).times_ppm(100_000)),
                 ..PriceTable::default()
             },
             context_length: model.context,
@@ -320,7 +244,7 @@ impl Vendor {
             quantization: self.quantization,
             region: Some("local".to_owned()),
             data: DataPolicy { trains: self.trains, retains: self.trains },
-            parameters: ParameterSet::all(),
+            parameters: model.parameters(),
             inputs,
             tier: Tier::Default,
             drained: false,
@@ -330,7 +254,7 @@ impl Vendor {
             implicit_caching: true,
             prior_first_token: None,
             prior_tokens_per_second: None,
-        })
+        }
     }
 }
 

@@ -15,18 +15,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tidegate_admin::operations::{Operations, OpsServer};
-use tidegate_runtime::Tasks;
-use tidegate_runtime::logging;
+use tidegate_console::demo::{TENANTS, Tenant};
 use tidegate_runtime::signals::StopSignals;
+use tidegate_runtime::{Tasks, logging, text_file};
 use tokio::runtime::Runtime;
 
-use self::files::{MOST_EDGES, PORTS, Plan, PlannedEdge, REGIONS};
+use self::files::{MOST_EDGES, PORTS, Plan, PlannedEdge, REGIONS, SESSION_KEY};
 use self::processes::{Processes, last_words, log_of};
 use self::watch::{Timeline, Watch};
 use super::traffic::Traffic;
-use super::{DEFAULT_MODEL, MOST_TRAFFIC, control, fleet, log_config, user_data, write_private};
+use super::{DEFAULT_MODEL, MOST_TRAFFIC, control, fleet, log_config, tenants, user_data, write_private};
 use crate::admin_client::ControlPlane;
 use crate::cli::Global;
 use crate::commands::operations;
@@ -56,6 +56,12 @@ pub(crate) struct MeshArgs {
     /// Demo requests per second to each edge of `eu`; 0 for none. The more, the sooner a fault is seen.
     #[arg(long, default_value_t = 50.0, value_name = "RATE")]
     traffic: f64,
+    /// A YAML file with the settings of the first node's console, such as an identity provider to try, in place of the defaults.
+    #[arg(long, value_name = "FILE")]
+    console_config: Option<PathBuf>,
+    /// Write addresses, key and the console's sign-in link to this file as JSON once everything runs.
+    #[arg(long, value_name = "FILE")]
+    ready_file: Option<PathBuf>,
 }
 
 /// Runs until a stop signal.
@@ -79,7 +85,8 @@ pub(super) fn run(args: &MeshArgs, global: &Global, output: &mut Output) -> anyh
         .context("start the runtime")?;
     let _inside = runtime.enter();
     let waiter = StoppableWait { stops: StopSignals::install().context("listen for stop signals")?, runtime: &runtime };
-    let plan = Plan { folder, port: args.port, edges: args.edges };
+    let console = args.console_config.as_ref().map(|path| text_file::read(path).with_context(|| format!("read {}", path.display())));
+    let plan = Plan { folder, port: args.port, edges: args.edges, console: console.transpose()? };
     let mut mesh = Mesh { plan, processes: Processes::new()?, waiter, story: Timeline::new() };
     let Err(error) = mesh.live(args, output);
     // Ctrl-C also ends the command that is just running. That is no failure.
@@ -138,18 +145,27 @@ impl Mesh<'_> {
         self.prepare()?;
         output.note("three control nodes");
         self.found()?;
-        let declared = self.plan.file("mesh.yaml", &fleet::declared(&sims))?;
+        let declared = self.plan.file("mesh.yaml", &(fleet::declared(&sims) + &tenants::declared()))?;
         let declared = declared.display().to_string();
         let apply = ["apply", "-f", &declared, "--yes", "--immediate", "--reason", "tidegate dev mesh"];
         self.command(1, &apply)?;
-        let key = self.key()?;
+        let key = self.key("key", &["--name", "dev"])?;
+        let tenant_key =
+            |tenant: &Tenant| self.key(&format!("key-{}", tenant.key), &["--name", tenant.key, "--workspace", tenant.workspace]);
+        let tenant_keys = TENANTS.iter().map(tenant_key).collect::<anyhow::Result<Vec<_>>>()?;
         output.note("edges");
         self.start_edges()?;
-        self.welcome(&key, began.elapsed(), output);
+        let config = self.plan.path("control-1.yaml").display().to_string();
+        let link = self.processes.run(&["console", "link", "--config", &config], &[])?.trim().to_owned();
+        self.welcome(&key, &link, began.elapsed(), output);
+        if let Some(path) = &args.ready_file {
+            super::write_ready(path, &self.ready(&key, &link))?;
+        }
 
         let callers: Vec<Traffic> = if args.traffic > 0.0 {
             let near = self.plan.edges().into_iter().filter(|edge| edge.region == REGIONS[0]);
-            near.map(|edge| Traffic::start(SocketAddr::from((Ipv4Addr::LOCALHOST, edge.port)), &key, args.traffic)).collect()
+            near.map(|edge| Traffic::start(SocketAddr::from((Ipv4Addr::LOCALHOST, edge.port)), &key, tenant_keys.clone(), args.traffic))
+                .collect()
         } else {
             Vec::new()
         };
@@ -176,6 +192,10 @@ impl Mesh<'_> {
             self.processes.run(&["kek", "new", "--out", &kek], &[])?;
         }
         self.plan.file("kek.pub", &self.processes.run(&["kek", "public", &kek], &[])?)?;
+        let session_key = self.plan.path(SESSION_KEY);
+        if !session_key.exists() {
+            write_private(&session_key, &crate::console::new_session_key()?).with_context(|| format!("write {}", session_key.display()))?;
+        }
         self.plan.write_monitoring()?;
         self.plan.write()
     }
@@ -199,13 +219,13 @@ impl Mesh<'_> {
         })
     }
 
-    /// The callers' key: that of the last start, or a new one.
-    fn key(&self) -> anyhow::Result<String> {
-        let path = self.plan.path("key");
+    /// The key in a file of the last start, or a new one with these options.
+    fn key(&self, file: &str, options: &[&str]) -> anyhow::Result<String> {
+        let path = self.plan.path(file);
         if let Ok(key) = std::fs::read_to_string(&path) {
             return Ok(key);
         }
-        let key = self.command(1, &["keys", "create", "--name", "dev"])?.trim().to_owned();
+        let key = self.command(1, &[&["keys", "create"], options].concat())?.trim().to_owned();
         write_private(&path, &key).with_context(|| format!("write {}", path.display()))?;
         Ok(key)
     }
@@ -280,7 +300,21 @@ impl Mesh<'_> {
         }
     }
 
-    fn welcome(&self, key: &str, took: Duration, output: &mut Output) {
+    fn ready(&self, key: &str, console: &str) -> Value {
+        let url = |port: u16| format!("http://127.0.0.1:{port}");
+        let edge =
+            |edge: PlannedEdge| json!({ "name": edge.name, "region": edge.region, "http": url(edge.port), "ops": url(edge.operations) });
+        json!({
+            "console": console,
+            "key": key,
+            "control": self.plan.admin(1),
+            "identity": self.plan.path("certs/admin"),
+            "edges": self.plan.edges().into_iter().map(edge).collect::<Value>(),
+            "sims": url(self.plan.providers_control()) + "/sims",
+        })
+    }
+
+    fn welcome(&self, key: &str, console: &str, took: Duration, output: &mut Output) {
         output.line(format_args!("\n  A mesh of two regions is up after {:.1} s.\n", took.as_secs_f64()));
         output.line("  region  process       answers at                  operations port");
         for (node, region) in self.plan.nodes() {
@@ -291,6 +325,11 @@ impl Mesh<'_> {
             let api = format!("http://127.0.0.1:{port}/v1");
             output.line(format_args!("  {region:<6}  {name:<12}  {api:<26}  http://127.0.0.1:{operations}"));
         }
+        output.line(format_args!(
+            "\n  Open the console. The link works once; `{} console link -c '{}'` makes another:\n\n    {console}",
+            super::program(),
+            self.plan.path("control-1.yaml").display()
+        ));
         let far = self.plan.edges().into_iter().find(|edge| edge.region == REGIONS[1]).map_or(0, |edge| edge.port);
         output.line(format_args!(
             "\n  Ask it anything:\n\n    export TIDEGATE_CONTROL={} TIDEGATE_IDENTITY={}\n    {program} control status\n    {program} health\n\n  \

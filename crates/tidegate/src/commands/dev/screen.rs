@@ -20,6 +20,8 @@ pub(super) struct Welcome<'a> {
     pub(super) http: &'a str,
     pub(super) https: &'a str,
     pub(super) ops: &'a str,
+    /// A sign-in link.
+    pub(super) console: &'a str,
     pub(super) key: &'a str,
     pub(super) ca: &'a Path,
     /// Slugs of real providers that are switched on, with the variable that did it.
@@ -29,7 +31,7 @@ pub(super) struct Welcome<'a> {
 
 /// Prints the first screen. What is needed longest stands last: with the story below it, a terminal of 24 lines still shows it.
 pub(super) fn welcome(welcome: &Welcome<'_>) -> io::Result<()> {
-    let Welcome { http, https, ops, key, ca, real, model } = welcome;
+    let Welcome { http, https, ops, console, key, ca, real, model } = welcome;
     let mut text = String::from("\n  Simulated providers:\n");
     // Writing to a String cannot fail.
     for vendor in &VENDORS {
@@ -47,6 +49,7 @@ pub(super) fn welcome(welcome: &Welcome<'_>) -> io::Result<()> {
     let _ = writeln!(text, "  API         {http}/v1  {https}/v1");
     let _ = writeln!(text, "  CA          {}", ca.display());
     let _ = writeln!(text, "  Operations  {ops}  (/metrics /livez /readyz)");
+    let _ = writeln!(text, "  Console     {console}");
     let _ = writeln!(text, "\n  Try it in another terminal:\n");
     let _ = writeln!(text, "    export TIDEGATE_KEY={key}");
     let _ = writeln!(text, "    curl {http}/v1/chat/completions \\");

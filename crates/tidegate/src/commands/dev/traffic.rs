@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tidegate_console::demo::TENANTS;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 
@@ -10,9 +11,21 @@ use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 pub(super) struct Traffic(Tasks);
 
 impl Traffic {
-    pub(super) fn start(edge: SocketAddr, key: &str, per_second: f64) -> Self {
-        let tasks = Tasks::new();
-        let (key, requests, shutdown) = (key.to_owned(), tasks.clone(), tasks.shutdown().clone());
+    /// Calls the default model with `key`. A few more requests call the other models as the demo's tenants, whose keys are in their order.
+    pub(super) fn start(edge: SocketAddr, key: &str, tenant_keys: Vec<String>, per_second: f64) -> Self {
+        let (traffic, key) = (Self(Tasks::new()), key.to_owned());
+        traffic.repeat(edge, per_second, move |_| Call { key: key.clone(), app: "demo traffic", model: super::DEFAULT_MODEL });
+        let models: Vec<&str> = super::fleet::slugs().filter(|model| *model != super::DEFAULT_MODEL).collect();
+        traffic.repeat(edge, per_second.min(TENANT_RATE), move |number| {
+            let (tenant, model) = (fastrand::usize(..TENANTS.len()), models[number as usize % models.len()]);
+            Call { key: tenant_keys[tenant].clone(), app: TENANTS[tenant].app, model }
+        });
+        traffic
+    }
+
+    fn repeat(&self, edge: SocketAddr, per_second: f64, call: impl Fn(u64) -> Call + Send + 'static) {
+        let tasks = &self.0;
+        let (requests, shutdown) = (tasks.clone(), tasks.shutdown().clone());
         let client = HttpClient::new(Transport::Plain, LIMITS);
         // Ends when it is stopped.
         tasks.spawn("demo-traffic", async move {
@@ -27,20 +40,19 @@ impl Traffic {
                 if requests.len() > MOST_AT_ONCE {
                     continue;
                 }
-                let (client, key, shutdown) = (client.clone(), key.clone(), shutdown.clone());
+                let (client, call, shutdown) = (client.clone(), call(number), shutdown.clone());
                 // Ends with its answer, or when the traffic is stopped.
                 requests.spawn("demo-request", async move {
                     // Losing either branch is safe: to the edge, a request that is cut off is a caller that left.
                     tokio::select! {
                         () = shutdown.requested() => {}
-                        done = one(&client, edge, &key, number) => if let Err(error) = done {
+                        done = one(&client, edge, &call, number) => if let Err(error) = done {
                             tracing::debug!(%error, "a demo request failed");
                         }
                     }
                 });
             }
         });
-        Self(tasks)
     }
 
     pub(super) async fn stop(self) {
@@ -50,16 +62,22 @@ impl Traffic {
     }
 }
 
-async fn one(client: &HttpClient, edge: SocketAddr, key: &str, number: u64) -> anyhow::Result<()> {
+struct Call {
+    key: String,
+    app: &'static str,
+    model: &'static str,
+}
+
+async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model }: &Call, number: u64) -> anyhow::Result<()> {
     let body = serde_json::json!({
-        "model": super::DEFAULT_MODEL,
+        "model": model,
         "stream": number.is_multiple_of(2),
         "max_tokens": 60,
         "messages": [{ "role": "user", "content": format!("How high is the tide? ({number})") }],
     });
     let request = http::Request::post(format!("http://{edge}/v1/chat/completions"))
         .header("authorization", format!("Bearer {key}"))
-        .header("x-title", "demo traffic")
+        .header("x-title", *app)
         .body(body.to_string().into())?;
     client.send(request).await?;
     Ok(())
@@ -68,4 +86,6 @@ async fn one(client: &HttpClient, edge: SocketAddr, key: &str, number: u64) -> a
 /// The timeout is the edge's default deadline, so that the edge decides when a stalled provider has failed.
 const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
 /// Most demo requests at the same time: slow answers must not pile up.
-const MOST_AT_ONCE: usize = 32;
+const MOST_AT_ONCE: usize = 48;
+/// Requests per second: enough to keep the state of most endpoints known.
+const TENANT_RATE: f64 = 4.0;

@@ -36,6 +36,7 @@ impl Changes {
             ("listeners", differ(&old.edge.listeners, &new.edge.listeners)),
             ("operations", old.edge.operations != new.edge.operations),
             ("admin", old.edge.admin_tokens != new.edge.admin_tokens),
+            ("console", differ(&old.process.console, &new.process.console)),
             ("runtime", differ(&old.edge.workers, &new.edge.workers)),
             ("limits", differ(&old.edge.limits, &new.edge.limits)),
             ("access_log", old.edge.access_log != new.edge.access_log),

@@ -37,6 +37,9 @@ pub(crate) struct SecretsArgs {
     /// Host names under which callers reach edges; their certificate is for them too.
     #[arg(long, value_name = "HOST")]
     edge_host: Vec<String>,
+    /// Also make NAME-console, with the console's session key.
+    #[arg(long)]
+    console: bool,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -66,6 +69,9 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
         output.line(format_args!("{secret}  {name}"));
     }
     sealing(&server, &format!("{}-sealing", args.cluster.name), folder.path(), output)?;
+    if args.console {
+        session_key(&server, &format!("{}-console", args.cluster.name), output)?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -108,6 +114,15 @@ fn sealing(server: &ApiServer, secret: &str, folder: &Path, output: &mut Output)
     let content = Content::from([("kek".to_owned(), read(&path)?), ("kek.pub".to_owned(), Keyring::read(&path)?.public().to_text())]);
     server.put(secret, None, &content)?;
     output.line(format_args!("{secret}  `kek` for edges, `kek.pub` for control nodes"));
+    Ok(())
+}
+
+/// Makes the key that encrypts the console's cookies. An existing key stays, because a new one would sign everybody out.
+fn session_key(server: &ApiServer, secret: &str, output: &mut Output) -> anyhow::Result<()> {
+    if server.secret(secret)?.is_none() {
+        server.put(secret, None, &Content::from([("session-key".to_owned(), crate::console::new_session_key()?)]))?;
+        output.line(format_args!("{secret}  session key of the console"));
+    }
     Ok(())
 }
 

@@ -2,9 +2,12 @@
 
 use std::fmt::Write as _;
 
+use serde_json::json;
+use tidegate_ledger::Rate;
+use tidegate_routing::ParameterSet;
 use tidegate_wire::AuthScheme;
 
-use super::{MODELS, SIM_KEY, Simulated, upstream_name};
+use super::{MODELS, SIM_KEY, Simulated};
 
 /// Variable in which the file expects the providers' key, and the key.
 pub(in crate::commands::dev) const CREDENTIAL: (&str, &str) = ("SIMULATED_KEY", SIM_KEY);
@@ -37,17 +40,25 @@ pub(in crate::commands::dev) fn declared(fleet: &[Simulated]) -> String {
     }
     text.push_str("endpoints:\n");
     for Simulated { vendor, .. } in fleet {
-        for model in MODELS.iter().filter(|model| vendor.models.contains(&model.slug)) {
-            let _ = writeln!(
-                text,
-                "  - {{ provider: {}, model: {}, upstream_model: {}, prices: {{ prompt: {}, completion: {} }}, context_length: {} }}",
-                vendor.slug,
-                model.slug,
-                upstream_name(model.slug),
-                vendor.price(model.prompt),
-                vendor.price(model.completion),
-                model.context
-            );
+        for model in vendor.models() {
+            let endpoint = vendor.endpoint(model);
+            let [prompt, completion, cache_read] =
+                [endpoint.prices.prompt, endpoint.prices.completion, endpoint.prices.cache_read.unwrap_or_default()]
+                    .map(Rate::usd_per_million);
+            let mut entry = json!({
+                "provider": vendor.slug,
+                "model": model.slug,
+                "upstream_model": endpoint.upstream_model,
+                "prices": { "prompt": prompt, "completion": completion, "cache_read": cache_read },
+                "context_length": model.context,
+                "inputs": endpoint.inputs.names().collect::<Vec<_>>(),
+                "quantization": endpoint.quantization.as_str(),
+                "data_policy": endpoint.data,
+            });
+            if endpoint.parameters != ParameterSet::all() {
+                entry["parameters"] = endpoint.parameters.names().collect();
+            }
+            let _ = writeln!(text, "  - {entry}");
         }
     }
     text

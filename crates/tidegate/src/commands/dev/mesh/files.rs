@@ -17,6 +17,8 @@ pub(super) struct Plan {
     pub(super) port: u16,
     /// Edges in each region.
     pub(super) edges: u16,
+    /// The `console` section of the first control node, in place of the default.
+    pub(super) console: Option<String>,
 }
 
 /// An edge, and where it is.
@@ -116,12 +118,23 @@ impl Plan {
         Ok(path)
     }
 
+    /// The `console` section of a control node.
+    fn console(&self, node: u16) -> String {
+        if let Some(section) = self.console.as_ref().filter(|_| node == 1) {
+            return section.lines().map(|line| format!("\n  {line}")).collect();
+        }
+        let (address, edge) = (format!("127.0.0.1:{}", self.of_node(node, 5)), self.edges().first().map_or(0, |edge| edge.port));
+        let (url, edge_url, session_key) =
+            (format!("http://{address}"), format!("http://127.0.0.1:{edge}"), format!("file:{}", self.path(SESSION_KEY).display()));
+        serde_json::json!({ "listen": address, "url": url, "edge_url": edge_url, "session_key": session_key, "demo": true }).to_string()
+    }
+
     fn control_node(&self, node: u16, region: &str) -> String {
         let listen = |listener| format!("127.0.0.1:{}", self.of_node(node, listener));
         let peers = if node == 1 { String::new() } else { format!(", peers: [\"127.0.0.1:{}\"]", self.of_node(1, 1)) };
         format!(
-            "name: control-{node}\nregion: {region}\ndata_dir: {}\nidentity: {}\nraft: {{ listen: \"{}\"{peers} }}\nsync: {{ listen: \"{}\" }}\n\
-             admin: {{ listen: \"{}\" }}\noperations: {{ address: \"{}\" }}\nsealing: {{ key_file: {} }}\n",
+            "name: control-{node}\nregion: {region}\ndata_dir: {}\nidentity: {}\nraft: {{ listen: \"{}\", timing: continental{peers} }}\nsync: {{ listen: \"{}\" }}\n\
+             admin: {{ listen: \"{}\" }}\noperations: {{ address: \"{}\" }}\nsealing: {{ key_file: {} }}\nconsole: {}\n",
             quoted(&self.path(&format!("control-{node}"))),
             quoted(&self.path(&format!("certs/control-{node}"))),
             listen(1),
@@ -129,6 +142,7 @@ impl Plan {
             listen(3),
             listen(4),
             quoted(&self.path("kek.pub")),
+            self.console(node),
         )
     }
 
@@ -164,6 +178,8 @@ fn quoted(path: &Path) -> String {
     serde_json::Value::from(path.display().to_string()).to_string()
 }
 
+/// The file of the console's session key.
+pub(super) const SESSION_KEY: &str = "session-key";
 /// Ports that a mesh takes: ten for each control node and fifty for edges, before those of the providers.
 pub(super) const PORTS: u16 = 100;
 /// Most edges in a region: each takes two ports, and there are two regions.
@@ -175,9 +191,9 @@ mod tests {
 
     #[test]
     fn no_port_is_taken_twice_and_none_is_beyond_the_hundred() {
-        let plan = Plan { folder: PathBuf::from("/tmp"), port: 7400, edges: MOST_EDGES as u16 };
+        let plan = Plan { folder: PathBuf::from("/tmp"), port: 7400, edges: MOST_EDGES as u16, console: None };
         let mut ports = vec![plan.providers_control(), plan.prometheus_port()];
-        ports.extend(plan.nodes().flat_map(|(node, _)| (1..=4).map(move |listener| (node, listener))).map(|(a, b)| plan.of_node(a, b)));
+        ports.extend(plan.nodes().flat_map(|(node, _)| (1..=5).map(move |listener| (node, listener))).map(|(a, b)| plan.of_node(a, b)));
         ports.extend(plan.edges().iter().flat_map(|edge| [edge.port, edge.operations]));
         ports.extend((0..5).map(|provider| plan.providers() + provider));
         let all = ports.len();

@@ -1,0 +1,50 @@
+//! `tidegate console`: makes a sign-in link.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::{Subcommand, ValueHint};
+use tidegate_config::{Environment, Secrets};
+use tidegate_runtime::Clock;
+
+use super::{BAD_CONFIG, show_problems};
+use crate::output::Output;
+
+/// `tidegate console …`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConsoleCommand {
+    /// Print a link that signs in to the console with all roles. It works once, for 10 minutes.
+    #[command(after_help = "\
+Run it where the node runs: it needs the node's `console.session_key`. The sign-in is in the audit log.
+
+Examples:
+  tidegate console link --config control.yaml
+  kubectl exec tidegate-control-0 -- /tidegate console link")]
+    Link {
+        /// The configuration of a control node or a standalone edge.
+        #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONTROL_CONFIG", value_hint = ValueHint::FilePath)]
+        config: PathBuf,
+    },
+}
+
+pub(super) fn run(ConsoleCommand::Link { config: path }: &ConsoleCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let environment = Environment::of_process();
+    let (console, report) = if tidegate_config::is_control(path) {
+        let (node, report) = tidegate_config::load_control(path, &environment, Secrets::Required);
+        (node.map(|node| node.console), report)
+    } else {
+        let (edge, report) = tidegate_config::load(path, &environment, Secrets::Required);
+        (edge.map(|edge| edge.process.console), report)
+    };
+    let Some(console) = console else {
+        show_problems(&report, output);
+        return Ok(ExitCode::from(BAD_CONFIG));
+    };
+    let console = console.with_context(|| format!("{} has no `console` section; `docs/console.md` shows one", path.display()))?;
+    output.line(tidegate_console::sign_in_link(&console.url, &console.session_key, Clock::start().unix_millis(), VALID_FOR));
+    Ok(ExitCode::SUCCESS)
+}
+
+const VALID_FOR: Duration = Duration::from_secs(600);

@@ -1,0 +1,179 @@
+//! `tidegate rankings`: the ranking of the console, from the admin API.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+use std::process::ExitCode;
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use serde_json::Value;
+use tidegate_config::visible;
+use tidegate_console::format;
+use tidegate_console::market::{self, Market, Measure, Ranked, Sums, UNKNOWN, WINDOWS, Window, author_of};
+use tidegate_ledger::{Money, PROBES_KEY, Period};
+use tidegate_runtime::Clock;
+
+use crate::admin_client::{AdminClient, ControlPlane, encode};
+use crate::output::{Output, table};
+
+/// `tidegate rankings`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+It counts whole UTC days, so today is not included. Without a control node on this machine, it asks the edge at http://127.0.0.1:9090.
+
+Examples:
+  tidegate rankings
+  tidegate rankings --by author --measure spend --days 30")]
+pub(crate) struct RankingsArgs {
+    /// What to rank.
+    #[arg(long, value_enum, default_value = "model")]
+    by: By,
+    /// What to rank by. Spend is the cost at list prices, without fees.
+    #[arg(long, value_enum, default_value = "tokens")]
+    measure: MeasureName,
+    /// The number of days, up to yesterday.
+    #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+    days: u32,
+    /// Which models count.
+    #[arg(long, value_enum, default_value = "chat")]
+    market: MarketName,
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum By {
+    Model,
+    Author,
+    /// Of the author, as far as the shipped catalog knows it.
+    Country,
+    App,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum MeasureName {
+    Tokens,
+    Spend,
+    Requests,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum MarketName {
+    Chat,
+    Embeddings,
+    Rerank,
+}
+
+pub(super) fn run(args: &RankingsArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let (client, today) = (AdminClient::for_reads(&args.plane)?, Period::day_of(Clock::start().unix_millis()).number());
+    let markets = markets(&client.get("/models")?);
+    let mut windows = Vec::new();
+    for end in (0..WINDOWS as u32).map(|age| today - age * args.days) {
+        let report = client.get(&path(args, end - args.days..end))?;
+        if windows.is_empty() {
+            super::usage::behind(&report).for_each(|warning| output.note(warning));
+        }
+        let probes = client.get(&format!("{}&key={}", path(args, end - args.days..end), encode(PROBES_KEY)))?;
+        windows.push(window(args, &markets, &report, &probes).context("read the usage report")?);
+    }
+    let measure = match args.measure {
+        MeasureName::Tokens => Measure::Tokens,
+        MeasureName::Spend => Measure::Spend,
+        MeasureName::Requests => Measure::Requests,
+    };
+    let ranking = market::rank(&windows, measure);
+    if args.plane.json {
+        output.line(serde_json::to_string_pretty(&ranking)?);
+    } else if ranking.is_empty() {
+        output.note("Nothing was used in these days. `tidegate usage` also shows today.");
+    } else {
+        output.text(table(&["#", "name", "tokens", "spend", "requests", "share", "change"], ranking.iter().zip(1..).map(line)));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn path(args: &RankingsArgs, days: Range<u32>) -> String {
+    format!("/usage?by=model{}&period=all&from={}&until={}", if args.by == By::App { ",app" } else { "" }, days.start, days.end)
+}
+
+fn markets(list: &Value) -> HashMap<String, Market> {
+    let market = |model: &Value| {
+        let outputs: Vec<&str> = model["output_modalities"].as_array()?.iter().filter_map(Value::as_str).collect();
+        Some((model["slug"].as_str()?.to_owned(), Market::of(&outputs)))
+    };
+    list["models"].as_array().into_iter().flatten().filter_map(market).collect()
+}
+
+/// What a report has beyond what the gateway's own probes used.
+fn window(args: &RankingsArgs, markets: &HashMap<String, Market>, report: &Value, probes: &Value) -> Option<Window> {
+    let wanted = match args.market {
+        MarketName::Chat => Market::Chat,
+        MarketName::Embeddings => Market::Embeddings,
+        MarketName::Rerank => Market::Rerank,
+    };
+    let add_up = |report: &Value| {
+        let mut sums: BTreeMap<String, Sums> = BTreeMap::new();
+        for row in report["rows"].as_array()? {
+            let model = row["model"].as_str()?;
+            let name = match args.by {
+                _ if markets.get(model).copied().unwrap_or_default() != wanted => continue,
+                By::Model => model,
+                By::Author => author_of(model),
+                By::Country => tidegate_catalog::country_of(author_of(model)).unwrap_or(UNKNOWN),
+                By::App => row["app"].as_str().filter(|app| !app.is_empty()).unwrap_or(UNKNOWN),
+            };
+            let tokens = row["prompt_tokens"].as_u64()?.saturating_add(row["completion_tokens"].as_u64()?);
+            let spend = Money::parse_usd(row["cost_usd"].as_str()?).ok()?;
+            *sums.entry(name.to_owned()).or_default() += Sums { tokens, spend, requests: row["requests"].as_u64()? };
+        }
+        Some(sums)
+    };
+    let (mut all, probes) = (add_up(report)?, add_up(probes)?);
+    all.retain(|name, sums| {
+        let Sums { tokens, spend, requests } = probes.get(name).copied().unwrap_or_default();
+        *sums = Sums {
+            tokens: sums.tokens.saturating_sub(tokens),
+            spend: sums.spend - spend,
+            requests: sums.requests.saturating_sub(requests),
+        };
+        sums.requests > 0
+    });
+    Some(all)
+}
+
+fn line((row, rank): (&Ranked, u32)) -> Vec<String> {
+    vec![
+        rank.to_string(),
+        visible(&row.name).into_owned(),
+        format::compact(row.sums.tokens as f64),
+        format::money(row.sums.spend),
+        format::grouped(row.sums.requests),
+        format::or_dash(row.share, format::percent),
+        format::or_dash(row.growth, format::growth),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use serde_json::json;
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+
+    #[test]
+    fn a_window_has_one_market_and_no_probes() {
+        let Command::Rankings(args) = Cli::parse_from(["tidegate", "rankings", "--by", "country"]).command else {
+            panic!("another command")
+        };
+        let report = |rows: &[(&str, u64)]| {
+            let row = |&(model, count): &(&str, u64)| json!({ "model": model, "requests": count, "prompt_tokens": count, "completion_tokens": count, "cost_usd": count.to_string() });
+            json!({ "rows": rows.iter().map(row).collect::<Vec<_>>() })
+        };
+        let markets = markets(&json!({ "models": [{ "slug": "openai/embed", "output_modalities": ["embeddings"] }] }));
+        let used = report(&[("openai/a", 5), ("google/b", 3), ("openai/embed", 100), ("own/c", 2), ("qwen/d", 1)]);
+        let window = window(&args, &markets, &used, &report(&[("openai/a", 1), ("qwen/d", 1)])).unwrap();
+        let lines: Vec<String> = market::rank(&[window], Measure::Tokens).iter().zip(1..).map(|row| line(row).join(" | ")).collect();
+        assert_eq!(lines, ["1 | United States | 14 | $7.00 | 7 | 78% | –", "2 | unknown | 4 | $2.00 | 2 | 22% | –"]);
+    }
+}

@@ -1,0 +1,93 @@
+//! Connects the console to the process that serves it: a control node or a standalone edge.
+
+mod control_source;
+mod edge_source;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::Context;
+use base64::Engine;
+use serde_json::{Value, json};
+use tidegate_admin::{AdminError, Token};
+use tidegate_console::market::{Market, author_of};
+use tidegate_console::{Catalog, Console, ConsoleConfig, ModelInfo, Prices, Source, Team, demo};
+use tidegate_edge::config::MeshConfig;
+use tidegate_ledger::Money;
+use tidegate_quota::{Dimension, Limit, TokenKind, Window};
+
+pub(crate) use control_source::ControlSource;
+pub(crate) use edge_source::StandaloneSource;
+
+/// Starts the console, and logs where it is.
+pub(crate) fn start(config: ConsoleConfig, tokens: Vec<Token>, source: Arc<dyn Source>) -> anyhow::Result<Console> {
+    let console = Console::start(config, tokens, source).context("start the console")?;
+    tracing::info!(address = %console.address(), url = %console.url(), "console");
+    Ok(console)
+}
+
+pub(crate) fn new_session_key() -> anyhow::Result<String> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).context("get randomness from the system")?;
+    Ok(base64::engine::general_purpose::STANDARD.encode(bytes))
+}
+
+/// The countries of authors that are not in the catalog.
+fn author_countries(config: &ConsoleConfig) -> BTreeMap<String, String> {
+    let fictional = demo::AUTHORS.iter().filter(|_| config.demo).map(|(author, country)| ((*author).to_owned(), (*country).to_owned()));
+    fictional.chain(config.author_countries.clone()).collect()
+}
+
+fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result<Catalog, AdminError> {
+    let snapshot = tidegate_edge::routing_snapshot(mesh).ok_or_else(invalid_configuration)?;
+    let country = |author| countries.get(author).map(String::as_str).or_else(|| tidegate_catalog::country_of(author)).map(str::to_owned);
+    let models = mesh.models.iter().map(|model| ModelInfo {
+        slug: model.slug.clone(),
+        name: model.name.clone(),
+        description: model.description.clone(),
+        created: model.created,
+        market: Market::of(&model.output_modalities),
+        country: country(author_of(&model.slug)),
+    });
+    let organisations =
+        mesh.organisations.iter().map(|one| Team { organisation: one.name.clone(), workspace: None, limits: limits_json(&one.limits) });
+    let workspaces = mesh.workspaces.iter().map(|one| Team {
+        organisation: one.organisation.clone(),
+        workspace: Some(one.name.clone()),
+        limits: limits_json(&one.limits),
+    });
+    let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
+    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect(), mesh.defaults.preferences.clone()))
+}
+
+fn invalid_configuration() -> AdminError {
+    AdminError::unavailable("invalid_configuration", "this node cannot read the configuration; is an upgrade in progress?")
+}
+
+/// The amounts of limits and what they count, in the words of a configuration file.
+fn limits_json(limits: &[Limit]) -> Value {
+    let one = |limit: &Limit| {
+        let name = match limit.dimension {
+            Dimension::RequestsPerMinute => "requests_per_minute",
+            Dimension::TokensPerMinute(TokenKind::Both) => "tokens_per_minute",
+            Dimension::TokensPerMinute(TokenKind::Input) => "input_tokens_per_minute",
+            Dimension::TokensPerMinute(TokenKind::Output) => "output_tokens_per_minute",
+            Dimension::Concurrent => "concurrent_requests",
+            Dimension::Spend(Window::Day) => "spend_per_day",
+            Dimension::Spend(Window::Week) => "spend_per_week",
+            Dimension::Spend(Window::Month) => "spend_per_month",
+            Dimension::Spend(Window::Total) => "spend_total",
+            Dimension::FreeRequestsPerDay => "free_requests_per_day",
+        };
+        let dollars = || json!(Money::from_picodollars(i128::from(limit.amount) * 1_000_000).to_string());
+        let amount = if limit.dimension.is_spend() { dollars() } else { json!(limit.amount) };
+        let fields = [
+            (name, amount),
+            ("model", json!(limit.model.as_deref())),
+            ("provider", json!(limit.provider.as_deref())),
+            ("shadow", json!(limit.shadow)),
+        ];
+        fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false).collect::<Value>()
+    };
+    limits.iter().map(one).collect()
+}

@@ -1,0 +1,182 @@
+//! What the console reads on a control node: the whole mesh, as this node has it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use prost::Message;
+use secrecy::SecretString;
+use tidegate_admin::read::{
+    BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
+    UsageScope,
+};
+use tidegate_admin::{InProcess, Result};
+use tidegate_config::lower::{CompileOptions, compile_resources, key_policy};
+use tidegate_console::{Catalog, ConsoleConfig, KeyInfo, PriceHistory, Prices, Resolution, Source};
+use tidegate_control::admin::Admin;
+use tidegate_control::state::{Id, organisation_of};
+use tidegate_control::{Node, Published, State};
+use tidegate_ledger::{Filter, Row};
+use tidegate_proto::Kind;
+use tidegate_proto::v1::{Key, KeyRole, Resource};
+use tidegate_routing::{EndpointId, Preferences};
+use tidegate_runtime::api_key::{self, Digester};
+
+use super::{author_countries, catalog_of, invalid_configuration};
+
+pub(crate) struct ControlSource {
+    admin: Admin,
+    routes: InProcess,
+    published: Published,
+    digester: Digester,
+    countries: BTreeMap<String, String>,
+    compiled: Mutex<Option<Arc<Compiled>>>,
+}
+
+/// What is derived from one revision of the configuration. A change of keys or overrides does not make a new one.
+struct Compiled {
+    revision: u64,
+    catalog: Result<Arc<Catalog>>,
+    prices: Arc<PriceHistory>,
+    /// The organisation of each workspace.
+    organisations: HashMap<String, String>,
+}
+
+impl ControlSource {
+    pub(crate) fn new(node: &Node, pepper: Option<&SecretString>, config: &ConsoleConfig) -> Self {
+        Self {
+            admin: node.admin().clone(),
+            routes: node.admin().in_process(),
+            published: node.published().clone(),
+            digester: Digester::new(pepper),
+            countries: author_countries(config),
+            compiled: Mutex::default(),
+        }
+    }
+
+    fn compiled(&self) -> Arc<Compiled> {
+        let (mut known, state) = (self.compiled.lock(), self.published.load());
+        let revision = state.history().revisions().next_back().map_or(state.history().floor(), |revision| revision.index);
+        let current = known.take().filter(|known| known.revision == revision).unwrap_or_else(|| Arc::new(self.compile(&state, revision)));
+        Arc::clone(known.insert(current))
+    }
+
+    fn compile(&self, state: &State, revision: u64) -> Compiled {
+        let resources = state.newest().iter().filter(|(id, _)| id.kind() != Some(Kind::Key)).map(|(_, resource)| &**resource);
+        let mesh = compile_resources(resources, CompileOptions { revision, region: None, open: None, pepper: None });
+        let mut prices = PriceHistory::default();
+        state.prices().changes().for_each(|change| prices.push(&change.endpoint, change.time_ms, Prices::parse(&change.prices)));
+        Compiled {
+            revision,
+            catalog: mesh.map_err(|_| invalid_configuration()).and_then(|mesh| catalog_of(&mesh, &self.countries)).map(Arc::new),
+            prices: Arc::new(prices),
+            organisations: state.organisations_of_workspaces(),
+        }
+    }
+}
+
+fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Option<KeyInfo> {
+    let key = Key::decode(resource.body.clone()).ok()?;
+    let (text, time) = (|text: &str| (!text.is_empty()).then(|| text.to_owned()), |seconds: u64| (seconds != 0).then_some(seconds));
+    Some(KeyInfo {
+        organisation: text(organisation_of(organisations, &key)),
+        workspace: text(&key.workspace),
+        management: key.role() == KeyRole::Management,
+        secrets: key.secrets.iter().filter_map(|secret| Some((secret.digest.as_ref().try_into().ok()?, time(secret.expires_at)))).collect(),
+        expires_at: time(key.expires_at),
+        created_at: time(key.created_at),
+        revision: resource.revision,
+        disabled: key.disabled,
+        id: key.public_id,
+        name: key.name,
+        creator: key.creator,
+        policy: key.policy,
+    })
+}
+
+#[async_trait]
+impl Source for ControlSource {
+    fn catalog(&self) -> Result<Arc<Catalog>> {
+        self.compiled().catalog.clone()
+    }
+
+    fn price_history(&self) -> Option<Arc<PriceHistory>> {
+        Some(Arc::clone(&self.compiled().prices))
+    }
+
+    fn health(&self) -> Result<Health> {
+        self.admin.health()
+    }
+
+    fn uptime(&self, endpoint: &str, region: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
+        let state = self.published.load();
+        match resolution {
+            Resolution::Minute => state.health().copy_minutes(EndpointId::of(endpoint), region, first, slots),
+            Resolution::Hour => state.health().copy_hours(EndpointId::of(endpoint), region, first, slots),
+        }
+    }
+
+    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
+        self.admin.usage_rows(query).await
+    }
+
+    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
+        self.admin.usage_versions(query, ranges).await
+    }
+
+    async fn regions(&self) -> Result<Vec<RegionProgress>> {
+        let query = UsageQuery { by: Vec::new(), period: UsagePeriod::Day, filter: Filter::default(), scope: UsageScope::Mesh };
+        Ok(self.admin.usage_coverage(&query).await?.0)
+    }
+
+    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
+        self.admin.requests(query).await
+    }
+
+    async fn explain(&self, id: &str) -> Result<Explanation> {
+        self.admin.explain(id).await
+    }
+
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        self.admin.budgets(owners).await
+    }
+
+    fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
+        let (state, compiled, after) = (self.published.load(), self.compiled(), Id::new(Kind::Key, after.unwrap_or_default()));
+        let keys = state.newest().after(Some(&after)).take_while(|(id, _)| id.kind() == Some(Kind::Key));
+        let _ = keys.filter_map(|(_, resource)| key_info(resource, &compiled.organisations)).try_for_each(visit);
+    }
+
+    fn key(&self, id: &str) -> Option<KeyInfo> {
+        key_info(self.published.load().get(Kind::Key, id)?, &self.compiled().organisations)
+    }
+
+    fn find_secret(&self, secret: &str) -> Option<(String, [u8; 32])> {
+        Some((api_key::public_id(secret).ok()?.to_owned(), self.digester.digest(secret)))
+    }
+
+    fn key_preferences(&self, id: &str) -> Option<Preferences> {
+        Some(key_policy(&self.key(id)?.policy).ok()?.preferences)
+    }
+
+    async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
+        self.admin.key_names(ids).await
+    }
+
+    fn admin(&self) -> Option<&InProcess> {
+        Some(&self.routes)
+    }
+
+    async fn record(&self, actor: &str, action: &str) -> Result<()> {
+        self.admin.audit(actor, action).await
+    }
+
+    fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {
+        let state = self.published.load();
+        // The newest entry that matches, or else the first that is too old, decides.
+        let deciding = state.audit().entries().rev().find(|entry| entry.time_ms < since_ms || matches(&entry.actor, &entry.action));
+        deciding.map_or(state.audit().dropped() > 0, |entry| entry.time_ms >= since_ms)
+    }
+}

@@ -1,0 +1,201 @@
+//! What the console reads on a standalone edge, whose file is the source of truth.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::{Bound, ControlFlow, Range};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tidegate_admin::read::{
+    BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
+};
+use tidegate_admin::{InProcess, Result};
+use tidegate_console::{Catalog, ConsoleConfig, KeyInfo, PriceHistory, Resolution, Source, UptimeRecorder};
+use tidegate_edge::config::{KeyConfig, MeshConfig};
+use tidegate_edge::{Edge, EdgeSource};
+use tidegate_ledger::{Period, Row};
+use tidegate_routing::Preferences;
+use tidegate_runtime::api_key::Digester;
+use tidegate_runtime::{Clock, Tasks};
+
+use super::{author_countries, catalog_of, limits_json};
+
+pub(crate) struct StandaloneSource {
+    edge: EdgeSource,
+    region: String,
+    countries: BTreeMap<String, String>,
+    compiled: Mutex<Option<Arc<Compiled>>>,
+    uptime: UptimeRecorder,
+    /// The time of the newest record of each actor and action. Older ones were lost with the process before this one.
+    records: Mutex<HashMap<(String, String), u64>>,
+    started_ms: u64,
+    clock: Clock,
+}
+
+/// What is derived from one revision of the file.
+struct Compiled {
+    revision: u64,
+    catalog: Result<Arc<Catalog>>,
+    keys: BTreeMap<String, (KeyInfo, Preferences)>,
+    by_digest: HashMap<[u8; 32], String>,
+    digester: Digester,
+}
+
+impl StandaloneSource {
+    /// Also starts recording uptime, until `tasks` are asked to stop.
+    pub(crate) fn start(edge: &Edge, region: &str, config: &ConsoleConfig, tasks: &Tasks) -> Arc<Self> {
+        let clock = Clock::start();
+        let source = Arc::new(Self {
+            edge: edge.source(),
+            region: region.to_owned(),
+            countries: author_countries(config),
+            compiled: Mutex::default(),
+            uptime: UptimeRecorder::default(),
+            records: Mutex::default(),
+            started_ms: clock.unix_millis(),
+            clock,
+        });
+        let (recording, stop) = (Arc::clone(&source), tasks.shutdown().clone());
+        tasks.spawn("console-uptime", async move {
+            // A timeout only means that the stop was not requested yet.
+            while tokio::time::timeout(UptimeRecorder::EVERY, stop.requested()).await.is_err() {
+                if let Ok(health) = recording.edge.health() {
+                    recording.uptime.sample(&health.table.rows, recording.clock.unix_millis());
+                }
+            }
+        });
+        source
+    }
+
+    fn compiled(&self) -> Arc<Compiled> {
+        let mut known = self.compiled.lock();
+        let current = self.edge.with_config(|mesh| {
+            known.take().filter(|known| known.revision == mesh.revision).unwrap_or_else(|| Arc::new(self.compile(mesh)))
+        });
+        Arc::clone(known.insert(current))
+    }
+
+    fn compile(&self, mesh: &MeshConfig) -> Compiled {
+        let organisations: HashMap<&str, &String> = mesh.workspaces.iter().map(|one| (&*one.name, &one.organisation)).collect();
+        let entry = |key: &KeyConfig| {
+            let policy = [("allowed_models", json!(key.allowed_models)), ("limits", limits_json(&key.limits))];
+            let policy: Value = policy.into_iter().filter(|(_, list)| *list != json!([])).collect();
+            let info = KeyInfo {
+                id: key.name.clone(),
+                name: key.name.clone(),
+                organisation: key
+                    .workspace
+                    .as_deref()
+                    .and_then(|name| organisations.get(name).copied())
+                    .or(key.organisation.as_ref())
+                    .cloned(),
+                workspace: key.workspace.clone(),
+                disabled: key.disabled,
+                expires_at: key.expires_at,
+                policy: policy.to_string().into(),
+                secrets: vec![(key.digest, None)],
+                ..KeyInfo::default()
+            };
+            (key.name.clone(), (info, key.preferences.clone()))
+        };
+        Compiled {
+            revision: mesh.revision,
+            catalog: catalog_of(mesh, &self.countries).map(Arc::new),
+            keys: mesh.keys.iter().map(entry).collect(),
+            by_digest: mesh.keys.iter().map(|key| (key.digest, key.name.clone())).collect(),
+            digester: Digester::new(mesh.keys_pepper.as_ref()),
+        }
+    }
+}
+
+#[async_trait]
+impl Source for StandaloneSource {
+    fn catalog(&self) -> Result<Arc<Catalog>> {
+        self.compiled().catalog.clone()
+    }
+
+    fn price_history(&self) -> Option<Arc<PriceHistory>> {
+        None
+    }
+
+    fn health(&self) -> Result<Health> {
+        self.edge.health()
+    }
+
+    fn uptime(&self, endpoint: &str, _: &str, resolution: Resolution, first: u64, slots: &mut [UptimeSlot]) {
+        self.uptime.copy(endpoint, resolution, first, slots);
+    }
+
+    async fn usage(&self, query: &UsageQuery) -> Result<Vec<Row>> {
+        self.edge.usage_rows(query).await
+    }
+
+    /// Nothing says when totals in Redis change. So a range is read again the less often, the longer ago it ended.
+    async fn usage_versions(&self, query: &UsageQuery, ranges: Vec<Range<u32>>) -> Result<Vec<u64>> {
+        let (now_ms, period) = (self.clock.unix_millis(), if query.period == UsagePeriod::Hour { Period::Hour } else { Period::Day });
+        let version = |range: Range<u32>| {
+            let lifetime_ms = match now_ms.saturating_sub(period(range.end).begins_ms()) / 60_000 {
+                0..15 => 1,
+                15..1_440 => 60_000,
+                _ => 3_600_000,
+            };
+            now_ms - now_ms % lifetime_ms
+        };
+        Ok(ranges.into_iter().map(version).collect())
+    }
+
+    async fn regions(&self) -> Result<Vec<RegionProgress>> {
+        Ok(vec![RegionProgress { region: self.region.clone(), behind: false, complete_until: None, edges_behind: Vec::new() }])
+    }
+
+    async fn requests(&self, query: RequestQuery) -> Result<RequestList> {
+        self.edge.requests(query).await
+    }
+
+    async fn explain(&self, id: &str) -> Result<Explanation> {
+        self.edge.explain(id).await
+    }
+
+    async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
+        self.edge.budgets(owners).await
+    }
+
+    fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let _ = self.compiled().keys.range::<str, _>(range).try_for_each(|(_, (key, _))| visit(key.clone()));
+    }
+
+    fn key(&self, id: &str) -> Option<KeyInfo> {
+        self.compiled().keys.get(id).map(|(key, _)| key.clone())
+    }
+
+    fn find_secret(&self, secret: &str) -> Option<(String, [u8; 32])> {
+        let compiled = self.compiled();
+        let digest = compiled.digester.digest(secret);
+        Some((compiled.by_digest.get(&digest)?.clone(), digest))
+    }
+
+    fn key_preferences(&self, id: &str) -> Option<Preferences> {
+        self.compiled().keys.get(id).map(|(_, preferences)| preferences.clone())
+    }
+
+    /// The id of a key in a file is its name.
+    async fn key_names(&self, _: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
+        Ok(BTreeMap::new())
+    }
+
+    fn admin(&self) -> Option<&InProcess> {
+        None
+    }
+
+    async fn record(&self, actor: &str, action: &str) -> Result<()> {
+        tracing::info!(actor, action, "console");
+        self.records.lock().insert((actor.to_owned(), action.to_owned()), self.clock.unix_millis());
+        Ok(())
+    }
+
+    fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool {
+        since_ms < self.started_ms || self.records.lock().iter().any(|((actor, action), at)| *at >= since_ms && matches(actor, action))
+    }
+}
