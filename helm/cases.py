@@ -23,6 +23,7 @@ KUBERNETES = ("1.30", "1.37")
 QUICK = {
     "defaults",
     "demo",
+    "console",
     "standalone",
     "edges-only",
     "redis-sentinel",

@@ -34,7 +34,7 @@ KEYS: dict[str, Any] = {
     },
 }
 # Parts of the binary's configuration files that the chart writes, so that values need to name only what they change.
-WRITTEN = ("Control", "MeshIdentity", "Raft", "Cluster")
+WRITTEN = ("Control", "MeshIdentity", "Raft", "Cluster", "Console")
 # Keywords of a schema that explain and check nothing.
 EXPLAINS = ("$schema", "$defs", "title", "description", "default", "examples", "format")
 # Sections of an edge's file that `tidegate apply` takes.
@@ -127,6 +127,7 @@ def schema_of(value: Value) -> dict[str, Any]:
         "port or null": {"type": ["integer", "null"], "minimum": 0, "maximum": 65535},
         "settings of an edge": {"$ref": "#/definitions/edge"},
         "settings of a control node": {"$ref": "#/definitions/control"},
+        "settings of the console": {"$ref": "#/definitions/control.Console"},
         "declaration": {"$ref": "#/definitions/declaration"},
         "redis": {"$ref": "#/definitions/edge.Redis"},
     }

@@ -348,6 +348,39 @@ control:
   # @type object
   podPatch: {}
 
+# == Console ==
+# The web console, served by control nodes: docs/console.md.
+console:
+  # -- Serve the console. The demo does, too.
+  enabled: false
+  # -- The address that browsers open, with a path prefix if you want one. The Ingress or HTTPRoute gets its host and path from it. The default
+  # works with `kubectl port-forward`; any other host needs `https`.
+  url: http://localhost:7204
+  # -- The address at which clients reach your edges, for code snippets and the playground. The demo uses `http://127.0.0.1:8080`.
+  edgeUrl: ""
+  # -- More settings, merged over what the chart writes: `oidc`, `bindings`, `status_page`, `clickhouse`. Give control nodes the secrets that they
+  # refer to with `control.extraEnv`.
+  # @type settings of the console
+  config: {}
+  # -- Secret with at least 32 random characters under `session-key`. Empty: `<fullname>-console`, which only `identity.source: generated` makes.
+  sessionSecretName: ""
+  ingress:
+    # -- Make an Ingress.
+    enabled: false
+    # -- Class of the controller.
+    className: ""
+    # -- Annotations of the Ingress.
+    # @type map of string
+    annotations: {}
+    # -- Secret with the certificate of the Ingress.
+    tlsSecretName: ""
+  httpRoute:
+    # -- Make an HTTPRoute of the Gateway API.
+    enabled: false
+    # -- Gateways, such as `[{name: internal, namespace: gateways}]`.
+    # @type list of object
+    parentRefs: []
+
 # == Identity ==
 # Members of the mesh know each other by certificates, and providers' keys are sealed: only edges can open them.
 identity:
@@ -416,7 +449,7 @@ redis:
 
 # == Demo ==
 demo:
-  # -- Simulated providers, a model `tidal/harbor` and a key: the first answer without any account.
+  # -- Simulated providers, a model `tidal/harbor`, a key and the console: the first answer without any account.
   enabled: false
 
 # == Monitoring ==

@@ -197,7 +197,7 @@ def test_notes_name_what_is_there(case: Case, manifests: list[Manifest]) -> None
     there = {f"{manifest['kind'].lower()}/{manifest['metadata']['name']}" for manifest in manifests}
     for workload in re.findall(r"port-forward (\S+)", notes):
         assert re.sub(r"^pod/(.+)-0$", r"statefulset/\1", workload) in there, notes
-    assert 1 <= len(re.findall(r"(?m)^  (?:kubectl|helm|curl|export)", notes)) <= 5, notes
+    assert 1 <= len(re.findall(r"(?m)^  (?:kubectl|helm|curl|export)", notes)) <= 6, notes
 
 
 REFUSED = [
@@ -216,6 +216,11 @@ REFUSED = [
     ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "callers could not connect"),
     ({"edge": {"autoscaling": {"kind": "keda", "min": 30}}}, "no number of edges is allowed"),
     ({"redis": {"secretName": "password"}}, "say where it is in redis.external"),
+    ({"console": {"enabled": True, "ingress": {"enabled": True}}}, "set the https address that browsers open"),
+    ({"console": {"enabled": True, "url": "http://localhost.example.org"}}, "console.url is http://localhost.example.org"),
+    ({"console": {"config": {"status_page": True}}}, "set console.enabled"),
+    ({"console": {"enabled": True, "config": {"status": True}}}, "'status_page'"),
+    ({"console": {"enabled": True}, "identity": {"source": "secrets"}}, "console.sessionSecretName"),
     ({"edge": {"replcas": 3}}, "value must be 'replicas'"),
     ({"control": {"cluster": {"voter": {"eu": 1}}}}, "value must be 'voters'"),
     ({"regoin": "eu"}, "value must be 'region'"),
@@ -291,6 +296,14 @@ def test_the_pod_that_applies_the_mesh_reads_only_its_own_secrets() -> None:
     rules = [rule for rule in one(manifests, "Role", "tidegate-declare")["rules"] if "get" in rule["verbs"]]
     assert {name for rule in rules for name in rule["resourceNames"]} == {"tidegate-applied", "tidegate-key-search", "all", "one"}
     assert "literal" not in json.dumps(one(manifests, "ConfigMap", "tidegate-declare"))
+
+
+def test_the_routes_and_the_network_policy_of_the_console_follow_its_addresses() -> None:
+    manifests = rendered(read(CHART / "ci" / "console.yaml"))
+    (rule,) = one(manifests, "Ingress", "tidegate-console")["spec"]["rules"]
+    assert (rule["host"], rule["http"]["paths"][0]["path"]) == ("llm.example.org", "/console")
+    assert one(manifests, "HTTPRoute", "tidegate-console")["spec"]["rules"][0]["matches"][0]["path"]["value"] == "/console"
+    assert {"ports": [{"port": 443}, {"port": 8123}]} in one(manifests, "NetworkPolicy", "tidegate-control")["spec"]["egress"]
 
 
 def test_the_demo_lowers_only_default_cpu_requests() -> None:

@@ -1,6 +1,8 @@
 """How `mesh`, provider keys and certificates reach a small release. The scenarios run in order."""
 
+import contextlib
 import json
+from http.client import HTTPConnection
 
 import pytest
 
@@ -70,6 +72,26 @@ def test_a_provider_key_that_changes_in_its_secret_is_applied(release):
     wait_for("the provider rejects the old key", lambda: (client.chat() or "").startswith("5"))
     release.namespace.put_secret("provider-keys", {"OWN_KEY": PROVIDER_KEY})
     client.wait_until_served()
+
+
+def test_the_console_opens_as_the_manual_says(release):
+    link = paste(release.namespace, example("console.md", "Turn it on in Kubernetes").split("&\n")[1]).strip()
+    console = HTTPConnection(*release.namespace.expose("tidegate-console", "console"), timeout=TIMEOUT)
+
+    def get(path, **headers):
+        console.request("GET", path, headers={"host": "localhost:7204", **headers})
+        response = console.getresponse()
+        return response, response.read().decode()
+
+    def is_reachable():
+        with contextlib.suppress(OSError):
+            return get("/livez")
+        console.close()
+
+    wait_for("the Service has the pod", is_reachable)
+    cookie = get(link.removeprefix("http://localhost:7204"))[0].headers["set-cookie"].split(";")[0]
+    assert "Kelpforge" in get("/health", cookie=cookie)[1]
+    wait_for("the edge lists its requests", lambda: "tidal/harbor" in get("/requests?format=csv", cookie=cookie)[1])
 
 
 def apply_without_helm(release, title):

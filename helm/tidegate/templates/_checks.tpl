@@ -85,6 +85,23 @@
 {{- if and (eq .Values.edge.gateway.route "TLSRoute") (eq .Values.edge.tls.source "none") -}}
 {{- fail "edge.gateway.route is TLSRoute, which leaves TLS to the edges, and edge.tls.source is none: choose a source, or use HTTPRoute" -}}
 {{- end -}}
+{{- $console := .Values.console -}}
+{{- $published := or $console.ingress.enabled $console.httpRoute.enabled -}}
+{{- if and $console.enabled (not $control.enabled) -}}
+{{- fail "console.enabled needs control.enabled: enable the console in a region with control nodes, or use edge.config.console for standalone edges" -}}
+{{- end -}}
+{{- if and (or $published $console.config) (not (include "tidegate.console.enabled" .)) -}}
+{{- fail "console.ingress, console.httpRoute and console.config have no effect: set console.enabled" -}}
+{{- end -}}
+{{- if and (not (hasPrefix "https://" $console.url)) (or $published (not (regexMatch "^http://(localhost|127[.]0[.]0[.]1)([:/]|$)" $console.url))) -}}
+{{- fail (printf "console.url is %s: set the https address that browsers open, such as https://llm.example.org/console" $console.url) -}}
+{{- end -}}
+{{- if and $console.httpRoute.enabled (not $console.httpRoute.parentRefs) -}}
+{{- fail "console.httpRoute: name the gateway in console.httpRoute.parentRefs" -}}
+{{- end -}}
+{{- if and (include "tidegate.console.generatesKey" .) (ne .Values.identity.source "generated") -}}
+{{- fail "the console needs a session key: run `kubectl create secret generic console --from-literal=session-key=$(openssl rand -hex 32)`, and set console.sessionSecretName=console" -}}
+{{- end -}}
 {{- if and (or .Values.redis.secretName .Values.redis.tlsSecretName) (not .Values.redis.external) -}}
 {{- fail "redis.secretName and redis.tlsSecretName are for your own Redis: say where it is in redis.external" -}}
 {{- end -}}

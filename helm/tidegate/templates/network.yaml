@@ -86,9 +86,17 @@ spec:
       ports: [{ port: admin }]
     {{- end }}
     - {{- toYaml $metrics | nindent 6 }}
+    {{- if include "tidegate.console.enabled" . }}
+    # From an ingress controller in any namespace. The console requires sign-in.
+    - ports: [{ port: console }]
+    {{- end }}
   egress:
     - {{- toYaml $dns | nindent 6 }}
     - ports: [{ port: 7201 }, { port: 7202 }, { port: 7203 }]
+    {{- with and (include "tidegate.console.enabled" .) (include "tidegate.console.egressPorts" . | fromYamlArray) }}
+    # The identity provider and ClickHouse.
+    - ports: {{- toYaml (uniq .) | nindent 8 }}
+    {{- end }}
     {{- if .Values.control.leavesWhenScaledDown }}
     # The API server, which no selector names.
     - ports: [{ port: 443 }, { port: 6443 }]

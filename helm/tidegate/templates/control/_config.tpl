@@ -27,5 +27,6 @@
 -}}
 {{- /* Only when it is set: the previous version does not know the key. */ -}}
 {{- with $control.finalizeFeatureLevel -}}{{- $_ := set $config "finalize_feature_level" (int .) -}}{{- end -}}
+{{- if include "tidegate.console.enabled" . -}}{{- $_ := set $config "console" (include "tidegate.console.config" . | fromYaml) -}}{{- end -}}
 {{- toYaml (mergeOverwrite $config (deepCopy $control.config)) -}}
 {{- end -}}

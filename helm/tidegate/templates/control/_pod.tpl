@@ -5,6 +5,7 @@
 {{- $control := $root.Values.control -}}
 {{- $host := printf "$(POD_NAME).%s-peers.%s.svc.%s" .name (include "tidegate.namespace" $root) $root.Values.clusterDomain -}}
 {{- $reached := default $host (include "tidegate.control.named" (dict "text" $control.cluster.advertise "region" $root.Values.region "pod" "")) -}}
+{{- $console := include "tidegate.console.enabled" $root -}}
 serviceAccountName: {{ .name }}
 automountServiceAccountToken: {{ $control.leavesWhenScaledDown }}
 enableServiceLinks: false
@@ -61,6 +62,10 @@ containers:
       {{- range $listener, $port := dict "RAFT" 7201 "SYNC" 7202 "ADMIN" 7203 }}
       - { name: TIDEGATE__{{ $listener }}__ADVERTISE, value: "{{ $reached }}:{{ $port }}" }
       {{- end }}
+      {{- if $console }}
+      # For `tidegate console link`.
+      - { name: TIDEGATE_CONTROL_CONFIG, value: /etc/tidegate/config/control.yaml }
+      {{- end }}
       {{- with $control.extraEnv }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -72,6 +77,9 @@ containers:
       - { name: sync, containerPort: 7202 }
       - { name: admin, containerPort: 7203 }
       - { name: operations, containerPort: 9090 }
+      {{- if $console }}
+      - { name: console, containerPort: 7204 }
+      {{- end }}
     {{- with int $control.unreadySeconds }}
     # The node serves on until Kubernetes has taken it out of its Service.
     lifecycle: { preStop: { sleep: { seconds: {{ . }} } } }
@@ -100,6 +108,9 @@ containers:
       - { name: identity, mountPath: /etc/tidegate/identity, readOnly: true }
       - { name: sealing, mountPath: /etc/tidegate/sealing, readOnly: true }
       - { name: data, mountPath: /var/lib/tidegate }
+      {{- if $console }}
+      - { name: console, mountPath: /etc/tidegate/console, readOnly: true }
+      {{- end }}
       {{- with $control.extraVolumeMounts }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -114,6 +125,12 @@ volumes:
   # The public half only: a control node that is taken over opens no provider's key.
   - name: sealing
     secret: { secretName: {{ include "tidegate.sealingSecret" $root }}, defaultMode: 0440, items: [{ key: kek.pub, path: kek.pub }] }
+  {{- if $console }}
+  - name: console
+    secret:
+      secretName: {{ default (printf "%s-console" (include "tidegate.fullname" $root)) $root.Values.console.sessionSecretName }}
+      defaultMode: 0440
+  {{- end }}
   {{- if $control.ephemeral }}
   - name: data
     emptyDir: {}

@@ -11,6 +11,9 @@
 {{- range concat $hosts .Values.edge.tls.hosts }}
 - --edge-host={{ . }}
 {{- end }}
+{{- if include "tidegate.console.generatesKey" . }}
+- --console
+{{- end }}
 {{- end -}}
 
 {{- define "tidegate.secretsTemplate" -}}

@@ -23,6 +23,9 @@ rules:
       {{- range list "authority" "control-identity" "edge-identity" "admin-identity" "sealing" }}
       - {{ include "tidegate.fullname" $ }}-{{ . }}
       {{- end }}
+      {{- if include "tidegate.console.generatesKey" . }}
+      - {{ include "tidegate.fullname" . }}-console
+      {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
