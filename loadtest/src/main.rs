@@ -66,6 +66,8 @@ enum Command {
     Instructions(compare::instructions::Arguments),
     /// Measure three control nodes that are followed by many simulated edges: the figures of docs/scaling.md.
     Scale(scale::Arguments),
+    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/console.md.
+    Console(scale::pages::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -77,6 +79,7 @@ fn main() -> ExitCode {
         Command::Build(arguments) => interrupt::listen().and_then(|()| compare::shipped::run(&arguments)),
         Command::Instructions(arguments) => interrupt::listen().and_then(|()| compare::instructions::run(&arguments)),
         Command::Scale(arguments) => interrupt::listen().and_then(|()| scale::run(&arguments)),
+        Command::Console(arguments) => interrupt::listen().and_then(|()| scale::pages::run(&arguments)),
         Command::Compare(arguments) => interrupt::listen().and_then(|()| compare::run(&arguments)),
     };
     match outcome {

@@ -7,11 +7,13 @@
 //! | `traffic` | what edges report |
 //! | `edge` | one simulated edge |
 //! | `grpc` | gRPC calls that leave messages encoded |
+//! | `pages` | the console on such a cluster |
 
 mod cluster;
 mod edge;
 mod grpc;
 mod keys;
+pub(crate) mod pages;
 mod traffic;
 
 use std::path::PathBuf;

@@ -29,6 +29,7 @@ struct Node {
     raft: SocketAddr,
     sync: SocketAddr,
     admin: SocketAddr,
+    console: SocketAddr,
 }
 
 impl Cluster {
@@ -36,6 +37,7 @@ impl Cluster {
         let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
         fs::write(directory.join("mesh.yaml"), mesh(endpoints))?;
         fs::write(directory.join("policy.json"), r#"{"limits": [{"spend_per_month": 100}, {"requests_per_minute": 600}]}"#)?;
+        fs::write(directory.join("session-key"), format!("{:032x}", fastrand::u128(..)))?;
         let seed = Node::start(&binary, directory, "seed", 0, None)?;
         seed.command(&["control", "init", "--cluster-id", "seed"])?;
         seed.command(&["apply", "-f", "mesh.yaml", "--yes", "--immediate"])?;
@@ -76,32 +78,38 @@ impl Cluster {
     }
 
     pub(super) fn revoke(&self) -> Result<()> {
-        self.nodes[0].command(&["keys", "revoke", &self.key])
+        self.nodes[0].command(&["keys", "revoke", &self.key]).map(drop)
+    }
+
+    /// The address of the first node's console, and a sign-in link.
+    pub(super) fn console(&self) -> Result<(SocketAddr, String)> {
+        Ok((self.nodes[0].console, self.nodes[0].command(&["console", "link", "--config", "control-0.yaml"])?))
     }
 }
 
 impl Node {
     fn start(binary: &Path, directory: &Path, name: &str, region: u64, peer: Option<SocketAddr>) -> Result<Self> {
-        let (raft, sync, admin) = (free_address()?, free_address()?, free_address()?);
+        let (raft, sync, admin, console) = (free_address()?, free_address()?, free_address()?, free_address()?);
         let (peers, file) = (peer.map(|peer| format!("\"{peer}\"")).unwrap_or_default(), format!("{name}.yaml"));
         let config = format!(
             "name: {name}\nregion: region-{region}\ndata_dir: {}/{name}\nraft: {{listen: \"{raft}\", peers: [{peers}]}}\n\
-             sync: {{listen: \"{sync}\"}}\nadmin: {{listen: \"{admin}\"}}\noperations: {{enabled: false}}\n",
+             sync: {{listen: \"{sync}\"}}\nadmin: {{listen: \"{admin}\"}}\noperations: {{enabled: false}}\n\
+             console: {{listen: \"{console}\", url: \"http://{console}\", session_key: \"file:session-key\"}}\n",
             directory.display()
         );
         fs::write(directory.join(&file), config)?;
         let mut process =
             Process::start(name, Command::new(binary).args(["control", "--config", &file]).current_dir(directory), directory)?;
         process.wait_for_answer(admin, request(admin, "/status").as_bytes(), PATIENCE)?;
-        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin })
+        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, console })
     }
 
-    fn command(&self, arguments: &[&str]) -> Result<()> {
+    fn command(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.binary);
         command.args(arguments).current_dir(&self.directory).env("TIDEGATE_CONTROL", format!("http://{}", self.admin));
         let output = command.stdin(Stdio::null()).output().context("run tidegate")?;
         ensure!(output.status.success(), "`tidegate {}` failed: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr));
-        Ok(())
+        Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     }
 
     fn sees_all_voters(&self) -> bool {

@@ -44,8 +44,9 @@ impl Traffic {
         };
         let health = (0..HEALTH_POOL).map(|_| report(cells(&requests(rate / 4)))).collect();
         let (requests_per_batch, mut usage) = (rate * USAGE_EVERY.as_secs(), Vec::new());
+        let hour = (unix_millis() / 3_600_000) as u32;
         for region in 0..REGIONS {
-            usage.push((0..USAGE_POOL).map(|_| rows(&requests(requests_per_batch), region).pack()).collect::<Result<_, _>>()?);
+            usage.push((0..USAGE_POOL).map(|_| rows(&requests(requests_per_batch), region, hour).pack()).collect::<Result<_, _>>()?);
         }
         let faulty = EndpointId::of(&endpoint(endpoints - 1));
         let open = Some(OpenBreaker { began_ms: 200, opened_ms: 10, samples: 10.0, failed: 10.0, connect: 0.0 });
@@ -76,6 +77,12 @@ pub(super) fn endpoint(endpoint: u64) -> String {
 
 pub(super) fn unix_millis() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
+
+/// The usage of a past day. Each key keeps its endpoints from day to day.
+pub(super) fn day(day: u32, count: u64, keys: u64, endpoints: u64) -> UsageRows {
+    let requests = (0..count).map(|row| ((row % keys, row * 7 % endpoints), fastrand::u32(100..1_000))).collect();
+    rows(&requests, 0, day * 24 + 12)
 }
 
 /// Numbers of requests by key and endpoint.
@@ -112,13 +119,13 @@ fn report(cells: Vec<ReportCell>) -> Bytes {
     EdgeMessage { body: Some(edge_message::Body::HealthReport(HealthReport { cells, ..HealthReport::default() })) }.encode_to_vec().into()
 }
 
-fn rows(requests: &Requests, region: u64) -> UsageRows {
+fn rows(requests: &Requests, region: u64, hour: u32) -> UsageRows {
     let row = |(&(key, number), &count): (&(u64, u64), &u32)| {
         let requests = u64::from(count);
         let cost = Some(Amount { dollars: 0, picodollars: i64::from(count) * fastrand::i64(1_000..4_000) * 1_000_000 });
         RollupRow {
             period: RollupPeriod::Hour.into(),
-            number: (unix_millis() / 3_600_000) as u32,
+            number: hour,
             model: model(number),
             provider: provider(number),
             endpoint: endpoint(number),

@@ -1,0 +1,118 @@
+//! The console at production size: the CPU that a control node spends on each page, and the page's size. See `docs/console.md`.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use prost::Message;
+use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageUpload};
+
+use super::cluster::Cluster;
+use super::grpc::{Connection, Messages, frame};
+use super::traffic::{self, Traffic, unix_millis};
+use super::{CLUSTER_ID, PATIENCE, join};
+use crate::{console, interrupt};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// The `tidegate` binary, built with `--release`.
+    #[arg(long, default_value = "target/release/tidegate")]
+    binary: PathBuf,
+    /// Days of usage history.
+    #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..=400))]
+    days: u32,
+    /// Usage rows of each day.
+    #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    rows: u64,
+    /// Endpoints in the cluster, 10 for each model.
+    #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(10..=10_000))]
+    endpoints: u64,
+    /// Regions, each with one simulated edge that reports health and usage.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=super::REGIONS))]
+    regions: u64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    let Arguments { days, rows, endpoints, regions, .. } = *arguments;
+    let directory = tempfile::tempdir().context("create a temporary folder")?;
+    console::progress(format!("starting 3 control nodes with {endpoints} endpoints and {KEYS} keys"));
+    let cluster = Cluster::start(&arguments.binary, directory.path(), endpoints, KEYS)?;
+    let (runtime, _fleet) = join(&cluster, &Arc::new(Traffic::new(endpoints, KEYS, 100)?), regions, "start of the edges")?;
+    console::progress(format!("reporting {days} days of {rows} usage rows"));
+    runtime.block_on(report_history(cluster.sync_addresses()[0], arguments))?;
+    console::progress("waiting until the totals are written");
+    interrupt::sleep_until(Instant::now() + SETTLE)?;
+
+    let (address, link) = cluster.console()?;
+    let (head, _) = get(address, &link[link.find("/sign-in").context("no sign-in link")?..], "")?;
+    let cookie = head.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next()).context("the sign-in failed")?;
+    let measure = |path: &str| -> Result<(f64, usize)> {
+        let before = cluster.usage()[0];
+        let (head, size) = get(address, path, cookie)?;
+        ensure!(head.starts_with("HTTP/1.1 200"), "{path}: {head}");
+        Ok((cluster.usage()[0].cpu_since(&before).as_secs_f64() * 1e3, size))
+    };
+    console::result(format!("{:<40} {:>9} {:>9} {:>8}", "page", "first, ms", "again, ms", "gzip, KB"));
+    for path in PAGES {
+        let (first, size) = measure(path)?;
+        // After the interval of live updates, so that the caches of the present health have expired.
+        interrupt::sleep_until(Instant::now() + Duration::from_secs(2))?;
+        console::result(format!("{path:<40} {first:>9.0} {:>9.0} {:>8.1}", measure(path)?.0, size as f64 / 1e3));
+    }
+    console::result(format!("memory: {}", super::memory(&cluster.usage())));
+    Ok(())
+}
+
+async fn report_history(node: SocketAddr, arguments: &Arguments) -> Result<()> {
+    let (connection, source) = (Connection::open(node).await?, Bytes::copy_from_slice(&fastrand::u128(..).to_le_bytes()));
+    let today = (unix_millis() / 86_400_000) as u32;
+    for (sequence, day) in (1..).zip(today - arguments.days..today) {
+        let edge = Some(UsageEdge { region: "region-0".into(), name: "edge-0".into(), until_ms: unix_millis(), ..UsageEdge::default() });
+        let rows = traffic::day(day, arguments.rows, KEYS, arguments.endpoints).pack()?;
+        let batches = vec![UsageBatch { source: source.clone(), sequence, rows, edge, stored_ms: 0 }];
+        let (mut stream, response) = connection.call("UsageStore/Report").await?;
+        stream.send_data(frame(&[&UsageUpload { cluster_id: CLUSTER_ID.to_owned(), batches }.encode_to_vec()]), true)?;
+        Messages::of(response).await?.next().await?.context("no acknowledgement")?;
+    }
+    Ok(())
+}
+
+/// The head of the response, and the size of its body.
+fn get(address: SocketAddr, path: &str, cookie: &str) -> Result<(String, usize)> {
+    let (mut stream, mut response) = (TcpStream::connect(address)?, Vec::new());
+    stream.set_read_timeout(Some(PATIENCE))?;
+    let request =
+        format!("GET {path} HTTP/1.1\r\nhost: {address}\r\ncookie: {cookie}\r\naccept-encoding: gzip\r\nconnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes())?;
+    stream.read_to_end(&mut response)?;
+    let end = memchr::memmem::find(&response, b"\r\n\r\n").context("a response without a head")?;
+    Ok((String::from_utf8_lossy(&response[..end]).into_owned(), response.len() - end - 4))
+}
+
+const PAGES: [&str; 18] = [
+    "/",
+    "/health",
+    "/health?range=90d",
+    "/health/provider-0",
+    "/models",
+    "/models/maker/model-0",
+    "/rankings",
+    "/rankings?by=app",
+    "/playground",
+    "/usage",
+    "/usage?by=key",
+    "/usage?days=365",
+    "/usage?days=365&scope=organisation:org-1",
+    "/budgets",
+    "/requests",
+    "/keys",
+    "/cluster",
+    "/changes",
+];
+const KEYS: u64 = 2_000;
+/// Control nodes write totals every 30 s, and the console reads changed ones ahead of its visitors.
+const SETTLE: Duration = Duration::from_secs(100);
