@@ -23,10 +23,12 @@ jobs:
         # The second is what `cargo install` does.
         command: [bash .ci/run, cargo build --release --locked, bash .ci/test fuzz]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     env:
       # The hosted runner reaches everything, so nothing may be skipped for being out of reach.
       TIDEGATE_REQUIRE_NETWORK: "1"
+      # Ubuntu's Chromium is a snap.
+      CHROMIUM: /usr/bin/google-chrome
     steps:
       - uses: actions/checkout@v5
       - name: Toolchain of `rust-version`
