@@ -221,7 +221,7 @@ fn shares(data: &Rankings) -> Markup {
                             div { (charts::meter(part.unwrap_or_default() / scale, color)) small { (share(part)) } }
                         }
                     }
-                    td.num { (format::or_dash(row.premium, |premium| format!("{premium:.1}×"))) }
+                    td.num { (format::or_dash(row.premium, |premium| format!("{premium:.*}×", if premium < 0.1 { 2 } else { 1 }))) }
                 }
             }
         }

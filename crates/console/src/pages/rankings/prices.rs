@@ -58,12 +58,13 @@ impl PriceAgainstShare {
         let note = format!("{verdict}: rank correlation {rho:.2} over {} models", self.models.len()).replace('-', "−");
         let points: Vec<_> = self.models.iter().map(|one| (&*one.model, one.shelf_usd_per_million, one.token_share)).collect();
         let share = |share: f64| if share < 0.000_95 { format!("{:.0e}", share) } else { format::percent(share) };
+        let price = |usd: f64| format::dollars(usd).trim_end_matches(".00").to_owned();
         let rows = html! {
             (ui::head(&["Model", "#$ per million", "#Token share"]))
-            tbody { @for (model, price, part) in &points { tr { td { (model) } td.num { (format::dollars(*price)) } td.num { (share(*part)) } } } }
+            tbody { @for (model, usd, part) in &points { tr { td { (model) } td.num { (format::dollars(*usd)) } td.num { (share(*part)) } } } }
         };
         let body = html! {
-            (charts::scatter("Token share against price, on logarithmic axes", &points, format::dollars, share))
+            (charts::scatter("Token share against price, on logarithmic axes", &points, price, share))
             small { "Token share against the price per million tokens" }
             details.data { summary { "Show as a table" } (ui::table("Price and token share", rows)) }
         };
