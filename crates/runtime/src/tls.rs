@@ -92,5 +92,12 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
+/// Seeds the random generator now instead of in the first handshake, where the timeouts of both sides run. Seeding from CPU jitter takes tens
+/// of milliseconds of CPU time, which are seconds for a process of low priority on a saturated machine.
+pub(crate) fn seed_random() {
+    // A generator that fails does so again in the handshake, which reports it.
+    let _ = provider().secure_random.fill(&mut [0]);
+}
+
 #[cfg(test)]
 mod tests;

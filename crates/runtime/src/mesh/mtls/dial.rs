@@ -27,6 +27,7 @@ pub struct MtlsDialer {
 impl MtlsDialer {
     /// A dialler for this identity.
     pub fn new(identity: Arc<Identity>, metrics: MeshMetrics, options: MtlsOptions) -> Self {
+        crate::tls::seed_random();
         Self { identity, metrics, options }
     }
 
