@@ -5,7 +5,6 @@
 use std::future::{Future, pending};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,7 +16,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::mesh::{Accept, Io, Peer};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
 use tower_service::Service;
 
 /// The limits of a listener.
@@ -29,14 +29,21 @@ pub struct Limits {
     connections: usize,
     /// Time for the head of a request, and between two requests.
     idle_timeout: Duration,
+    /// After the stop is requested, time for the first request of a connection. Its caller could not tell whether that request had an effect.
+    first_request_grace: Duration,
     /// If set, only HTTP/1.1 is served, with request heads of at most this many bytes.
     http1_head: Option<usize>,
 }
 
 impl Limits {
     /// The admin listener of a control node, for people and their tools.
-    pub const ADMIN: Limits =
-        Limits { name: "admin-connection", connections: 1_000, idle_timeout: Duration::from_secs(30), http1_head: None };
+    pub const ADMIN: Limits = Limits {
+        name: "admin-connection",
+        connections: 1_000,
+        idle_timeout: Duration::from_secs(30),
+        first_request_grace: Duration::from_secs(3),
+        http1_head: None,
+    };
 
     /// The console's listener. The timeout is longer than that of common ingress controllers, which keep connections open.
     pub const CONSOLE: Limits =
@@ -44,29 +51,35 @@ impl Limits {
 
     /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
     /// limit is the smallest that hyper permits.
-    pub(crate) const OPERATIONS: Limits =
-        Limits { name: "operations-connection", connections: 64, idle_timeout: Duration::from_secs(75), http1_head: Some(8 * 1024) };
+    pub(crate) const OPERATIONS: Limits = Limits {
+        name: "operations-connection",
+        connections: 64,
+        idle_timeout: Duration::from_secs(75),
+        first_request_grace: Duration::ZERO,
+        http1_head: Some(8 * 1024),
+    };
 }
 
-/// Serves until `tasks` is asked to stop or the listener is closed.
+/// Accepts until `tasks` is asked to stop or the listener is closed. The listener must stop with the same request.
 pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: Limits, tasks: Tasks) {
     let permits = Arc::new(Semaphore::new(limits.connections));
+    let start = |accepted| {
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { return };
+        let connection = connection(router.clone(), accepted, limits, tasks.clone());
+        tasks.spawn(limits.name, async move {
+            connection.await;
+            drop(permit);
+        });
+    };
     loop {
         // Both branches are cancel-safe: accepting loses no connection, and a stop is a state that lasts.
         let accepted = tokio::select! {
             biased;
-            () = tasks.shutdown().requested() => return,
+            () = tasks.shutdown().requested() => break,
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((io, peer)) => {
-                let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
-                let connection = connection(router.clone(), (io, peer), limits, tasks.clone());
-                tasks.spawn(limits.name, async move {
-                    connection.await;
-                    drop(permit);
-                });
-            }
+            Ok(accepted) => start(accepted),
             Err(error) if error.kind() == std::io::ErrorKind::NotConnected => return,
             Err(error) => {
                 tracing::warn!(%error, kind = limits.name, "cannot accept a connection");
@@ -74,13 +87,16 @@ pub async fn serve(router: Router, listener: Arc<dyn Accept>, limits: Limits, ta
             }
         }
     }
+    while let Some(accepted) = listener.drain().await {
+        start(accepted);
+    }
 }
 
 /// Ends with the connection, or after the current response once the stop is requested.
 async fn connection(router: Router, (io, peer): (Io, Peer), limits: Limits, tasks: Tasks) {
-    let has_request = Arc::new(AtomicBool::new(false));
+    let has_request = watch::Sender::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
-        has_request.store(true, Ordering::Relaxed);
+        has_request.send_replace(true);
         request.extensions_mut().insert(peer.clone());
         // A router is always ready.
         router.clone().call(request)
@@ -96,16 +112,21 @@ async fn connection(router: Router, (io, peer): (Io, Peer), limits: Limits, task
     // hyper waits for the first bytes to detect the HTTP version, without a timeout of its own.
     let silence = async {
         tokio::time::sleep(limits.idle_timeout).await;
-        if has_request.load(Ordering::Relaxed) {
+        if *has_request.borrow() {
             pending::<()>().await;
         }
     };
-    // All branches are cancel-safe: the connection is pinned outside, a stop is a state that lasts, and silence is measured once.
+    let stop = async {
+        tasks.shutdown().requested().await;
+        // The connection is closed next, whether a request has come or not.
+        let _ = timeout(limits.first_request_grace, has_request.subscribe().wait_for(|has_request| *has_request)).await;
+    };
+    // All branches are cancel-safe: the connection is pinned outside, and the other two are awaited once.
     let ended = tokio::select! {
         biased;
         ended = served.as_mut() => ended,
         () = silence => return,
-        () = tasks.shutdown().requested() => {
+        () = stop => {
             served.as_mut().graceful_shutdown();
             served.await
         }

@@ -50,6 +50,9 @@ use health::FleetParts;
 use mount::{ForEdges, Mounted};
 use presence::{leave_edges, presence, ready, staleness};
 
+/// Time for admin requests to finish before consensus stops. With the time to leave and to stop, it fits the chart's grace period.
+const ADMIN_DRAIN: Duration = Duration::from_secs(5);
+
 /// A running control node.
 pub struct Node {
     consensus: Consensus,
@@ -58,6 +61,8 @@ pub struct Node {
     followers: Followers,
     published: Published,
     tasks: Tasks,
+    /// Stops first, so that its requests can still be committed.
+    admin_tasks: Tasks,
     /// Stops last, so that probes see a node that is stopping.
     operations: Tasks,
     identity: Option<Arc<Identity>>,
@@ -85,16 +90,16 @@ impl Node {
         wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
     ) -> Result<Node, NodeError> {
         let NodeServices { registry, validate, validate_policy, read_limits, build } = services;
-        let (clock, tasks) = (Clock::start(), Tasks::new());
+        let (clock, tasks, admin_tasks) = (Clock::start(), Tasks::new(), Tasks::new());
         let metrics = MeshMetrics::register(&registry)?;
         let mut connections = Connections::open(config.identity.clone(), metrics, clock, &tasks)?;
         connections.dial = wrap(Arc::clone(&connections.dial));
         register_certificate_metrics(&registry, connections.identity.iter().cloned().collect(), clock)?;
-        let (raft_door, raft) = connections.listen(config.raft_listen, "raft", Admit::roles([Role::Control]))?;
+        let (raft_door, raft) = connections.listen(config.raft_listen, "raft", Admit::roles([Role::Control]), &tasks)?;
         // Control nodes connect here too, to ask each other for their edges.
-        let (sync_door, sync) = connections.listen(config.sync_listen, "sync", Admit::roles([Role::Edge, Role::Control]))?;
+        let (sync_door, sync) = connections.listen(config.sync_listen, "sync", Admit::roles([Role::Edge, Role::Control]), &tasks)?;
         let (admin_door, admin_bound) =
-            connections.listen(config.admin_listen, "admin", Admit::roles([Role::Admin, Role::Control, Role::Edge]))?;
+            connections.listen(config.admin_listen, "admin", Admit::roles([Role::Admin, Role::Control, Role::Edge]), &admin_tasks)?;
         // A configured port 0 is replaced by the port that was bound.
         for (address, bound) in
             [(&mut config.consensus.address, raft), (&mut config.sync_address, sync), (&mut config.admin_address, admin_bound)]
@@ -171,7 +176,7 @@ impl Node {
             pepper: config.pepper.clone(),
             build: build.clone(),
             clock,
-            tasks: tasks.clone(),
+            tasks: admin_tasks.clone(),
         });
         let remembering = consensus.clone();
         let sync_service = Arc::new(SyncService::new(SyncParts {
@@ -225,7 +230,7 @@ impl Node {
         tasks.spawn("audit-archive", archive::run(config.audit_archive, published.clone(), tasks.shutdown().clone()));
 
         tasks.spawn("leave-edges", leave_edges(consensus.clone(), followers.clone(), tasks.shutdown().clone()));
-        tasks.spawn("admin-listener", admin::serve(api.clone(), admin_door));
+        admin_tasks.spawn("admin-listener", admin::serve(api.clone(), admin_door));
 
         let operations = Tasks::with_shutdown(Shutdown::new());
         let operations_bound = operations_server.as_ref().map(OpsServer::local_addr);
@@ -236,7 +241,19 @@ impl Node {
             server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
         }
         let bound = NodeBound { raft, sync, admin: admin_bound, operations: operations_bound };
-        Ok(Node { consensus, admin: api, peers, followers, published, tasks, operations, identity: connections.identity, clock, bound })
+        Ok(Node {
+            consensus,
+            peers,
+            followers,
+            published,
+            tasks,
+            admin: api,
+            admin_tasks,
+            operations,
+            identity: connections.identity,
+            clock,
+            bound,
+        })
     }
 
     /// The addresses that were bound.
@@ -286,15 +303,19 @@ impl Node {
         leave::leave(&self.consensus, &self.peers, timeout).await;
     }
 
-    /// Hands leadership over, sends edges elsewhere, and ends within `deadline`.
+    /// Sends edges elsewhere, drains the admin API and hands leadership over. Tasks that still run get `deadline` to end.
     pub async fn shutdown(self, deadline: Duration) {
         self.followers.send_away(&tidegate_proto::v1::GoAway {
             retry_after_ms: 0,
             reason: "this control node stops".to_owned(),
             ..Default::default()
         });
+        self.admin_tasks.shutdown().request();
+        // Requests that take longer fail when consensus stops, and still get their response.
+        let _ = tokio::time::timeout(ADMIN_DRAIN.min(deadline), self.admin_tasks.wait()).await;
         self.consensus.shutdown().await;
-        if let Err(unfinished) = self.tasks.close(deadline).await {
+        let closed = tokio::join!(self.tasks.close(deadline), self.admin_tasks.close(deadline));
+        for unfinished in [closed.0, closed.1].into_iter().filter_map(Result::err) {
             tracing::warn!(%unfinished, "some tasks had to be cut off");
         }
         // The result does not matter: these tasks only answer probes.

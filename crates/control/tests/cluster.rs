@@ -28,6 +28,7 @@ use tidegate_quota::{Dimension, Limit, LimitName, Period, Scope, ShareReport, Wi
 use tidegate_runtime::Clock;
 use tidegate_runtime::dev_ca::{LeafOptions, MeshCa};
 use tidegate_runtime::mesh::{self, MeshName};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -255,6 +256,36 @@ async fn a_backup_founds_another_cluster_with_the_same_state() {
     good(&second, Method::POST, "/apply", model(2)).await;
     assert_eq!(good(&first, Method::GET, "/resources", Value::Null).await["resources"].as_array().unwrap().len(), 1);
     stop(vec![first, second]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopping_node_commits_the_writes_of_connections_that_it_has_accepted() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(config(directory.path(), "one", &[])).await;
+    good(&node, Method::POST, "/cluster/init", json!({ "cluster_id": "mesh" })).await;
+    good(&node, Method::POST, "/keys", json!({ "name": "first" })).await;
+    let request = "POST /admin/v1/keys HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nx-reason: test\r\ncontent-length: 12\r\n\r\n{\"name\":\"a\"}";
+    let (address, mut callers) = (node.bound().admin, Vec::new());
+    for sent in [0, request.len() - 1] {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        stream.write_all(&request.as_bytes()[..sent]).await.unwrap();
+        callers.push((stream, &request[sent..]));
+    }
+    // Connections are accepted in order.
+    get(address, "/admin/v1/status").await;
+
+    let calling = async {
+        while TcpStream::connect(address).await.is_ok() {
+            tokio::task::yield_now().await;
+        }
+        for (mut stream, rest) in callers {
+            stream.write_all(rest.as_bytes()).await.unwrap();
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 201"), "{response}");
+        }
+    };
+    tokio::time::timeout(PATIENCE, async { tokio::join!(node.shutdown(PATIENCE), calling) }).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

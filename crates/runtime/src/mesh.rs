@@ -58,6 +58,11 @@ pub trait Accept: Send + Sync + 'static {
     /// The next connection that was let in. Dropping the future loses none. An error of kind `NotConnected` says that there will be
     /// no more; any other is worth another try after a pause.
     fn accept(&self) -> BoxFuture<'_, Result<(Io, Peer), io::Error>>;
+
+    /// After the stop of the listener's tasks: the next connection whose handshake had begun by then, or `None` when there are no more.
+    fn drain(&self) -> BoxFuture<'_, Option<(Io, Peer)>> {
+        Box::pin(std::future::ready(None))
+    }
 }
 
 /// What the other side of a dialled connection has to be.

@@ -16,7 +16,6 @@ pub(super) struct Connections {
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) dial: Arc<dyn Dial>,
     metrics: MeshMetrics,
-    tasks: Tasks,
 }
 
 /// How often certificates are looked at for a change.
@@ -26,21 +25,27 @@ impl Connections {
     pub(super) fn open(files: Option<IdentityFiles>, metrics: MeshMetrics, clock: Clock, tasks: &Tasks) -> Result<Connections, NodeError> {
         let Some(files) = files else {
             tracing::warn!("no identity is configured: everything between nodes is plain, which is for one machine only");
-            return Ok(Connections { identity: None, dial: Arc::new(PlainDialer::default()), metrics, tasks: tasks.clone() });
+            return Ok(Connections { identity: None, dial: Arc::new(PlainDialer::default()), metrics });
         };
         let identity = Identity::load(files, Identity::DEFAULT_OVERLAP, clock.unix_seconds())?;
         identity.start(RELOAD_IDENTITY, clock, tasks);
         let dial = Arc::new(MtlsDialer::new(Arc::clone(&identity), metrics.clone(), MtlsOptions::default()));
-        Ok(Connections { identity: Some(identity), dial, metrics, tasks: tasks.clone() })
+        Ok(Connections { identity: Some(identity), dial, metrics })
     }
 
-    pub(super) fn listen(&self, address: SocketAddr, what: &'static str, admit: Admit) -> Result<(Arc<dyn Accept>, SocketAddr), NodeError> {
+    pub(super) fn listen(
+        &self,
+        address: SocketAddr,
+        what: &'static str,
+        admit: Admit,
+        tasks: &Tasks,
+    ) -> Result<(Arc<dyn Accept>, SocketAddr), NodeError> {
         let listener = listen::bind_tokio(address).map_err(|error| error.with_setting(what))?;
         let bound = listener.local_addr().map_err(|source| NodeError::Listener { what, source })?;
         let door: Arc<dyn Accept> = match &self.identity {
             Some(identity) => {
                 let (identity, metrics) = (Arc::clone(identity), self.metrics.clone());
-                let started = MtlsListener::start(listener, identity, admit, metrics, MtlsOptions::default(), &self.tasks);
+                let started = MtlsListener::start(listener, identity, admit, metrics, MtlsOptions::default(), tasks);
                 Arc::new(started.map_err(|source| NodeError::Listener { what, source })?)
             }
             None => Arc::new(PlainListener::new(listener)),

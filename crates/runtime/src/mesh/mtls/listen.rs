@@ -66,6 +66,10 @@ impl Accept for MtlsListener {
             next.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the listener was closed"))
         })
     }
+
+    fn drain(&self) -> BoxFuture<'_, Option<(Io, Peer)>> {
+        Box::pin(async move { self.accept().await.ok() })
+    }
 }
 
 async fn accept_all(listener: &TcpListener, handshaker: &Arc<Handshaker>, tasks: &Tasks) {
@@ -77,13 +81,13 @@ async fn accept_all(listener: &TcpListener, handshaker: &Arc<Handshaker>, tasks:
         match listener.accept().await {
             Ok((stream, address)) => {
                 let handshaker = Arc::clone(handshaker);
-                let shutdown = tasks.shutdown().clone();
-                // Ends with the handshake, its timeout, or the stop of the process.
+                // Ends with the handshake, its timeout, or the listener. A stop does not end it: the caller finishes its side first, and may
+                // have sent a request that it cannot safely repeat.
                 tasks.spawn("mesh-handshake", async move {
                     let _permit = permit;
                     // Dropping the handshake is safe: the connection closes with it.
                     tokio::select! {
-                        () = shutdown.requested() => {}
+                        () = handshaker.sender.closed() => {}
                         () = handshaker.welcome(stream, address) => {}
                     }
                 });

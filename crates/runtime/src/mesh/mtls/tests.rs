@@ -173,6 +173,28 @@ async fn two_members_of_one_mesh_talk_and_know_each_other() {
 }
 
 #[tokio::test]
+async fn a_handshake_that_began_before_the_stop_is_finished() {
+    let authority = CertificateAuthority::new("one");
+    let (server, client) =
+        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let pair = Pair::new(server.load(), edges(), client.load()).await;
+    let socket = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
+    let state = client.load().state();
+    let connector = tokio_rustls::TlsConnector::from(client_config(&state, PeerVerifier::new(Arc::clone(&state))).unwrap());
+    let mut stream = connector.connect("localhost".try_into().unwrap(), socket).await.unwrap();
+    crate::mesh::verdict::read(&mut stream).await.unwrap().unwrap();
+
+    pair.tasks.shutdown().request();
+    while pair.tasks.running().iter().any(|(name, _)| *name == "mesh-accept") {
+        tokio::task::yield_now().await;
+    }
+    crate::mesh::verdict::send(&mut stream, Ok(())).await.unwrap();
+    assert!(pair.listener.drain().await.is_some());
+    assert!(pair.listener.drain().await.is_none());
+    pair.tasks.close(LONG).await.unwrap();
+}
+
+#[tokio::test]
 async fn what_a_caller_may_not_do_is_said_on_both_sides() {
     let authority = CertificateAuthority::new("one");
     let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]).load();
