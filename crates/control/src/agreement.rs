@@ -25,6 +25,11 @@ impl Agreement {
     pub async fn propose(&self, payload: Bytes) -> Result<Committed, ProposeError> {
         match self {
             Agreement::Raft(consensus) => consensus.propose(payload).await,
+            #[cfg(test)]
+            Agreement::Alone(alone) if alone.lose_next_response(false) => {
+                alone.propose(payload);
+                Err(ProposeError::Unknown)
+            }
             Agreement::Alone(alone) => Ok(alone.propose(payload)),
         }
     }

@@ -140,8 +140,10 @@ pub(super) struct IssuedKey {
 }
 
 impl IssuedKey {
-    fn new(applied: &Applied, id: String, text: &ApiKey) -> Self {
-        IssuedKey { written: applied.into(), id, key: (!applied.replayed).then(|| text.expose().to_owned()) }
+    /// `is_stored` says that `text` is the secret which took effect. That is so despite a replay when this node has resent its own command.
+    fn new(applied: Applied, id: String, text: &ApiKey, is_stored: bool) -> Self {
+        let applied = Applied { replayed: applied.replayed && !is_stored, ..applied };
+        IssuedKey { written: (&applied).into(), id, key: (!applied.replayed).then(|| text.expose().to_owned()) }
     }
 }
 
@@ -167,7 +169,8 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     };
     let create = CreateKey { key: Some(key), expected_revision: None };
     let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
-    Ok(Created(IssuedKey::new(&applied, applied.name.clone(), &text)))
+    let (id, is_stored) = (applied.name.clone(), applied.name == text.public_id());
+    Ok(Created(IssuedKey::new(applied, id, &text, is_stored)))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -263,9 +266,12 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
     };
     let overlap = body.overlap_seconds.unwrap_or(OVERLAP_SECONDS);
     let previous_until = if overlap == 0 { 0 } else { admin.parts.clock.unix_seconds().saturating_add(overlap) };
-    let rotate = RotateKey { public_id: key.public_id, secret: Some(admin.secret(&text)), previous_until };
+    let secret = admin.secret(&text);
+    let rotate = RotateKey { public_id: key.public_id, secret: Some(secret.clone()), previous_until };
     let applied = admin.write(&context, command::Body::RotateKey(rotate)).await?;
-    Ok(Json(RotatedKey { issued: IssuedKey::new(&applied, path.id, &text), previous_until }))
+    let has_secret = |(key, _): (Key, u64)| key.secrets.iter().any(|stored| stored.digest == secret.digest);
+    let is_stored = present(&admin.parts.published.load(), public_id).is_ok_and(has_secret);
+    Ok(Json(RotatedKey { issued: IssuedKey::new(applied, path.id, &text, is_stored), previous_until }))
 }
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]

@@ -168,8 +168,8 @@ impl Managing<'_> {
         let create = CreateKey { key: Some(key), expected_revision: None };
         let applied = self.write(command::Body::CreateKey(create)).await?;
         let mut body = json!({ "data": self.now(&applied.name)? });
-        if !applied.replayed {
-            // When a request is answered again, the text of its key is no longer known here.
+        if applied.name == text.public_id() {
+            // Otherwise the caller has repeated a request, and the text of that key is no longer known here.
             body["key"] = text.expose().into();
         }
         Ok(Done { status: StatusCode::CREATED, body, revision: applied.revision })

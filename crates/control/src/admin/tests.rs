@@ -33,6 +33,7 @@ struct Api {
     published: Published,
     tasks: Tasks,
     keyring: Keyring,
+    log: Alone,
 }
 
 /// What the rules of these tests say: a model whose spec is `"bad"` cannot be used, nor an endpoint without its provider.
@@ -62,7 +63,8 @@ impl Api {
     async fn start_with_anonymous(anyone: &[Role]) -> Api {
         let machine = Machine::new();
         let published = machine.published().clone();
-        let agreement = Agreement::Alone(Alone::new("here", machine));
+        let log = Alone::new("here", machine);
+        let agreement = Agreement::Alone(log.clone());
         let (clock, tasks) = (Clock::start(), Tasks::new());
         let peers = Arc::new(Peers::new(Arc::new(PlainDialer::default())));
         let token = |name: &str, roles: &[Role]| Token {
@@ -102,7 +104,7 @@ impl Api {
         let listener = PlainListener::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
         let address = listener.local_addr().unwrap();
         tasks.spawn("admin", serve(admin, Arc::new(listener)));
-        Api { address, published, tasks, keyring }
+        Api { address, published, tasks, keyring, log }
     }
 
     async fn call(&self, method: Method, path: &str, token: &str, body: Option<Value>) -> (StatusCode, Value) {
@@ -252,6 +254,29 @@ async fn an_edit_of_a_key_names_the_revision_that_it_was_decided_on() {
     assert_eq!(late.1["error"]["revision"].as_u64(), now, "{}", late.1);
     assert_eq!(patch(edit("third", now)).await.0, StatusCode::OK);
     assert_eq!(api.get(&path).await["name"], "third");
+}
+
+#[tokio::test]
+async fn a_key_is_shown_when_the_node_itself_has_resent_the_command() {
+    let api = Api::start().await;
+    for idempotency_keys in [None, Some(["create", "rotate"])] {
+        let mut path = "/admin/v1/keys".to_owned();
+        for (step, body) in [json!({ "name": "search", "reason": "r" }), json!({ "reason": "r" })].into_iter().enumerate() {
+            let headers = Vec::from_iter(idempotency_keys.map(|keys| ("idempotency-key", keys[step])));
+            api.log.lose_next_response(true);
+            let (_, issued) = api.call_with(Method::POST, &path, KEYS, Some(body.clone()), &headers).await;
+            let (id, text) = (issued["id"].as_str().unwrap(), issued["key"].as_str().unwrap_or_else(|| panic!("no key in {issued}")));
+            assert_ne!(issued["replayed"], true);
+            let stored = api.published.load().get(tidegate_proto::Kind::Key, id).unwrap().body.clone();
+            let stored = <tidegate_proto::v1::Key as prost::Message>::decode(stored).unwrap();
+            assert!(stored.secrets.iter().any(|secret| secret.digest.as_ref() == blake3::hash(text.as_bytes()).as_bytes()));
+            if !headers.is_empty() {
+                let (_, again) = api.call_with(Method::POST, &path, KEYS, Some(body), &headers).await;
+                assert_eq!((again["replayed"].as_bool(), again.get("key")), (Some(true), None));
+            }
+            path = format!("/admin/v1/keys/{id}/rotate");
+        }
+    }
 }
 
 #[tokio::test]

@@ -18,6 +18,8 @@ pub struct Alone {
 struct Inner {
     machine: Mutex<Machine>,
     status: watch::Sender<Status>,
+    #[cfg(test)]
+    loses_response: Mutex<bool>,
 }
 
 /// The only term there is.
@@ -51,7 +53,19 @@ impl Alone {
             members: vec![member],
             ..Status::default()
         };
-        Alone { inner: Arc::new(Inner { machine: Mutex::new(machine), status: watch::Sender::new(status) }) }
+        let inner = Inner {
+            machine: Mutex::new(machine),
+            status: watch::Sender::new(status),
+            #[cfg(test)]
+            loses_response: Mutex::default(),
+        };
+        Alone { inner: Arc::new(inner) }
+    }
+
+    /// Sets whether the next proposal is applied with an unknown outcome, as during a change of leader. Returns the setting before.
+    #[cfg(test)]
+    pub(crate) fn lose_next_response(&self, loses: bool) -> bool {
+        std::mem::replace(&mut self.inner.loses_response.lock(), loses)
     }
 
     /// Agrees on an entry at once.
