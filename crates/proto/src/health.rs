@@ -1,5 +1,6 @@
 //! Health between its messages and what routing makes of them.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use tidegate_routing::{
@@ -154,8 +155,10 @@ impl HealthView {
         let full = self.full;
         let mut cells = std::mem::take(&mut self.cells);
         let mut summaries = std::mem::take(&mut self.summaries);
-        cells.retain(|cell| !later.cells.iter().any(|newer| newer.endpoint == cell.endpoint));
-        summaries.retain(|old| !later.summaries.iter().any(|new| (new.endpoint, &new.region) == (old.endpoint, &old.region)));
+        let newer: HashSet<_> = later.cells.iter().map(|cell| cell.endpoint).collect();
+        cells.retain(|cell| !newer.contains(&cell.endpoint));
+        let newer: HashSet<_> = later.summaries.iter().map(|summary| (summary.endpoint, summary.region.as_str())).collect();
+        summaries.retain(|summary| !newer.contains(&(summary.endpoint, summary.region.as_str())));
         *self = later;
         self.full = full;
         self.cells.splice(0..0, cells);
@@ -315,6 +318,19 @@ mod tests {
         assert_eq!(waiting, view(2, true, vec![cell(1, 10), cell(2, 20), cell(3, 20)]));
         waiting.absorb(view(5, true, vec![cell(9, 1)]));
         assert_eq!(waiting, view(5, true, vec![cell(9, 1)]));
+    }
+
+    /// Comparing each pair would take 10^10 steps.
+    #[test]
+    fn views_with_the_most_endpoints_are_merged_in_linear_time() {
+        let view = |endpoints: std::ops::Range<u64>| HealthView {
+            cells: endpoints.clone().map(|endpoint| ViewCell { endpoint, ..ViewCell::default() }).collect(),
+            summaries: endpoints.map(|endpoint| crate::v1::EndpointSummary { endpoint, ..Default::default() }).collect(),
+            ..HealthView::default()
+        };
+        let mut waiting = view(0..100_000);
+        waiting.absorb(view(90_000..190_000));
+        assert!(waiting == view(0..190_000));
     }
 
     #[test]
