@@ -43,6 +43,7 @@ pub struct LeaderParts {
 pub fn start(parts: LeaderParts, tasks: &Tasks) {
     let shutdown = tasks.shutdown().clone();
     tasks.spawn("leader", async move {
+        let mut expiries = expiry::Schedule::default();
         loop {
             // Cancel-safe: nothing is lost with a dropped sleep.
             tokio::select! {
@@ -55,7 +56,8 @@ pub fn start(parts: LeaderParts, tasks: &Tasks) {
             }
             let state = parts.published.load();
             let now_ms = parts.clock.unix_millis();
-            if let Some(body) = expiry::due(&state, now_ms) {
+            expiries.follow(&state);
+            if let Some(body) = expiries.due(&state, now_ms) {
                 parts.act(&status, "expiry", "its time has passed", body).await;
             }
             parts.roll_out(&status, &state, now_ms).await;
