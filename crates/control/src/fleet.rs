@@ -101,6 +101,8 @@ struct Edges {
     active: u32,
     /// How many edges have reported lately and do not trust themselves.
     suspects: u32,
+    /// False only if no known edge is suspect, which saves looking each reporter up.
+    any_suspect: bool,
 }
 
 impl Edges {
@@ -108,8 +110,13 @@ impl Edges {
         self.known.get(name)
     }
 
+    fn is_suspect(&self, name: &str) -> bool {
+        self.any_suspect && self.of(name).is_some_and(|edge| edge.suspect)
+    }
+
     fn count(&mut self, now: Timestamp) {
         self.known.retain(|_, edge| now.since(edge.seen) <= EDGE_FORGOTTEN);
+        self.any_suspect = self.known.values().any(|edge| edge.suspect);
         let is_here = |edge: &&Edge| now.since(edge.seen) <= EDGE_SILENT;
         let suspects = self.known.values().filter(is_here).filter(|edge| edge.suspect).count();
         self.suspects = suspects as u32;
@@ -280,6 +287,7 @@ impl Fleet {
         known.here = here;
         known.seq = report.seq;
         known.suspect = report.suspect;
+        self.edges.any_suspect |= report.suspect;
         known.credentials_out.clone_from(&report.credentials_out);
         known.refusals.clone_from(&report.refusals);
         known.confidence = if report.suspect { 0.0 } else { f64::from(report.confidence.min(100)) / 100.0 };

@@ -19,6 +19,8 @@ use super::{Edges, Judges};
 #[derive(Debug, Default)]
 pub(super) struct EndpointState {
     reporters: BTreeMap<Arc<str>, Reports>,
+    /// No reporter was last seen before this.
+    oldest_report: Timestamp,
     sketches: SketchRing,
     course: Course,
     /// How often edges were told that it is in use again after it was out.
@@ -160,7 +162,7 @@ impl EndpointState {
             ..Observations::default()
         };
         for (name, reports) in &self.reporters {
-            let is_user = now.since(reports.seen) <= USED_LATELY && edges.of(name).is_some_and(|edge| !edge.suspect);
+            let is_user = now.since(reports.seen) <= USED_LATELY && !edges.is_suspect(name);
             observations.edges += u32::from(is_user);
             observations.open_breakers += u32::from(is_user && reports.opening(now).is_some());
         }
@@ -225,7 +227,9 @@ impl EndpointState {
         let [shorter @ .., longest] = seen;
         let mut all = Counts::default();
         let mut any_failed = false;
-        for (name, reports) in &self.reporters {
+        // Most reporters of most endpoints have nothing in any window.
+        let is_recent = |(_, reports): &(&Arc<str>, &Reports)| now.since(reports.seen) <= Duration::from_secs(VERDICT_SECONDS);
+        for (name, reports) in self.reporters.iter().filter(is_recent) {
             let (whole, opening) = (reports.counts.whole(now), reports.opening(now));
             whole.iter().for_each(|whole| all.add(whole));
             let Some(edge) = edges.of(name) else { continue };
@@ -242,7 +246,7 @@ impl EndpointState {
         if !any_failed {
             return;
         }
-        for (name, reports) in &self.reporters {
+        for (name, reports) in self.reporters.iter().filter(is_recent) {
             let Some(edge) = edges.of(name) else { continue };
             let opening = reports.opening(now);
             for (window, counts) in shorter.iter_mut().zip(reports.counts.shorter(now)) {
@@ -300,7 +304,10 @@ impl EndpointState {
 
     pub(super) fn expire(&mut self, now: Timestamp) {
         self.sketches.expire(now);
-        self.reporters.retain(|_, reports| now.since(reports.seen) <= REPORTER_FORGOTTEN);
+        if now.since(self.oldest_report) > REPORTER_FORGOTTEN {
+            self.reporters.retain(|_, reports| now.since(reports.seen) <= REPORTER_FORGOTTEN);
+            self.oldest_report = self.reporters.values().map(|reports| reports.seen).min().unwrap_or(now);
+        }
     }
 
     /// Whether the endpoint can be dropped: nothing is lost with it, and edges know its last state.
