@@ -42,7 +42,7 @@ before(async () => {
   recent = (await json(page, `${url}/requests`)).requests;
   await first.stop();
 
-  const engine = [join(import.meta.dirname, "clickhouse.py"), `${port + 4}`, sandbox.path("export/*/*.jsonl.zst")];
+  const engine = [join(import.meta.dirname, "clickhouse.py"), `${port + 4}`, sandbox.path("export/*.jsonl.zst")];
   await sandbox.start(process.env.CHDB_PYTHON ?? "python3", engine, () => responds(`http://${at(4)}/`));
   await startEdge();
   await signIn();
