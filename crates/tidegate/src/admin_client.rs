@@ -21,20 +21,20 @@ use crate::blocking_client::{BlockingClient, is_connect_error};
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Control plane")]
 pub(crate) struct ControlPlane {
-    /// Admin address of any control node; `https` needs `--identity`.
+    /// Admin API URL of any control node. `https` requires `--identity`.
     #[arg(long = "control", value_name = "URL", default_value = DEFAULT_CONTROL, env = "TIDEGATE_CONTROL", value_hint = ValueHint::Url)]
     pub(crate) url: String,
-    /// Folder with `tls.crt`, `tls.key` and `ca.crt` of role admin.
+    /// Directory with an admin client certificate for mTLS: `tls.crt`, `tls.key` and `ca.crt`.
     #[arg(long, value_name = "DIR", env = "TIDEGATE_IDENTITY", value_hint = ValueHint::DirPath)]
     pub(crate) identity: Option<PathBuf>,
-    /// Bearer token; better in the variable than on the command line.
+    /// Bearer token. Prefer the environment variable to the flag.
     #[arg(long, value_name = "TOKEN", env = "TIDEGATE_TOKEN", hide_env_values = true)]
     pub(crate) token: Option<SecretString>,
-    /// Print the answer as JSON.
+    /// Print the response as JSON.
     #[arg(long)]
     pub(crate) json: bool,
-    /// Seconds to ask again for, while the control node cannot be reached or there is no leader. The default outlasts a change of
-    /// leader and one connection timeout; scripts that start with the mesh need more.
+    /// Seconds to retry while the control node is unreachable or there is no leader. The default covers a leader change and one connection timeout.
+    /// Scripts that start together with the mesh need more.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, env = "TIDEGATE_PATIENCE")]
     pub(crate) patience: u64,
 }
@@ -42,7 +42,7 @@ pub(crate) struct ControlPlane {
 /// Why something is changed; lands in the audit log.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Reason {
-    /// Why; lands in the audit log. Without it: the command itself.
+    /// Reason to record in the audit log. Default: the command itself.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
 }

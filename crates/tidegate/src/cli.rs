@@ -1,5 +1,7 @@
 //! The command line.
 
+pub(crate) mod help;
+
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
@@ -22,17 +24,17 @@ use crate::commands::top::TopArgs;
 use crate::commands::version;
 use crate::key::KeyEnvName;
 
-/// One API and one key in front of many models and many providers.
+/// Tidegate is a self-hosted LLM gateway: one API and one key for many models and providers.
 #[derive(Debug, Parser)]
 #[command(name = "tidegate", version = version::with_commit(), propagate_version = true, arg_required_else_help = true)]
 #[command(after_help = "\
 Examples:
-  tidegate dev                            try it: an edge on localhost, no configuration needed
-  tidegate check tidegate.yaml            find every problem of a configuration before it runs
-  tidegate edge --config tidegate.yaml    serve
-  tidegate explain gen-01JD…              why a request went where it went
+  tidegate dev                            run a local gateway without configuration
+  tidegate check tidegate.yaml            validate a configuration file
+  tidegate edge --config tidegate.yaml    serve requests
+  tidegate explain gen-01JD…              explain a routing decision
 
-Every command explains itself: `tidegate help check`.")]
+Run `tidegate help COMMAND` for the options of a command.")]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -43,13 +45,13 @@ pub(crate) struct Cli {
 /// Options of every command.
 #[derive(Debug, Args)]
 pub(crate) struct Global {
-    /// Form of log lines; wins over the configuration.
+    /// Log format. Overrides the configuration file.
     #[arg(long, global = true, value_enum, env = "TIDEGATE_LOG_FORMAT", help_heading = "Logging")]
     pub(crate) log_format: Option<LogFormatName>,
-    /// Level, or levels by target such as `info,tidegate_edge=debug`; wins over the configuration.
+    /// Log level, or levels by target such as `info,tidegate_edge=debug`. Overrides the configuration file.
     #[arg(long, global = true, env = "TIDEGATE_LOG_LEVEL", help_heading = "Logging")]
     pub(crate) log_level: Option<String>,
-    /// Never use colours. Without it they are used on terminals unless NO_COLOR is set.
+    /// Disable colors. By default they are used on terminals unless NO_COLOR is set.
     #[arg(long, global = true)]
     pub(crate) no_color: bool,
 }
@@ -57,34 +59,34 @@ pub(crate) struct Global {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Try it: an edge on localhost over simulated providers; nothing to configure.
+    /// Run a local gateway with simulated providers, without configuration.
     Dev(DevArgs),
-    /// Ask a model something, and see who answered.
+    /// Send a prompt to a model and show which provider responded.
     Ask(AskArgs),
-    /// Serve requests as a configuration says.
+    /// Run an edge, the gateway process that serves API requests.
     Edge(EdgeArgs),
-    /// Run a control node, or tell its cluster what to do.
+    /// Run a control node, or manage its cluster.
     Control(ControlArgs),
-    /// Make what a file declares so, everywhere.
+    /// Apply a configuration file to all edges.
     Apply(ApplyArgs),
-    /// Show how a file differs from what is declared.
+    /// Compare a file with the applied configuration.
     Diff(DiffArgs),
-    /// Show what was declared when, by whom and why.
+    /// List configuration revisions with their time, author and reason.
     History(HistoryArgs),
-    /// Declare again what was declared at a revision.
+    /// Roll the configuration back to an earlier revision.
     Rollback(RollbackArgs),
-    /// Callers' keys of the control plane.
+    /// Manage API keys in the control plane.
     #[command(subcommand)]
     Keys(KeysCommand),
-    /// Take a provider or an endpoint out of service, or back.
+    /// Take a provider or endpoint out of service, or return it.
     Drain(DrainArgs),
-    /// Keep a provider or an endpoint in service whatever its health, or no longer.
+    /// Keep a provider or endpoint in service regardless of health, or unpin it.
     Pin(PinArgs),
-    /// Show how every provider works, seen from every region.
+    /// Show provider health by region.
     Health(HealthArgs),
-    /// List live edges, and how far each has followed.
+    /// List live edges and their configuration revisions.
     Edges(EdgesArgs),
-    /// Find every problem of a configuration, without starting anything.
+    /// Validate a configuration file.
     Check(CheckArgs),
     /// Print the JSON Schema of configuration files.
     #[command(after_help = "\
@@ -95,30 +97,30 @@ Example:
   tidegate schema > tidegate.schema.json
   tidegate schema control > control.schema.json")]
     Schema {
-        /// Which files.
+        /// Type of configuration file.
         #[arg(value_enum, default_value = "config")]
         of: SchemaOf,
     },
-    /// Models and prices from public lists.
+    /// Show the built-in model catalog, or import a public price list.
     #[command(subcommand)]
     Catalog(CatalogCommand),
-    /// Say why a request went where it went.
+    /// Explain the routing decision for a request.
     Explain(ExplainArgs),
-    /// Callers' keys of a file; for those of the control plane see `keys`.
+    /// Generate API keys for a configuration file (without a control plane).
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Certificates of the mesh's members, from an authority of your own.
+    /// Create a CA and mTLS certificates for the mesh.
     #[command(subcommand)]
     Certs(CertsCommand),
-    /// Keys that seal providers' credentials.
+    /// Manage the keys that encrypt provider credentials.
     #[command(subcommand)]
     Kek(KekCommand),
-    /// Say whether edges serve, and whether what they depend on answers.
+    /// Check the health of edges and their dependencies.
     Status(StatusArgs),
-    /// What a release in Kubernetes needs: certificates, a sealing key, callers' keys.
+    /// Create the certificates, keys and configuration of a Kubernetes release.
     #[command(subcommand)]
     Kubernetes(KubernetesCommand),
-    /// What was used and charged.
+    /// Report usage and cost.
     Usage(UsageArgs),
     /// Rank models, authors, countries or apps by tokens, spend or requests.
     Rankings(RankingsArgs),
@@ -127,16 +129,16 @@ Example:
     /// Sign in to the web console.
     #[command(subcommand)]
     Console(ConsoleCommand),
-    /// Callers' limits.
+    /// Inspect rate limits and budgets.
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Print completions for a shell.
+    /// Print a shell completion script.
     #[command(after_help = "\
 Examples:
   tidegate completions bash > /etc/bash_completion.d/tidegate
   tidegate completions zsh > \"${fpath[1]}/_tidegate\"")]
     Completions {
-        /// Which shell.
+        /// Target shell.
         shell: clap_complete::Shell,
     },
     /// Print the version.
@@ -146,28 +148,28 @@ Examples:
 /// Kind of configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum SchemaOf {
-    /// Of an edge, and of declarations for `tidegate apply`.
+    /// An edge's file, or a file for `tidegate apply`.
     Config,
-    /// Of a control node.
+    /// A control node's file.
     Control,
 }
 
 /// `tidegate edge`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file is looked at every second, also behind the symlinks of a Kubernetes volume, and on SIGHUP. A good new version replaces
-providers, models, endpoints, keys, presets, defaults and routing without dropping a stream; a bad one is refused as a whole, logged,
-and counted in `tidegate_config_reloads_total`.
+The edge checks the file every second and on SIGHUP, and follows the symlinks of Kubernetes volumes. A valid change hot-reloads
+providers, models, endpoints, keys, presets, defaults and routing without dropping a stream. An invalid file is rejected as a whole,
+logged, and counted in `tidegate_config_reloads_total`.
 
 Examples:
   tidegate edge --config tidegate.yaml
   TIDEGATE__OPERATIONS__ADDRESS=0.0.0.0:9090 tidegate edge --config tidegate.yaml
   tidegate edge --config edge.yaml --control https://control-1.example:7202,https://control-2.example:7202")]
 pub(crate) struct EdgeArgs {
-    /// The configuration.
+    /// Configuration file.
     #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONFIG", value_hint = ValueHint::FilePath)]
     pub(crate) config: PathBuf,
-    /// Follow these control nodes instead of `control.endpoints` of the file. Providers, models, endpoints and keys then come from there.
+    /// Control nodes to use instead of `control.endpoints`. They supply providers, models, endpoints and keys.
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) control: Vec<String>,
 }
@@ -175,14 +177,14 @@ pub(crate) struct EdgeArgs {
 /// `tidegate check`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 good, 2 not good. Secrets and certificates that are missing on this machine are warnings, because a configuration is
-usually checked elsewhere than where it runs; `--strict` makes them errors, as `tidegate edge` does.
+Exit codes: 0 valid, 2 invalid. Missing secrets and certificates are warnings, because files are usually checked on another machine.
+`--strict` makes them errors, as `tidegate edge` does.
 
 Examples:
   tidegate check tidegate.yaml
   tidegate check tidegate.yaml --json | jq '.problems[].path'")]
 pub(crate) struct CheckArgs {
-    /// The configuration.
+    /// Configuration file.
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) file: PathBuf,
     /// Print one JSON object instead of text.
@@ -196,7 +198,7 @@ pub(crate) struct CheckArgs {
 /// `tidegate catalog …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CatalogCommand {
-    /// Turn a public list of models and prices into models and endpoints for review.
+    /// Convert a public price list into models and endpoints for review.
     Import(ImportArgs),
     /// Print the catalog that ships with this version.
     Show,
@@ -205,18 +207,18 @@ pub(crate) enum CatalogCommand {
 /// `tidegate catalog import`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Nothing is fetched: the list is a file that you downloaded. Prices are converted digit by digit, never rounded; what cannot be
-priced exactly or routed is listed as a comment with the reason.
+Reads a file that you downloaded and makes no network requests. Prices are converted exactly, without rounding. Entries that cannot
+be priced exactly or routed become comments that give the reason.
 
 Examples:
   tidegate catalog import --from models.dev api.json --providers openai,groq -o catalog.yaml
   tidegate catalog import --from litellm model_prices_and_context_window.json --models '*/claude-*'
   tidegate catalog import --from openrouter models.json")]
 pub(crate) struct ImportArgs {
-    /// Shape of the list.
+    /// Format of the price list.
     #[arg(long, value_enum)]
     pub(crate) from: ImportSource,
-    /// The list.
+    /// Price list file.
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) file: PathBuf,
     /// Only these providers (slugs of the list or of Tidegate), separated by commas.
@@ -225,7 +227,7 @@ pub(crate) struct ImportArgs {
     /// Only models whose slug matches, with `*` for anything.
     #[arg(long, value_name = "GLOB")]
     pub(crate) models: Option<String>,
-    /// Where to write. Without it: standard output.
+    /// Output file. Default: standard output.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) output: Option<PathBuf>,
 }
@@ -245,7 +247,7 @@ pub(crate) enum ImportSource {
 /// `tidegate explain`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Asks the operations port of the edge that served the generation.
+Queries the operations port of the edge that served the request.
 
 Examples:
   tidegate explain gen-01JD…
@@ -253,20 +255,20 @@ Examples:
   tidegate explain --file decision.json
   tidegate explain --replay decision.json")]
 pub(crate) struct ExplainArgs {
-    /// Id of a generation, from `x-generation-id` or the answer's `id`.
+    /// Generation ID, from the `x-generation-id` header or the response's `id`.
     #[arg(value_name = "GENERATION", required_unless_present_any = ["file", "replay"])]
     pub(crate) id: Option<String>,
     /// Operations port of the edge.
     #[arg(long, default_value = "http://127.0.0.1:9090", value_hint = ValueHint::Url)]
     pub(crate) url: String,
-    /// A saved explanation instead of an edge.
+    /// Read a saved explanation instead of querying an edge.
     #[arg(long, value_name = "FILE", conflicts_with = "id", value_hint = ValueHint::FilePath)]
     pub(crate) file: Option<PathBuf>,
-    /// Decide anew, offline, from a saved explanation with its own settings, health and seed, and say whether the choices are the same.
-    /// Exit code 1 when they are not.
+    /// Replay a saved routing decision offline, with its recorded settings, health and seed, and compare the results.
+    /// Exits with 1 if they differ.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["id", "file", "json"], value_hint = ValueHint::FilePath)]
     pub(crate) replay: Option<PathBuf>,
-    /// Print the JSON as it is.
+    /// Print the raw JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -274,7 +276,7 @@ pub(crate) struct ExplainArgs {
 /// `tidegate key …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Make a key: shown once, with the lines for the configuration.
+    /// Generate an API key. It is printed once, with its configuration entry.
     New(KeyNewArgs),
     /// Print the digest of a key read from standard input.
     Digest(PepperArgs),
@@ -289,7 +291,7 @@ Examples:
   tidegate key new --name team-search
   tidegate key new --name ci --env test --pepper env:TIDEGATE_PEPPER")]
 pub(crate) struct KeyNewArgs {
-    /// What the key is meant for; shows in its first letters.
+    /// Environment of the key, shown in its prefix.
     #[arg(long, value_enum, default_value = "live")]
     pub(crate) env: KeyEnvName,
     /// Name of the key in the configuration.
@@ -302,8 +304,8 @@ pub(crate) struct KeyNewArgs {
 /// `tidegate usage`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Asks a control node for the totals of the whole mesh. With `--url` it asks edges for those of their regions instead, and adds them up.
-Without a control node it asks the edge on this machine. Days and hours are those of UTC. Totals are exact.
+Queries a control node for the usage totals of the mesh. With `--url`, queries edges for their regional totals and adds them up.
+Without a control node, queries the local edge. Days and hours are in UTC. Totals are exact.
 
 Examples:
   tidegate usage                                        by model, the last 30 days
@@ -312,16 +314,16 @@ Examples:
   tidegate usage --by app --period hour --since 2026-11-28
   tidegate usage --url http://edge-1:9090 --url http://edge-2:9090 --by organisation --period all --json")]
 pub(crate) struct UsageArgs {
-    /// What to show use by, separated by commas.
+    /// Dimensions to group by, separated by commas.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "model")]
     pub(crate) by: Vec<UsageFacet>,
     /// Length of a row's period.
     #[arg(long, value_enum, default_value = "day")]
     pub(crate) period: UsagePeriod,
-    /// First day, such as 2026-11-01. Without it: 30 days ago; with `--period hour` yesterday.
+    /// First day, such as 2026-11-01. Default: 30 days ago, or yesterday with `--period hour`.
     #[arg(long, value_name = "DAY")]
     pub(crate) since: Option<String>,
-    /// Last day. Without it: today.
+    /// Last day. Default: today.
     #[arg(long, value_name = "DAY")]
     pub(crate) until: Option<String>,
     /// Only the key with this id, or the keys with this name.
@@ -333,13 +335,13 @@ pub(crate) struct UsageArgs {
     /// Only this workspace.
     #[arg(long)]
     pub(crate) workspace: Option<String>,
-    /// Print comma-separated values with a head line.
+    /// Print CSV with a header row.
     #[arg(long, conflicts_with = "json")]
     pub(crate) csv: bool,
-    /// Only what the asked edges themselves have served, also where their region has a ledger.
+    /// Only usage that the queried edges served themselves, even if their region has a shared ledger.
     #[arg(long)]
     pub(crate) edge: bool,
-    /// Operations port of an edge; may be given several times: one for each region with a ledger in Redis, or every edge where there is none.
+    /// Operations port of an edge. Repeat it once per region with a ledger in Redis, otherwise once per edge.
     #[arg(id = "edge_url", long = "url", value_name = "URL", value_hint = ValueHint::Url)]
     pub(crate) url: Vec<String>,
     #[command(flatten)]
@@ -383,7 +385,7 @@ pub(crate) enum UsagePeriod {
 /// `tidegate status`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Ends with 1 when an edge does not answer or something is wrong with one.
+Exits with 1 if an edge is unreachable or unhealthy.
 
 Examples:
   tidegate status
@@ -403,32 +405,32 @@ pub(crate) struct StatusArgs {
 /// `tidegate quota …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
-    /// Say how each limit of a key counts, and how wrong it can become.
+    /// Show how each limit of a key is enforced, and its worst-case error.
     Explain(QuotaExplainArgs),
 }
 
 /// `tidegate quota explain`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Computed from the configuration alone; nothing is asked. `--edges` and `--regions` say where the key is served.
+Bounds are computed offline from the configuration. `--edges` and `--regions` describe the deployment.
 
 Examples:
   tidegate quota explain team-search --config tidegate.yaml
   tidegate quota explain team-search --config tidegate.yaml --edges 8 --most-edges 20 --regions 3 --json")]
 pub(crate) struct QuotaExplainArgs {
-    /// Name of the key in the configuration, or its id where the control plane keeps it.
+    /// Name of the key in the configuration file, or its ID in the control plane.
     #[arg(value_name = "KEY")]
     pub(crate) key: String,
-    /// The configuration that has the key. Without it only what `--operations` shows.
+    /// Configuration file that defines the key. If omitted, only the data from `--operations` is shown.
     #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONFIG", value_hint = ValueHint::FilePath, required_unless_present = "operations")]
     pub(crate) config: Option<PathBuf>,
-    /// Edges of a region that know of each other. Without it: as many as the edge behind `--operations` knows of, or 1.
+    /// Edges per region that know of each other. Default: the number that the `--operations` edge reports, or 1.
     #[arg(long)]
     pub(crate) edges: Option<u32>,
-    /// Edges of a region that may run at most, as an autoscaler may start them. Without it: `--edges`.
+    /// Maximum number of edges per region, such as the autoscaler's limit. Default: `--edges`.
     #[arg(long)]
     pub(crate) most_edges: Option<u32>,
-    /// Regions that serve the key. Without it: those of `defaults.quota_regions`, at least 1.
+    /// Number of regions that serve the key. Default: those in `defaults.quota_regions`, at least 1.
     #[arg(long)]
     pub(crate) regions: Option<u32>,
     /// Operations port of an edge, such as `http://127.0.0.1:9090`: shows its region's shares of the key's limits as they are now.
@@ -442,7 +444,7 @@ pub(crate) struct QuotaExplainArgs {
 /// The secret of the digest function.
 #[derive(Debug, Args)]
 pub(crate) struct PepperArgs {
-    /// `keys_pepper` of the configuration, `env:NAME` or `file:PATH`. Without it: none.
+    /// The configuration's `keys_pepper`, as `env:NAME` or `file:PATH`. Default: none.
     #[arg(long, value_name = "REFERENCE")]
     pub(crate) pepper: Option<String>,
 }
@@ -456,5 +458,23 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn renamed_flags_keep_their_old_names() {
+        for (command, new, old) in [
+            ("status", "--timeout=5", "--patience=5"),
+            ("edges", "--timeout=5", "--patience=5"),
+            ("ask hello --key=k", "--timeout=5", "--patience=5"),
+            ("kubernetes wait --url=http://localhost", "--timeout=5", "--patience=5"),
+            ("quota explain k --config=f", "--max-edges=5", "--most-edges=5"),
+            ("health", "--unhealthy", "--unwell"),
+        ] {
+            let parse = |flag| {
+                let cli = Cli::try_parse_from(format!("tidegate {command} {flag}").split(' ')).unwrap();
+                format!("{cli:?}")
+            };
+            assert_eq!(parse(new), parse(old));
+        }
     }
 }

@@ -17,7 +17,7 @@ mod watch;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::FromArgMatches;
 
 use cli::Cli;
 use mimalloc as _;
@@ -31,7 +31,7 @@ static ALLOCATOR: std::alloc::System = std::alloc::System;
 
 fn main() -> ExitCode {
     keep_pages_small();
-    let cli = Cli::parse();
+    let cli = Cli::from_arg_matches(&cli::help::command().get_matches()).unwrap_or_else(|error| error.exit());
     let colour = if cli.global.no_color { Colour::Never } else { Colour::Auto };
     let no_color_set = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let mut output = Output::of_process(colour, no_color_set);

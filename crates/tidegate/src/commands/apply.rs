@@ -24,36 +24,36 @@ use crate::output::{Output, moment, table};
 /// `tidegate apply`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The plan is shown first. Nothing that the file does not name is touched unless `--prune` is given. All of it is one revision: either
-everything is so afterwards, or nothing has changed. What can take traffic down reaches one edge per region first, then a tenth, then all;
-`--immediate` skips that.
+Shows the plan first. Resources that are not in the file are kept unless `--prune` is given. All changes are applied atomically, as one
+revision. Changes that can disrupt traffic roll out in stages: one canary edge per region, then 10% of edges, then all. `--immediate`
+skips the stages.
 
-Secrets that the file refers to (`env:`, `file:`) are read here and sealed by the control node before anything is agreed on.
+Secrets that the file references (`env:`, `file:`) are read locally. The control node encrypts them before replication.
 
 Examples:
   tidegate apply -f mesh.yaml
   tidegate apply -f mesh.yaml --dry-run
   tidegate apply -f mesh.yaml --prune --yes --reason 'retire the old models'")]
 pub(crate) struct ApplyArgs {
-    /// What is to be so: sections of a configuration file.
+    /// Configuration file to apply.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// Show the plan and stop.
+    /// Show the plan without applying it.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
-    /// Remove what the file does not declare. An organisation or workspace that keys belong to stays, unless `--delete` names it.
+    /// Delete resources that are not in the file. An organization or workspace that has keys is kept, unless `--delete` names it.
     #[arg(long)]
     prune: bool,
-    /// Remove this, such as `workspace/search`; can be given again. Keys that belong to it are refused from then on.
+    /// Delete a resource, such as `workspace/search`. Repeatable. Its keys are rejected from then on.
     #[arg(long, value_name = "KIND/NAME")]
     delete: Vec<String>,
-    /// Reach every edge at once instead of in stages.
+    /// Apply to all edges immediately, without a staged rollout.
     #[arg(long)]
     immediate: bool,
-    /// Only if the state still has this revision.
+    /// Apply only if this is still the current revision.
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
     #[command(flatten)]
@@ -65,15 +65,15 @@ pub(crate) struct ApplyArgs {
 /// `tidegate diff`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 nothing differs, 1 something does, 2 the file is not good.
+Exit codes: 0 no differences, 1 differences, 2 invalid file.
 
 Example:
   tidegate diff -f mesh.yaml")]
 pub(crate) struct DiffArgs {
-    /// What is to be so.
+    /// Configuration file to compare.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// Count what the file does not declare as a difference too.
+    /// Also report resources that are not in the file.
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
@@ -90,16 +90,16 @@ Examples:
   tidegate history endpoint acme/one@groq
   tidegate history --revision 812")]
 pub(crate) struct HistoryArgs {
-    /// Kind of one resource.
+    /// Resource kind.
     #[arg(value_name = "KIND", requires = "name")]
     kind: Option<String>,
-    /// Its name.
+    /// Resource name.
     #[arg(value_name = "NAME")]
     name: Option<String>,
-    /// What one revision changed.
+    /// Show the changes of one revision.
     #[arg(long, value_name = "REVISION", conflicts_with = "kind")]
     revision: Option<u64>,
-    /// How many lines.
+    /// Maximum number of entries.
     #[arg(long, default_value_t = 20)]
     limit: u32,
     #[command(flatten)]
@@ -109,8 +109,8 @@ pub(crate) struct HistoryArgs {
 /// `tidegate rollback`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Declares again what was declared at a revision, as a new revision. Keys, credentials and overrides stay as they are. It reaches every edge
-at once, because it has been in service before; `--staged` goes through the stages.
+Applies an earlier configuration as a new revision. Keys, credentials and overrides do not change. The rollback reaches all edges
+immediately, because that configuration has served before. `--staged` uses a staged rollout instead.
 
 Example:
   tidegate rollback --to 811 --reason 'the new prices were wrong'")]
@@ -118,13 +118,13 @@ pub(crate) struct RollbackArgs {
     /// Revision to return to.
     #[arg(long, value_name = "REVISION")]
     to: u64,
-    /// Show the plan and stop.
+    /// Show the plan without applying it.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
-    /// Go through the stages of a rollout.
+    /// Use a staged rollout.
     #[arg(long)]
     staged: bool,
     #[command(flatten)]

@@ -17,31 +17,31 @@ use crate::output::Output;
 /// `tidegate ask`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The answer goes to standard output; who gave it, how long it took and what it cost to standard error.
+The response goes to standard output. The provider, latency and cost go to standard error.
 
 Examples:
   tidegate ask --model tidal/harbor 'Why is the sea salty?'
   tidegate ask --url https://llm.example.org/v1 --model openai/gpt-5.4-mini 'Say yes.'")]
 pub(crate) struct AskArgs {
-    /// What to ask.
+    /// The prompt.
     #[arg(value_name = "TEXT")]
     text: String,
-    /// Model to ask. Without it: the edge's default.
+    /// Model to call. Default: the edge's default model.
     #[arg(long, short, value_name = "MODEL")]
     model: Option<String>,
     /// Address of the API.
     #[arg(long, default_value = "http://127.0.0.1:8080/v1", env = "TIDEGATE_URL", value_hint = ValueHint::Url)]
     url: String,
-    /// A caller's key; better in the variable than on the command line.
+    /// API key. Prefer the environment variable to the flag.
     #[arg(long, env = "TIDEGATE_KEY", hide_env_values = true, value_name = "KEY")]
     key: Option<SecretString>,
-    /// PEM file of the authorities to trust. Without it: the system's.
+    /// PEM file of CAs to trust. Default: the system's CAs.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<PathBuf>,
-    /// Seconds to ask again for, while there is no answer.
+    /// Seconds to retry until a response arrives.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     patience: u64,
-    /// Print the answer as it came.
+    /// Print the raw JSON response.
     #[arg(long)]
     json: bool,
 }

@@ -17,36 +17,36 @@ use crate::output::Output;
 /// `tidegate certs …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertsCommand {
-    /// One command for a laptop: an authority, three control nodes, an edge in each region and an operator.
+    /// Create development certificates: a CA, 3 control nodes, an edge per region and an admin.
     Dev(DevCertsArgs),
-    /// Make an authority.
+    /// Create a certificate authority (CA).
     Ca(CaArgs),
-    /// Issue, or renew, the certificate of one member.
+    /// Issue or renew a certificate for a control node, edge or admin.
     Issue(IssueArgs),
-    /// Say what is in a certificate file.
+    /// Show the contents of a certificate file.
     Show(ShowArgs),
 }
 
 /// `tidegate certs dev`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Every member gets a folder with tls.crt, tls.key and ca.crt. Running it again keeps the authority and renews the certificates; running
-processes take them over by themselves.
+Each identity gets a directory with tls.crt, tls.key and ca.crt. A second run keeps the CA and renews the certificates. Running
+processes reload them automatically.
 
 Examples:
   tidegate certs dev --out certs
   tidegate certs dev --out certs --regions eu,us,ap --control 5 --edges 2")]
 pub(crate) struct DevCertsArgs {
-    /// Folder of the authority and the members' folders.
+    /// Output directory for the CA and the certificates.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: PathBuf,
-    /// Trust domain of a new authority: the name of the mesh.
+    /// Trust domain of a new CA: the name of the mesh.
     #[arg(long, value_name = "DOMAIN", default_value = DEFAULT_TRUST)]
     trust: String,
     /// Regions, separated by commas.
     #[arg(long, value_delimiter = ',', value_name = "A,B", default_value = "eu,us")]
     regions: Vec<String>,
-    /// Control nodes in all, spread over the regions.
+    /// Total number of control nodes, spread over the regions.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=MOST_MEMBERS))]
     control: u16,
     /// Edges in each region.
@@ -59,18 +59,18 @@ pub(crate) struct DevCertsArgs {
 /// `tidegate certs ca`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The key is written for its owner alone. Keep the folder off the machines that run Tidegate: they need only what `issue` writes.
+Only its owner can read the key file. Keep the directory off the machines that run Tidegate: they need only the output of `issue`.
 
 Example:
   tidegate certs ca --out certs --trust mesh.example.org")]
 pub(crate) struct CaArgs {
-    /// Folder for ca.crt and ca.key.
+    /// Output directory for ca.crt and ca.key.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: PathBuf,
     /// Trust domain: the name of the mesh.
     #[arg(long, value_name = "DOMAIN", default_value = DEFAULT_TRUST)]
     trust: String,
-    /// Throw away the authority that is there; nothing it issued is believed afterwards.
+    /// Replace the existing CA. Certificates that it issued are no longer trusted.
     #[arg(long)]
     replace: bool,
 }
@@ -78,30 +78,30 @@ pub(crate) struct CaArgs {
 /// `tidegate certs issue`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Writes tls.crt, tls.key and ca.crt into DIR/NAME. Issuing the same name again renews it; a running process takes the new files over
-within half a minute.
+Writes tls.crt, tls.key and ca.crt into DIR/NAME. Issuing the same name again renews the certificate. A running process reloads it
+within 30 seconds.
 
 Examples:
   tidegate certs issue --out certs --role control --region eu --name control-1
   tidegate certs issue --out certs --role edge --region us --name edge-us-1 --dns edge.example.org --ip 10.0.0.7
   tidegate certs issue --out certs --role admin --region eu --name alice --days 7")]
 pub(crate) struct IssueArgs {
-    /// Folder of the authority.
+    /// Directory of the CA.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: PathBuf,
-    /// What the member is there for.
+    /// Role in the certificate.
     #[arg(long, value_enum)]
     role: RoleName,
-    /// The region it runs in.
+    /// Region in the certificate.
     #[arg(long)]
     region: String,
-    /// Its name, unique among its role and region; also the name of its folder.
+    /// Name in the certificate, unique per role and region. Also names the output directory.
     #[arg(long)]
     name: String,
-    /// Host names, for callers that compare them (curl, browsers); members of the mesh do not.
+    /// DNS names, for clients that verify them (curl, browsers). Edges and control nodes do not.
     #[arg(long, value_name = "NAME")]
     dns: Vec<String>,
-    /// Addresses, likewise.
+    /// IP addresses, for clients that verify them.
     #[arg(long, value_name = "ADDRESS")]
     ip: Vec<IpAddr>,
     #[command(flatten)]
@@ -111,7 +111,7 @@ pub(crate) struct IssueArgs {
 /// What all leaves have.
 #[derive(Debug, Args)]
 struct LeafArgs {
-    /// Days that the certificates are valid.
+    /// Validity period in days.
     #[arg(long, value_name = "N", default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     days: u16,
 }
@@ -119,7 +119,7 @@ struct LeafArgs {
 /// `tidegate certs show`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 all certificates are valid now, 1 one is not.
+Exit codes: 0 if all certificates are valid now, 1 otherwise.
 
 Example:
   tidegate certs show certs/control-1/tls.crt")]

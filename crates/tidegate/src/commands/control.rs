@@ -35,8 +35,8 @@ use crate::watch::{POLL, Watch};
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
-A node that belongs to no cluster yet waits: `tidegate control init` founds one, `tidegate control join` asks for a place in one.
-Founding is explicit, so that a second cluster cannot come up by accident.
+A node without a cluster waits for `tidegate control init` (bootstrap a cluster) or `tidegate control join` (join one). Bootstrapping
+is explicit, so that a second cluster cannot start by accident.
 
 Examples:
   tidegate control --config control.yaml
@@ -44,7 +44,7 @@ Examples:
   tidegate control join --control http://127.0.0.1:7213
   tidegate control status")]
 pub(crate) struct ControlArgs {
-    /// The configuration.
+    /// Configuration file.
     #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONTROL_CONFIG", required = true, value_hint = ValueHint::FilePath)]
     config: Option<PathBuf>,
     #[command(subcommand)]
@@ -54,9 +54,9 @@ pub(crate) struct ControlArgs {
 /// `tidegate control …`. Each can be given again: what is so already stays so.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ControlCommand {
-    /// Found a cluster with the node that is asked as its first voter.
+    /// Bootstrap a cluster with the target node as its first voter.
     Init {
-        /// Name of the cluster; never to be used for another one.
+        /// Cluster name. Never reuse it for another cluster.
         #[arg(long, value_name = "NAME")]
         cluster_id: String,
         #[command(flatten)]
@@ -64,9 +64,9 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Let the node that is asked take a place in a cluster.
+    /// Add the target node to an existing cluster.
     Join {
-        /// Raft addresses of nodes of the cluster. Without it: `raft.peers` of its configuration.
+        /// Raft addresses of nodes in the cluster. Default: the target node's `raft.peers`.
         #[arg(long, value_name = "HOST:PORT")]
         peer: Vec<String>,
         #[command(flatten)]
@@ -74,16 +74,16 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Show the node that is asked, and the members of its cluster.
+    /// Show the target node and the members of its cluster.
     Status {
         #[command(flatten)]
         plane: ControlPlane,
     },
     /// Finalize an upgrade: raise the cluster's feature level. After this you cannot roll back.
     Finalize(finalize::FinalizeArgs),
-    /// Hand leadership over.
+    /// Transfer Raft leadership to another node.
     TransferLeader {
-        /// Node to lead. Without it: the one that is best placed.
+        /// The new leader. Default: the best-placed node.
         #[arg(long, value_name = "ID")]
         to: Option<u64>,
         #[command(flatten)]
@@ -91,7 +91,7 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Make a member that only follows a voter.
+    /// Promote a learner to a voter.
     Promote {
         /// Node id.
         id: u64,
@@ -100,7 +100,7 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Take a member out. Stop its process afterwards.
+    /// Remove a node from the cluster. Stop its process afterwards.
     Remove {
         /// Node id.
         id: u64,
@@ -109,44 +109,44 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Make a member a voter in another's place, in one change.
+    /// Replace a voter with another member in one membership change.
     Replace {
-        /// Node id that leaves.
+        /// ID of the node to remove.
         old: u64,
-        /// Node id that takes its place.
+        /// ID of the node that replaces it.
         new: u64,
         #[command(flatten)]
         reason: Reason,
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Show who did what and why, and check that the log is whole: each line carries a hash of itself and of the line before it.
+    /// Show the audit log and verify its hash chain.
     ///
-    /// Ends with code 1 when the chain does not hold.
+    /// Exits with 1 if the chain is broken.
     Audit {
-        /// Newest lines to show; all that the cluster keeps are checked.
+        /// Number of recent entries to show. All retained entries are verified.
         #[arg(long, value_name = "N", default_value_t = 20)]
         limit: usize,
-        /// Hash that an earlier run showed: the log must still go back to it, or it was cut.
+        /// Hash from an earlier run. Verification fails if the log no longer goes back to it.
         #[arg(long, value_name = "HASH")]
         since: Option<String>,
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Write the agreed state to a file. Secrets in it stay sealed.
+    /// Back up the replicated state to a file. Secrets stay encrypted.
     Backup {
-        /// Where to.
+        /// Output file.
         #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
         output: PathBuf,
-        /// Delete the oldest backups beside it, files that end alike, until this many are left.
+        /// Number of backups to keep. The oldest files with the same suffix in the output directory are deleted.
         #[arg(long, value_name = "NUMBER")]
         keep: Option<NonZeroUsize>,
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Found a new cluster from a backup, on the empty node that is asked.
+    /// Bootstrap a new cluster from a backup. The target node must be empty.
     Restore {
-        /// The backup.
+        /// Backup file.
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: PathBuf,
         /// Name of the new cluster.

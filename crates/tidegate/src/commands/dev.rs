@@ -51,7 +51,7 @@ use screen::{LiveView, Welcome};
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "\
-Real providers are switched on by the usual variables: OPENAI_API_KEY, ANTHROPIC_API_KEY, GEMINI_API_KEY, GROQ_API_KEY,
+Real providers are enabled by their usual variables: OPENAI_API_KEY, ANTHROPIC_API_KEY, GEMINI_API_KEY, GROQ_API_KEY,
 MISTRAL_API_KEY, DEEPSEEK_API_KEY, TOGETHER_API_KEY, FIREWORKS_API_KEY, XAI_API_KEY, OPENROUTER_API_KEY and others.
 
 Examples:
@@ -74,7 +74,7 @@ pub(crate) struct DevArgs {
     /// Address of the web console. Default: 127.0.0.1:7204, or a free port if that is in use.
     #[arg(long, value_name = "ADDRESS")]
     console: Option<SocketAddr>,
-    /// Where the development CA and the key are kept. Default: the user's data folder.
+    /// Directory for the development CA and the API key. Default: the user's data directory.
     #[arg(long, value_name = "FOLDER", env = "TIDEGATE_DEV_DATA")]
     data_dir: Option<PathBuf>,
     /// Ignore provider keys in the environment.
@@ -83,13 +83,13 @@ pub(crate) struct DevArgs {
     /// Demo requests per second to the simulated providers; 0 for none.
     #[arg(long, default_value_t = 10.0, value_name = "RATE")]
     traffic: f64,
-    /// Simulated providers never fail by themselves and answer at once; for test suites.
+    /// Simulated providers respond immediately and without random failures. For test suites.
     #[arg(long)]
     reliable: bool,
-    /// No lines that rewrite themselves.
+    /// Print plain lines instead of a live display.
     #[arg(long)]
     plain: bool,
-    /// Write addresses, key and the console's sign-in link to this file as JSON once everything runs.
+    /// After startup, write the addresses, API key and console sign-in link to this file as JSON.
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
 }
@@ -97,9 +97,9 @@ pub(crate) struct DevArgs {
 /// `tidegate dev …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevCommand {
-    /// Three control nodes and edges in two regions instead, as processes of their own under mutual TLS.
+    /// Run a local mesh: 3 control nodes and edges in 2 regions, as separate processes with mTLS.
     Mesh(mesh::MeshArgs),
-    /// The simulated providers alone, for edges that run elsewhere.
+    /// Run only the simulated providers, for edges that run elsewhere.
     Providers(providers::ProvidersArgs),
 }
 

@@ -11,9 +11,9 @@ use crate::output::Output;
 /// `tidegate health`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-One line per endpoint and region: its state, the verdict and the rule it followed, uptime over 5 minutes, 30 minutes, a day and 30 days, the
-last 24 hours as bars, successes of all requests of a day, time to first token, and how many edges say so. Uptime is time up of the time known.
-docs/health.md explains states, verdicts and rules.
+Prints one line per endpoint and region: state, verdict and the rule behind it, uptime over 5 minutes, 30 minutes, 1 day and 30 days, a
+chart of the last 24 hours, successful and total requests of one day, time to first token, and the number of reporting edges. Uptime
+excludes periods without data. See docs/health.md for states, verdicts and rules.
 
 Examples:
   tidegate health
@@ -27,7 +27,7 @@ pub(crate) struct HealthArgs {
     /// Only as seen from this region.
     #[arg(long)]
     region: Option<String>,
-    /// Only what is degraded, down or drained.
+    /// Only endpoints that are degraded, down or drained.
     #[arg(long)]
     unwell: bool,
     #[command(flatten)]

@@ -18,19 +18,19 @@ use crate::output::Output;
 /// `tidegate kek …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KekCommand {
-    /// Make a key and write it to a key file.
+    /// Generate a key-encryption key and write it to a key file.
     New(KekNewArgs),
-    /// Print the public halves of a key file, for control nodes.
+    /// Print the public keys of a key file, for control nodes.
     Public(KekPublicArgs),
-    /// Wrap the data keys of agreed credentials with the current key of a key file.
+    /// Re-encrypt the data keys of stored credentials with the current key of a key file.
     Rewrap(rewrap::KekRewrapArgs),
 }
 
 /// `tidegate kek new`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Edges get the key file; control nodes and operators get what `tidegate kek public` prints, which seals and opens nothing. With
-`--rotate` the new key goes in front of those that are there: new credentials use it, old ones still open until they are rewrapped.
+Edges get the key file. Control nodes and operators get the output of `tidegate kek public`, which can encrypt but not decrypt.
+`--rotate` puts the new key first: new credentials use it, and older ones remain readable until they are rewrapped.
 
 Examples:
   tidegate kek new --out kek --id 2027-01

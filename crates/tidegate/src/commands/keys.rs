@@ -15,14 +15,14 @@ use crate::output::{Output, moment, table};
 /// `tidegate keys …`. For keys of a file see `tidegate key`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysCommand {
-    /// Make a key. It is shown once, on standard output.
+    /// Create an API key. It is printed once, to standard output.
     Create(CreateArgs),
     /// List keys.
     List {
-        /// Only those of this workspace.
+        /// Only keys of this workspace.
         #[arg(long)]
         workspace: Option<String>,
-        /// How many.
+        /// Maximum number of keys to list.
         #[arg(long, default_value_t = 1_000)]
         limit: u32,
         #[command(flatten)]
@@ -30,16 +30,16 @@ pub(crate) enum KeysCommand {
     },
     /// Show a key.
     Show {
-        /// Its id: the ten characters after `tg_live_`.
+        /// Key ID: the 10 characters after `tg_live_`.
         id: String,
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Give a key a new secret. The old one holds for a while.
+    /// Rotate a key's secret. The old secret stays valid during an overlap period.
     Rotate {
-        /// Its id.
+        /// Key ID.
         id: String,
-        /// How long the old secret holds, hours; 0 ends it at once.
+        /// Hours that the old secret stays valid; 0 invalidates it immediately.
         #[arg(long, default_value_t = 24)]
         overlap_hours: u64,
         #[command(flatten)]
@@ -47,14 +47,14 @@ pub(crate) enum KeysCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Revoke a key for good.
+    /// Revoke a key permanently.
     Revoke {
-        /// Its id.
+        /// Key ID.
         id: String,
-        /// Return when every live edge has confirmed, or name those that have not.
+        /// Wait until every live edge has confirmed, or list those that have not.
         #[arg(long)]
         wait: bool,
-        /// Cut running answers too.
+        /// Also abort the key's in-flight responses.
         #[arg(long)]
         kill_streams: bool,
         #[command(flatten)]
@@ -62,18 +62,18 @@ pub(crate) enum KeysCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Refuse a key without forgetting it.
+    /// Disable a key without deleting it.
     Disable {
-        /// Its id.
+        /// Key ID.
         id: String,
         #[command(flatten)]
         reason: Reason,
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Accept a disabled key again.
+    /// Enable a disabled key.
     Enable {
-        /// Its id.
+        /// Key ID.
         id: String,
         #[command(flatten)]
         reason: Reason,
@@ -93,22 +93,23 @@ pub(crate) struct CreateArgs {
     /// Name in logs and bills.
     #[arg(long)]
     name: String,
-    /// Owner; declared under `organisations`.
+    /// Organization that owns the key, from `organisations`.
     #[arg(long)]
     organisation: Option<String>,
-    /// Part of the owner; declared under `workspaces`.
+    /// Workspace of the key, from `workspaces`.
     #[arg(long)]
     workspace: Option<String>,
-    /// What the key is meant for; shows in its first letters.
+    /// Environment of the key, shown in its prefix.
     #[arg(long, value_enum, default_value = "live")]
     env: KeyEnvName,
-    /// A key that manages keys and cannot call models.
+    /// Create a management key, which manages keys and cannot call models.
     #[arg(long)]
     management: bool,
     /// Days until it expires.
     #[arg(long, value_name = "DAYS")]
     expires_in_days: Option<u64>,
-    /// JSON file of what the key may do: `allowed_models`, `preferences`, `mode`, `raw_errors`, `grace`.
+    /// JSON file with the key's policy: `allowed_models`, `limits`, `preferences`, `mode`, `hedge`, `raw_errors`, `deny_premium_tiers`,
+    /// `deny_paid_tools`, `on_store_down`, `store_content`, `grace`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     policy: Option<std::path::PathBuf>,
     #[command(flatten)]

@@ -22,9 +22,9 @@ pub(crate) use scale::stops_for_good;
 /// `tidegate kubernetes …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KubernetesCommand {
-    /// Make the certificates and the sealing key of a release, and renew certificates that are near their end.
+    /// Create a release's certificates and key-encryption key, and renew certificates that expire soon.
     Secrets(secrets::SecretsArgs),
-    /// Make callers' keys, each in a Secret of its own.
+    /// Create API keys, each in its own Secret.
     Keys(keys::KeysArgs),
     /// Apply a configuration and create API keys, and do so again whenever the files or their Secrets change.
     Reconcile(reconcile::ReconcileArgs),
@@ -39,10 +39,10 @@ pub(crate) struct Cluster {
     /// Namespace of the release.
     #[arg(long, value_name = "NAMESPACE")]
     namespace: String,
-    /// What the names of the release's objects begin with.
+    /// Name prefix of the release's objects.
     #[arg(long, value_name = "NAME", default_value = "tidegate")]
     name: String,
-    /// The API server, such as what `kubectl proxy` offers. Without it: that of the pod's own cluster, as its service account.
+    /// URL of the Kubernetes API server, such as that of `kubectl proxy`. Default: in-cluster, with the pod's service account.
     #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
     api: Option<String>,
 }

@@ -13,7 +13,8 @@ use crate::output::{Output, moment, table};
 /// `tidegate drain`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-No new requests go there; running ones end. It reaches every edge at once and outlives restarts, until it is lifted or its time is over.
+A drained target gets no new requests, and in-flight requests finish. The drain reaches every edge immediately. It survives restarts
+until it is lifted or expires.
 
 Examples:
   tidegate drain provider groq --reason 'their status page'
@@ -29,9 +30,9 @@ pub(crate) struct DrainArgs {
 /// `tidegate pin`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Neither an edge's breaker nor the region's verdict takes it out: for a provider that is believed to be well, or the only one there is. Requests
-that fail there go on to the next one as always, and rate limits hold. It reaches every edge at once and outlives restarts, until it is lifted or
-its time is over. What is drained cannot be pinned at the same time: the later order counts.
+Neither circuit breakers nor regional health verdicts eject a pinned target. Use it for a provider that you know is healthy, or that
+has no alternative. Failover and rate limits still apply. The pin reaches every edge immediately. It survives restarts until it is
+lifted or expires. A target cannot be both drained and pinned: the later command wins.
 
 Examples:
   tidegate pin provider groq --minutes 60 --reason 'false alarm, asked them'
@@ -46,7 +47,7 @@ pub(crate) struct PinArgs {
 /// What is meant, where, and for how long.
 #[derive(Debug, Args)]
 struct OverrideRequest {
-    /// What.
+    /// Type of the target.
     #[arg(value_enum, required_unless_present = "list")]
     kind: Option<Target>,
     /// Slug of the provider or name of the endpoint.
@@ -55,13 +56,13 @@ struct OverrideRequest {
     /// Only in this region.
     #[arg(long)]
     region: Option<String>,
-    /// For so long. Without it: until it is lifted.
+    /// Duration in minutes. Default: until lifted.
     #[arg(long, conflicts_with = "lift")]
     minutes: Option<u64>,
-    /// Take it back.
+    /// Remove the override.
     #[arg(long)]
     lift: bool,
-    /// Show what holds now: who ordered it, why, since when and until when.
+    /// List active overrides with their author, reason, start and expiry.
     #[arg(long, conflicts_with_all = ["kind", "name", "region", "minutes", "lift", "reason"])]
     list: bool,
     #[command(flatten)]
@@ -72,7 +73,7 @@ struct OverrideRequest {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Target {
-    /// A vendor with all its endpoints.
+    /// A provider with all its endpoints.
     Provider,
     /// One endpoint.
     Endpoint,

@@ -45,7 +45,7 @@ pub(crate) struct RankingsArgs {
 enum By {
     Model,
     Author,
-    /// Of the author, as far as the shipped catalog knows it.
+    /// The model author's country, if the built-in catalog has it.
     Country,
     App,
 }

@@ -35,7 +35,7 @@ use crate::output::Output;
 /// `tidegate dev mesh`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Callers call in `eu` only. Make a provider fail, and read what each region says of it and when:
+Demo traffic goes to `eu` only. Inject a provider fault to see when each region detects it:
 
   curl -X POST 'http://127.0.0.1:7400/sims/kelpforge/fault?script=status=500'
   curl -X POST 'http://127.0.0.1:7400/sims/kelpforge/fault'
@@ -44,22 +44,22 @@ Examples:
   tidegate dev mesh
   tidegate dev mesh --edges 4")]
 pub(crate) struct MeshArgs {
-    /// Where certificates, files, logs and state are kept, also for the next start. Default: in the user's data folder.
+    /// Directory for certificates, configuration, logs and state, kept across restarts. Default: in the user's data directory.
     #[arg(long, value_name = "FOLDER")]
     data_dir: Option<PathBuf>,
-    /// First of a hundred ports on 127.0.0.1.
+    /// First of 100 consecutive ports on 127.0.0.1.
     #[arg(long, default_value_t = 7400, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..=(65_536 - PORTS as i64)))]
     port: u16,
-    /// Edges in each region. Four or more take a failing provider out, fewer degrade it.
+    /// Edges per region. With 4 or more, a failing provider is marked down; with fewer, degraded.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MOST_EDGES))]
     edges: u16,
-    /// Demo requests per second to each edge of `eu`; 0 for none. The more, the sooner a fault is seen.
+    /// Demo requests per second to each edge in `eu`; 0 for none. More traffic detects faults sooner.
     #[arg(long, default_value_t = 50.0, value_name = "RATE")]
     traffic: f64,
     /// A YAML file with the settings of the first node's console, such as an identity provider to try, in place of the defaults.
     #[arg(long, value_name = "FILE")]
     console_config: Option<PathBuf>,
-    /// Write addresses, key and the console's sign-in link to this file as JSON once everything runs.
+    /// After startup, write the addresses, API key and console sign-in link to this file as JSON.
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
 }

@@ -18,16 +18,16 @@ use crate::output::Output;
 /// `tidegate dev providers`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The providers take the ports from ten above the given one on, in the order in which they are printed. What they want as a key is printed too.
+The providers listen on consecutive ports, starting at the given port plus 10, in the order printed. Their API keys are printed too.
 
 Examples:
   tidegate dev providers
   curl -X POST 'http://127.0.0.1:7400/sims/kelpforge/fault?script=status=500'")]
 pub(crate) struct ProvidersArgs {
-    /// Address of their control: `/sims` makes them fail, `/readyz` says that they answer.
+    /// Address of the simulator's control API: `/sims` injects faults, `/readyz` reports readiness.
     #[arg(long, default_value = "127.0.0.1:7400", value_name = "ADDRESS")]
     address: SocketAddr,
-    /// They never fail by themselves and answer at once.
+    /// Respond immediately and without random failures.
     #[arg(long)]
     reliable: bool,
 }

@@ -16,8 +16,8 @@ use crate::output::Output;
 /// `tidegate kek rewrap`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Runs where the edges' key file is: control nodes cannot do it, as they hold no private key. Only data keys are wrapped anew; secrets are
-neither opened nor sent. To change the key of a mesh:
+Run this where the edges' key file is, because control nodes hold no private key. Only data keys are re-encrypted; secrets are neither
+decrypted nor sent. To rotate the key of a mesh:
 
   1. tidegate kek new --out kek --id 2027-07 --rotate     and give edges the file
   2. tidegate kek public kek > kek.pub                    and give control nodes that
@@ -31,7 +31,7 @@ pub(crate) struct KekRewrapArgs {
     /// The edges' key file: the current key first, and the older ones.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     kek: PathBuf,
-    /// Show what would be wrapped anew.
+    /// Show what would be re-encrypted.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

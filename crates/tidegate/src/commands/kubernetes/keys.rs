@@ -18,14 +18,14 @@ use crate::output::Output;
 /// `tidegate kubernetes keys`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A JSON file maps names of keys to what `POST /admin/v1/keys` takes: `organisation`, `workspace`, `policy`. A key whose Secret exists is
-left alone; to make another one, revoke it and delete the Secret.
+The JSON file maps key names to bodies of `POST /admin/v1/keys`: `organisation`, `workspace`, `policy`. A key whose Secret exists is
+skipped. To replace a key, revoke it and delete its Secret.
 
 Example:
   echo '{\"search\": {\"workspace\": \"search\"}}' > keys.json
   tidegate kubernetes keys -f keys.json --namespace llm --control https://control.example.org:7203 --identity certs/admin")]
 pub(crate) struct KeysArgs {
-    /// The keys.
+    /// JSON file of the keys to create.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
     #[command(flatten)]

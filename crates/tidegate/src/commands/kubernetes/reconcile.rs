@@ -40,7 +40,7 @@ pub(crate) struct ReconcileArgs {
     /// The configuration, as `tidegate apply` takes it.
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Remove what the configuration does not declare.
+    /// Delete resources that are not in the configuration.
     #[arg(long, requires = "file")]
     prune: bool,
     /// API keys, as `tidegate kubernetes keys` takes them.

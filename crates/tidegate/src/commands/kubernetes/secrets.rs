@@ -20,24 +20,24 @@ use crate::output::Output;
 /// `tidegate kubernetes secrets`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Makes NAME-authority, NAME-control-identity, NAME-edge-identity, NAME-admin-identity and NAME-sealing. Certificates last 90 days and are
-renewed once a third of that is left; running processes take them over. The authority and the sealing key are never replaced: for several
-regions that form one mesh, copy NAME-authority and NAME-sealing to each of them first.
+Creates NAME-authority, NAME-control-identity, NAME-edge-identity, NAME-admin-identity and NAME-sealing. Certificates are valid for 90
+days and are renewed when 30 remain. Running processes reload them. The CA and the key-encryption key are never replaced. For a
+multi-region mesh, first copy NAME-authority and NAME-sealing to every region.
 
 Example:
   kubectl proxy &
   tidegate kubernetes secrets --api http://127.0.0.1:8001 --namespace llm --region eu")]
 pub(crate) struct SecretsArgs {
-    /// Trust domain of a new authority: the name of the mesh.
+    /// Trust domain of a new CA: the name of the mesh.
     #[arg(long, value_name = "DOMAIN", default_value = "tidegate.local")]
     trust: String,
     /// Region of the release.
     #[arg(long)]
     region: String,
-    /// Host names under which callers reach edges; their certificate is for them too.
+    /// Host names that clients use to reach edges. They are added to the edge certificate.
     #[arg(long, value_name = "HOST")]
     edge_host: Vec<String>,
-    /// Also make NAME-console, with the console's session key.
+    /// Also create NAME-console, with the console's session key.
     #[arg(long)]
     console: bool,
     #[command(flatten)]
