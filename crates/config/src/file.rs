@@ -39,65 +39,65 @@ pub(crate) use settings::Routing;
 
 use super::scalar::{Checked, Named, SecretRef, Span};
 
-/// A Tidegate edge: where it listens, what it routes to, and who may call.
+/// Configuration of a Tidegate edge: listeners, providers, models and API keys.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(title = "Tidegate configuration")]
 pub struct File {
-    /// Region of this edge: a metric label, and a field of every generation record. Without it: `local`.
+    /// Region of this edge: a metric label, and a field of every generation record. Default: `local`.
     pub(crate) region: Option<String>,
-    /// Where callers connect. Without it: plain HTTP on `127.0.0.1:8080`. Fixed until a restart.
+    /// Addresses that accept API requests. Changes require a restart. Default: plain HTTP on `127.0.0.1:8080`.
     pub(crate) listeners: Vec<Listener>,
-    /// The port for metrics and probes. Fixed until a restart.
+    /// The port for metrics and probes. Changes require a restart.
     pub(crate) operations: Operations,
-    /// Who may read `/admin/v1` on the operations port. Fixed until a restart.
+    /// Who may read `/admin/v1` on the operations port. Changes require a restart.
     pub(crate) admin: EdgeAdmin,
-    /// The web console, read-only, for an edge without `control`. Off unless it is set. Fixed until a restart.
+    /// The web console, read-only, for an edge without `control`. Off unless it is set. Changes require a restart.
     pub(crate) console: Option<console::Console>,
-    /// Threads that serve requests. Fixed until a restart.
+    /// Worker threads. Changes require a restart.
     pub(crate) runtime: Runtime,
-    /// Sizes and times that a stranger cannot exceed. Fixed until a restart.
+    /// Size limits and timeouts for client connections and requests. Changes require a restart.
     pub(crate) limits: Limits,
-    /// One line per request: `off`, `stdout` or `file:PATH` (reopened on SIGHUP). Without it: `off`. Fixed until a restart.
+    /// One line per request: `off`, `stdout` or `file:PATH` (reopened on SIGHUP). Changes require a restart. Default: `off`.
     pub(crate) access_log: AccessLog,
-    /// What the process says about itself, on standard error. The level follows a reload; the format is fixed until a restart.
+    /// Logging, to standard error. The level is reloaded; the format requires a restart.
     pub(crate) log: Log,
-    /// Traces to an OpenTelemetry collector. Off unless an endpoint is given. Fixed until a restart.
+    /// Traces to an OpenTelemetry collector. Off unless an endpoint is given. Changes require a restart.
     pub(crate) telemetry: Telemetry,
-    /// How long `GET /generation` can find a finished generation. Fixed until a restart.
+    /// How long `GET /generation` can find a finished generation. Changes require a restart.
     pub(crate) generations: Generations,
-    /// The control plane to follow. Without it this file says everything. Fixed until a restart.
+    /// Connection to the control plane. If unset, the edge is standalone and this file is its whole configuration. Changes require a restart.
     pub(crate) control: Option<Control>,
-    /// Where use is counted against limits. Fixed until a restart.
+    /// The quota store, which counts usage against limits. Changes require a restart.
     pub(crate) quota: Quota,
-    /// Records of generations and sums over them. Fixed until a restart.
+    /// Generation records and usage totals. Changes require a restart.
     pub(crate) ledger: Ledger,
-    /// Adds the catalog that ships with this version: current models, endpoints and list prices of every provider whose key
-    /// variable is set. Entries of this file win over shipped ones of the same name.
+    /// Adds the catalog that ships with this version: current models, endpoints and list prices of every provider whose key variable is set. Entries
+    /// of this file win over built-in ones of the same name.
     pub(crate) catalog: Option<CatalogChoice>,
-    /// Vendors and our accounts there, by slug. A slug that ships with Tidegate (`openai`, `anthropic`, `google-ai-studio`, `groq`, …) needs
-    /// credentials only; any other needs `base_url`.
+    /// Providers and their credentials, by slug. A built-in slug (`openai`, `anthropic`, `google-ai-studio`, `groq`, …) needs only credentials; any
+    /// other needs `base_url`.
     pub(crate) providers: Named<Provider>,
-    /// What callers can name, by slug (`author/name`).
+    /// Models that clients can request, by slug (`author/name`).
     pub(crate) models: Named<Model>,
-    /// Which provider serves which model, and for how much.
+    /// Endpoints: which provider serves which model, at what price.
     pub(crate) endpoints: Checked<Endpoint>,
-    /// What a reload may take away from an edge that serves: all `endpoints`, most `keys`, or `restrictions` of the last key. Without it such
-    /// a change is refused until a restart, because a file that is only half written looks the same.
+    /// Removals that a hot reload may apply: all `endpoints`, most `keys`, or `restrictions` of the last key. Unlisted removals are rejected until a
+    /// restart, because a partially written file looks the same.
     pub(crate) may_remove: Vec<Removable>,
-    /// Who pays for keys, by name.
+    /// Organizations, which own and pay for keys, by name.
     pub(crate) organisations: Named<Organisation>,
-    /// Parts of organisations, by name.
+    /// Workspaces of organizations, by name.
     pub(crate) workspaces: Named<Workspace>,
-    /// Callers' keys, by name. The file holds digests only: `tidegate key new` makes both.
+    /// API keys, by name. The file holds only digests. `tidegate key new` generates a key and its digest.
     pub(crate) keys: Named<Key>,
-    /// Secret that keys the digest function, so that digests are useless without it. `env:NAME` or `file:PATH`.
+    /// Secret for the keyed hash of API keys, which makes leaked digests useless: `env:NAME` or `file:PATH`.
     pub(crate) keys_pepper: Option<SecretRef>,
     /// Named request fragments, by slug, for `@preset/slug` and the `preset` field. The request's own fields win.
     pub(crate) presets: Named<JsonObject>,
-    /// What holds when neither key nor request say otherwise.
+    /// Defaults for settings that neither the key nor the request specifies.
     pub(crate) defaults: Defaults,
-    /// Constants of health, breakers and weights. The defaults are meant to be right; each can be overridden.
+    /// Tuning of health checks, circuit breakers and load balancing. The defaults suit most deployments.
     pub(crate) routing: Routing,
 }
 
@@ -117,7 +117,7 @@ pub(crate) enum CatalogChoice {
     Shipped,
 }
 
-/// What is not taken away by accident.
+/// A removal that a hot reload rejects unless it is listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Removable {
@@ -134,33 +134,32 @@ pub enum Removable {
 #[serde(transparent)]
 pub(crate) struct JsonObject(pub(crate) Map<String, Value>);
 
-/// What holds when neither key nor request say otherwise.
+/// Defaults for settings that neither the key nor the request specifies.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Defaults {
-    /// Model of a request that names none. Without it such a request is refused.
+    /// Model for requests that name none. If unset, such requests are rejected.
     pub(crate) model: Option<String>,
-    /// How to choose among endpoints. Without it: `balanced`.
+    /// Routing mode. Default: `balanced`.
     pub(crate) mode: Option<ModeName>,
-    /// Preferences that hold for every request; keys and requests can only tighten them.
+    /// Preferences that apply to every request; keys and requests can only tighten them.
     pub(crate) preferences: Preferences,
-    /// Total time of a request, all attempts together. Without it: `10m`.
+    /// Total time of a request, all attempts together. Default: `10m`.
     pub(crate) deadline: Option<Span>,
-    /// Attempts per request, the first one included. Without it: 3.
+    /// Attempts per request, the first one included. Default: 3.
     pub(crate) max_attempts: Option<u8>,
-    /// Refuse requests with members that Tidegate does not know. Otherwise the header `x-tidegate-unknown` names them.
+    /// Reject requests with unknown fields. Otherwise the response header `x-tidegate-unknown` lists them.
     pub(crate) refuse_unknown: bool,
     /// Reject requests for a service tier or server tool that no endpoint of the model has a price for. Otherwise they are served, and their
     /// records are marked `unpriced`.
     pub(crate) refuse_unpriced: bool,
-    /// Keep a conversation on the endpoint whose prompt cache it warmed. Without it: `true`.
+    /// Keep a conversation on the endpoint whose prompt cache it warmed. Default: `true`.
     pub(crate) sticky: Option<bool>,
-    /// Least time that a conversation stays there after its last use; longer where the endpoint's cache lives longer. Without it:
-    /// `10m`.
+    /// Minimum time that a conversation stays on its endpoint after its last request. A longer prompt cache lifetime extends it. Default: `10m`.
     pub(crate) sticky_for: Option<Span>,
-    /// Every region whose edges share the limits declared `global`, and budgets from credits. Without at least two, each region has the whole
-    /// amount. Add a region here before it serves, while no edge is cut off.
+    /// Regions that share `global` limits and credit budgets. With fewer than 2, each region gets the full amount. Add a region before it serves
+    /// traffic, and while no edge is partitioned.
     pub(crate) quota_regions: Vec<String>,
-    /// Serve requests that carry no key. Meant for trying things out: only accepted when every listener is on a loopback address.
+    /// Serve requests without an API key, for testing. Allowed only if every listener is on a loopback address.
     pub(crate) anonymous: bool,
 }

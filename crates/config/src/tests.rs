@@ -372,3 +372,14 @@ fn vertex_is_asked_at_the_host_of_its_location() {
         assert_eq!(*config.mesh.providers[0].info.base_url, expected);
     }
 }
+
+#[test]
+fn kek_timeout_is_also_read_under_its_former_name() {
+    for key in ["kek_timeout", "kek_patience"] {
+        let is_zero = |value: &str| {
+            let text = format!("control:\n  endpoints: [\"http://127.0.0.1:7202\"]\n  kek_command: [unwrap]\n  {key}: {value}\n");
+            errors(&text).iter().any(|line| line.contains("`kek_timeout` is zero"))
+        };
+        assert!(is_zero("0s") && !is_zero("5s"), "{key}");
+    }
+}

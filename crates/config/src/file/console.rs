@@ -85,7 +85,7 @@ fn algorithms() -> Vec<String> {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Binding {
-    /// The role.
+    /// The role to grant.
     pub(crate) role: ConsoleRole,
     /// Values of the groups claim.
     #[serde(default)]
@@ -128,13 +128,13 @@ pub(crate) struct ClickHouse {
     /// The database of the table.
     #[serde(default = "database")]
     pub(crate) database: String,
-    /// The table.
+    /// Name of the table.
     #[serde(default = "table")]
     pub(crate) table: String,
     /// A user with `SELECT` on the table.
     #[serde(default = "user")]
     pub(crate) user: String,
-    /// That user's password: `env:NAME` or `file:PATH`.
+    /// Password of the ClickHouse user: `env:NAME` or `file:PATH`.
     pub(crate) password: Option<SecretRef>,
     /// A PEM file of CAs to trust in addition to the system's.
     pub(crate) ca: Option<PathBuf>,

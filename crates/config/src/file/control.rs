@@ -7,35 +7,38 @@ use serde::Deserialize;
 
 use crate::scalar::{Named, Span};
 
-/// The control plane to follow. With it, what to route and who may call comes from there; this file says where to listen, limits and files.
+/// Connection to the control plane, which then supplies providers, models and keys. The edge's file still sets listeners, limits and paths.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Control {
-    /// Control nodes near the edge, tried first in random order: `https://host:port`, or `http://host:port` without mutual TLS.
+    /// Control nodes near the edge, tried first in random order: `https://host:port`, or `http://host:port` without mTLS.
     pub(crate) endpoints: Vec<String>,
-    /// Control nodes of other regions, by region, for when none of the near ones can be reached. A node of another region than its own
-    /// is hung up on.
+    /// Fallback control nodes by region, used when none of `endpoints` is reachable. The edge disconnects from a node that is not in the region it is
+    /// listed under.
     #[serde(default)]
     pub(crate) elsewhere: Named<Vec<String>>,
-    /// Name of this edge, unique in the mesh. Without it: the name in its certificate, else the host's name.
+    /// Name of this edge, unique in the mesh. Default: the name in its certificate, else the host's name.
     pub(crate) name: Option<String>,
     /// Certificate of this edge in the mesh. Needed for `https://` endpoints.
     pub(crate) identity: Option<MeshIdentity>,
-    /// Directory where the last good state is kept over a restart. Without it nothing is kept, and a restarted edge needs a control node.
+    /// Directory that keeps the last good state across restarts. If unset, a restarted edge needs a control node to start.
     pub(crate) state_dir: Option<PathBuf>,
-    /// File of key-encryption keys that open the providers' sealed credentials, as `tidegate kek new` makes it.
+    /// File of key-encryption keys that decrypt provider credentials, as written by `tidegate kek new`.
     pub(crate) kek: Option<PathBuf>,
-    /// Instead of `kek`: a program and its arguments that prints such a file, as a client of a key management service does. It is run without
-    /// a shell when the edge starts, and again when something was sealed with a key that is not there yet.
+    /// Alternative to `kek`: a program and arguments that print the key file, such as a KMS client. It runs without a shell at startup, and again
+    /// when a credential is encrypted with an unknown key.
     pub(crate) kek_command: Option<Vec<String>>,
-    /// Longest time for `kek_command`. Without it: `10s`.
+    /// Timeout of `kek_command`. Default: `10s`.
+    pub(crate) kek_timeout: Option<Span>,
+    /// Former name of `kek_timeout`, which takes precedence.
+    // A field and not a serde alias, so that the JSON Schema accepts it too.
     pub(crate) kek_patience: Option<Span>,
-    /// How long known keys are served without word from the control plane; after that they are answered 503, never 401. It bounds how long
-    /// a revoked key can be used at an edge that is cut off from every control node. A key can have its own. Without it: `24h`.
+    /// How long known API keys are accepted without contact to the control plane. After that, requests get 503, never 401. This bounds how long a
+    /// revoked key works on a partitioned edge. A key can override it. Default: `24h`.
     pub(crate) key_grace: Option<Span>,
-    /// A kept state that was last known to be current longer ago is not started with. Without it: `7d`.
+    /// Maximum age of saved state that the edge starts with, measured from when it was last known to be current. Default: `7d`.
     pub(crate) max_boot_staleness: Option<Span>,
-    /// Time that a new configuration has to serve without harm before it is kept as good. Without it: `30s`.
+    /// Time that a new configuration must serve without problems before it is saved as the last good state. Default: `30s`.
     pub(crate) bake: Option<Span>,
 }
 
@@ -47,6 +50,6 @@ pub(crate) struct MeshIdentity {
     pub(crate) cert: PathBuf,
     /// PEM file of the leaf's private key.
     pub(crate) key: PathBuf,
-    /// PEM file of the authorities of the mesh.
+    /// PEM file of the CAs of the mesh.
     pub(crate) ca: PathBuf,
 }

@@ -10,88 +10,86 @@ use super::console::Console;
 use super::process::{Address, Log, Operations};
 use crate::scalar::{SecretRef, Size, Span};
 
-/// A Tidegate control node: where it listens, whom it agrees with, and who may tell it what to do.
+/// Configuration of a Tidegate control node: listeners, Raft peers and admin access.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(title = "Tidegate control node configuration")]
 pub struct ControlFile {
     /// Name of the node, unique in the cluster and the same for every instance of one pod.
     pub(crate) name: String,
-    /// Region of the node. Without it: `local`.
+    /// Region of the node. Default: `local`.
     pub(crate) region: Option<String>,
-    /// Where log and snapshots live. One process at a time.
+    /// Directory for the Raft log and snapshots. Only one process can use it at a time.
     pub(crate) data_dir: PathBuf,
-    /// How nodes agree.
+    /// Raft consensus settings.
     pub(crate) raft: Raft,
-    /// The cluster that the node finds by itself, from `raft.peers`. Without it the node waits for `tidegate control init` or `join`.
+    /// Bootstrap or join a cluster automatically through `raft.peers`. If unset, the node waits for `tidegate control init` or `join`.
     pub(crate) cluster: Option<Cluster>,
     /// Finalize an upgrade at this feature level as soon as every control node and edge supports it, like `tidegate control finalize`. After that
     /// the previous release cannot start. It never lowers the level.
     pub(crate) finalize_feature_level: Option<u32>,
-    /// Where edges connect.
+    /// Listener for edges.
     #[serde(default)]
     pub(crate) sync: SyncListener,
-    /// Where operators connect.
+    /// Listener for the admin API.
     #[serde(default)]
     pub(crate) admin: AdminListener,
     /// The web console. Off unless it is set.
     pub(crate) console: Option<Console>,
-    /// Folder with `tls.crt`, `tls.key` and `ca.crt` of this node: mutual TLS on every listener. Without it everything is plain, which is
-    /// accepted on loopback addresses only.
+    /// Directory with this node's `tls.crt`, `tls.key` and `ca.crt`. Enables mTLS on every listener. If unset, listeners use plaintext, which is
+    /// allowed only on loopback addresses.
     pub(crate) identity: Option<PathBuf>,
-    /// Sealing of providers' credentials.
+    /// Encryption of provider credentials.
     #[serde(default)]
     pub(crate) sealing: Sealing,
-    /// Secret that keys the digest function of callers' keys; the same as `keys_pepper` of the edges. `env:NAME` or `file:PATH`.
+    /// Secret for the keyed hash of API keys: `env:NAME` or `file:PATH`. It must equal the edges' `keys_pepper`.
     pub(crate) keys_pepper: Option<SecretRef>,
     /// Staged rollouts.
     #[serde(default)]
     pub(crate) rollout: RolloutSettings,
-    /// The usage totals of the mesh, in the folder `usage` of `data_dir`. Use the same values on every node.
+    /// The usage totals of the mesh, in the directory `usage` of `data_dir`. Use the same values on every node.
     #[serde(default)]
     pub(crate) usage: UsageSettings,
-    /// Folder that the audit log is written to on and on. Without it: `audit` in `data_dir`.
+    /// Directory where the audit log is continuously archived. Default: `audit` in `data_dir`.
     pub(crate) audit_archive: Option<PathBuf>,
     /// The port for metrics and probes.
     #[serde(default)]
     pub(crate) operations: Operations,
-    /// What the process says about itself, on standard error.
+    /// Logging, to standard error.
     #[serde(default)]
     pub(crate) log: Log,
 }
 
-/// How nodes agree.
+/// Raft consensus settings.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Raft {
     /// Address and port for other control nodes.
     pub(crate) listen: Address,
-    /// Host name and port under which the others reach this node; best a name, as it is resolved anew each time. Without it: `listen`.
+    /// Host and port at which other nodes reach this one. Prefer a DNS name, which is resolved each time. Default: `listen`.
     pub(crate) advertise: Option<String>,
-    /// Addresses of other control nodes: asked before a cluster is founded, and for a place by `tidegate control join`. A change of this
-    /// list needs no restart.
+    /// Addresses of other control nodes. They are queried before a cluster is bootstrapped, and by `tidegate control join`. Changes need no restart.
     #[serde(default)]
     pub(crate) peers: Vec<String>,
-    /// Intervals of the protocol. Without it: `local`.
+    /// Raft timing profile. Default: `local`.
     #[serde(default)]
     pub(crate) timing: TimingName,
-    /// Whether the node is to vote once it has caught up; otherwise it follows, serves edges and reads. Without it: `true`.
+    /// Whether the node becomes a voter once it has caught up. Otherwise it stays a learner that serves edges and reads. Default: `true`.
     pub(crate) voter: Option<bool>,
     /// Regions to hand leadership to first when this node stops, in order.
     #[serde(default)]
     pub(crate) preferred_regions: Vec<String>,
 }
 
-/// The cluster that a node finds by itself.
+/// Automatic cluster formation.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Cluster {
-    /// Its name; never to be used for another one.
+    /// Cluster name. Never reuse it for another cluster.
     pub(crate) id: String,
-    /// Name of the node that founds it, once every peer has said that it belongs to none. The same in the file of every node.
+    /// Name of the node that bootstraps the cluster, once every peer has reported that it has none. Use the same value on every node.
     pub(crate) founder: String,
-    /// A node that no file of its region names in `raft.peers` any more leaves the cluster once it has been silent for so long. The leader's
-    /// file counts.
+    /// Time without contact after which a node is removed, if no node of its region lists it in `raft.peers`. The leader's value applies.
     #[serde(default = "leave_after")]
     pub(crate) leave_after: Span,
 }
@@ -100,7 +98,7 @@ fn leave_after() -> Span {
     Span(tidegate_control::LEAVE_AFTER)
 }
 
-/// Intervals of the protocol, by what lies between the voters.
+/// Raft timing profile, by the latency between voters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum TimingName {
@@ -113,29 +111,29 @@ pub(crate) enum TimingName {
     Global,
 }
 
-/// Where edges connect.
+/// Listener for edges.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SyncListener {
     /// Address and port.
     pub(crate) listen: Address,
-    /// Host name and port for edges. Without it: `listen`.
+    /// Host name and port for edges. Default: `listen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) advertise: Option<String>,
 }
 
-/// Where operators connect, and what they may do.
+/// Listener and access control (RBAC) of the admin API.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct AdminListener {
     /// Address and port.
     pub(crate) listen: Address,
-    /// Host name and port for operators. Without it: `listen`.
+    /// Host name and port for operators. Default: `listen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) advertise: Option<String>,
     /// Bearer tokens. With neither tokens nor `identity`, everyone who reaches the listener (on a loopback address) may do everything.
     pub(crate) tokens: Vec<AdminToken>,
-    /// What certificates of role admin may do. Without it: everything.
+    /// Roles of admin certificates. Default: all roles.
     pub(crate) certificates: Vec<AdminCertificate>,
 }
 
@@ -143,52 +141,52 @@ pub(crate) struct AdminListener {
 #[derive(Debug, Clone, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdminToken {
-    /// Shown in the audit log.
+    /// Name of the token in the audit log.
     pub(crate) name: String,
     /// `blake3:` and 64 hex digits, as printed by `tidegate key new`.
     pub(crate) digest: String,
-    /// What it may do.
+    /// Roles of the token.
     pub(crate) roles: Vec<RoleName>,
 }
 
-/// What a certificate of role admin may do.
+/// Roles of an admin certificate.
 #[derive(Debug, Clone, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdminCertificate {
     /// Last part of the name in the certificate; `*` is all of them.
     pub(crate) name: String,
-    /// What it may do.
+    /// Roles of the certificate.
     pub(crate) roles: Vec<RoleName>,
 }
 
-/// What an identity may do. Each can read everything that is not secret.
+/// An RBAC role. Every role can read everything except secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RoleName {
-    /// Reads.
+    /// Read-only access.
     Viewer,
-    /// Declares, rolls back, overrides, and changes the cluster.
+    /// Applies and rolls back configuration, sets overrides, and changes the cluster.
     Operator,
-    /// Manages callers' keys.
+    /// Manages API keys.
     KeyAdmin,
-    /// Puts providers' credentials.
+    /// Sets provider credentials.
     SecretAdmin,
 }
 
-/// Sealing of providers' credentials.
+/// Encryption of provider credentials.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Sealing {
-    /// File of public key-encryption keys, as printed by `tidegate kek public`. Without it no credential can be put.
+    /// File of public key-encryption keys, as printed by `tidegate kek public`. Required to store credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key_file: Option<PathBuf>,
 }
 
-/// Staged rollouts of what can take traffic down.
+/// Staged (canary) rollouts of changes that can disrupt traffic.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct RolloutSettings {
-    /// How long a stage lasts at least.
+    /// Minimum duration of a stage.
     pub(crate) bake: Span,
 }
 

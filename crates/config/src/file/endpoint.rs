@@ -5,25 +5,25 @@ use serde::Deserialize;
 
 use crate::scalar::{Decimal, Named, Span};
 
-/// A model that callers can name.
+/// A model that clients can name.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Model {
-    /// Shown in lists. Without it: the slug.
+    /// Display name in model lists. Default: the slug.
     pub(crate) name: Option<String>,
     /// Other slugs that mean this model, such as `~author/family-latest`.
     pub(crate) aliases: Vec<String>,
-    /// Shown in lists.
+    /// Description in model lists.
     pub(crate) description: String,
-    /// Day of its release, `2026-11-23`, or a moment as in RFC 3339.
+    /// Release date, such as `2026-11-23`, or an RFC 3339 timestamp.
     pub(crate) created: Option<String>,
     /// The author permits training on the output.
     pub(crate) distillable: bool,
-    /// Kinds of output. Without it: text. A model of `embeddings` or `rerank` answers nothing else.
+    /// Output modalities. An `embeddings` or `rerank` model serves nothing else. Default: text.
     pub(crate) output_modalities: Option<Vec<OutputModality>>,
     /// Tokenizer family, informational.
     pub(crate) tokenizer: Option<String>,
-    /// Sunset: requests are answered 404 with this slug as the successor.
+    /// Retires the model: requests get 404, with this slug named as the successor.
     pub(crate) successor: Option<String>,
 }
 
@@ -35,46 +35,46 @@ pub(crate) struct Endpoint {
     pub(crate) provider: String,
     /// Slug of a model.
     pub(crate) model: String,
-    /// What the provider calls the model. Without it: the model's slug after the author.
+    /// What the provider calls the model. Default: the model's slug after the author.
     pub(crate) upstream_model: Option<String>,
-    /// How callers address exactly this endpoint, `provider` or `provider/variant`. Without it: the provider's slug.
+    /// How clients address exactly this endpoint, `provider` or `provider/variant`. Default: the provider's slug.
     pub(crate) tag: Option<String>,
-    /// Unique name in metrics, logs and health; keep it when other things change. Without it: `model@tag`.
+    /// Unique name in metrics, logs and health; keep it when other things change. Default: `model@tag`.
     pub(crate) name: Option<String>,
-    /// What it costs.
+    /// Prices of the endpoint.
     pub(crate) prices: Prices,
-    /// Longest prompt and answer together, tokens.
+    /// Maximum tokens of prompt and response together.
     pub(crate) context_length: u32,
-    /// Longest prompt, tokens, as model lists show it. Without it: `context_length`.
+    /// Maximum prompt tokens, as shown in model lists. Default: `context_length`.
     pub(crate) max_input: Option<u32>,
-    /// Longest answer, tokens. Without it only the context bounds it.
+    /// Maximum response tokens. If unset, only the context length limits them.
     pub(crate) max_output: Option<u32>,
     /// Number format of the weights, as the provider states it.
     #[serde(default)]
     pub(crate) quantization: QuantizationName,
-    /// Where it runs, such as `eu` or `us-east-1`.
+    /// Region of the endpoint, such as `eu` or `us-east-1`.
     pub(crate) region: Option<String>,
     /// What the provider does with prompts. What is not stated is assumed to happen.
     #[serde(default)]
     pub(crate) data_policy: DataPolicy,
-    /// Request parameters it honours, by their OpenAI names. Without it: all.
+    /// Supported request parameters, by their OpenAI names. Default: all.
     pub(crate) parameters: Option<Vec<String>>,
-    /// What a prompt may hold. Without it: text.
+    /// Input modalities. Default: text.
     pub(crate) inputs: Option<Vec<Modality>>,
     /// Service tier. Endpoints outside `default` are used only when asked for.
     #[serde(default)]
     pub(crate) tier: TierName,
-    /// Takes the endpoint out: no new requests, running ones end.
+    /// Drains the endpoint: it gets no new requests, and in-flight requests finish.
     #[serde(default)]
     pub(crate) drained: bool,
-    /// Most parallel requests of this edge. Without it the limit is learned.
+    /// Maximum concurrent requests per edge. Default: adaptive.
     pub(crate) max_concurrency: Option<u32>,
-    /// How long the provider's prompt cache lives after its last use. Without it: `5m`.
+    /// How long the provider's prompt cache lives after its last use. Default: `5m`.
     pub(crate) cache_lifetime: Option<Span>,
     /// The provider caches prompts without being asked.
     #[serde(default)]
     pub(crate) implicit_caching: bool,
-    /// Expectations before anything was measured.
+    /// Initial performance estimates, used before there are measurements.
     #[serde(default)]
     pub(crate) prior: Prior,
 }
@@ -83,9 +83,9 @@ pub(crate) struct Endpoint {
 #[derive(Debug, Clone, Deserialize, JsonSchema, serde::Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DataPolicy {
-    /// Trains models on them.
+    /// The provider trains models on prompts.
     pub(crate) trains: bool,
-    /// Keeps them after the answer. `false` is what `zdr` requests ask for.
+    /// The provider retains prompts after the response. `zdr` requests require `false`.
     pub(crate) retains: bool,
 }
 
@@ -95,7 +95,7 @@ impl Default for DataPolicy {
     }
 }
 
-/// Expectations before anything was measured.
+/// Initial performance estimates, used before there are measurements.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Prior {
@@ -109,23 +109,23 @@ pub(crate) struct Prior {
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Prices {
-    /// Per million prompt tokens.
+    /// Price per million prompt tokens.
     pub(crate) prompt: Decimal,
-    /// Per million completion tokens.
+    /// Price per million completion tokens.
     pub(crate) completion: Decimal,
-    /// Per million prompt tokens read from the provider's cache. Without it: `prompt`.
+    /// Price per million prompt tokens read from the provider's cache. Default: `prompt`.
     pub(crate) cache_read: Option<Decimal>,
-    /// Per million prompt tokens written to the provider's cache (5 minutes). Without it: `prompt`.
+    /// Price per million prompt tokens written to the provider's cache (5 minutes). Default: `prompt`.
     pub(crate) cache_write: Option<Decimal>,
-    /// Per million prompt tokens written for one hour. Without it: `cache_write`.
+    /// Price per million prompt tokens written for one hour. Default: `cache_write`.
     pub(crate) cache_write_1h: Option<Decimal>,
-    /// Per million reasoning tokens. Without it: `completion`.
+    /// Price per million reasoning tokens. Default: `completion`.
     pub(crate) reasoning: Option<Decimal>,
-    /// Per request. Without it: 0.
+    /// Price per request. Default: 0.
     pub(crate) request: Option<Decimal>,
-    /// Per image in the prompt. Without it: 0.
+    /// Price per image in the prompt. Default: 0.
     pub(crate) image: Option<Decimal>,
-    /// Per million audio tokens in the prompt. Without it: `prompt`.
+    /// Price per million audio tokens in the prompt. Default: `prompt`.
     pub(crate) audio: Option<Decimal>,
     /// Prices of other units by name, such as `web_search` or `audio_output_tokens`. Names that end in `_tokens` are per million, others per use.
     #[serde(default)]
@@ -154,7 +154,7 @@ pub(crate) struct PriceOverride {
     pub(crate) when: PriceCondition,
     /// Multiplies every token price, such as `1.1` for a regional surcharge.
     pub(crate) multiplier: Option<Decimal>,
-    /// Replaces these of the `units`.
+    /// Replaces the listed entries of `units`.
     pub(crate) units: Named<Decimal>,
     /// Replaces `prompt`.
     pub(crate) prompt: Option<Decimal>,
@@ -229,12 +229,12 @@ pub(crate) enum QuantizationName {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, serde::Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum TierName {
-    /// What everyone gets.
+    /// The standard tier.
     #[default]
     Default,
     /// Cheaper and slower.
     Flex,
-    /// Dearer and faster.
+    /// More expensive and faster.
     Priority,
 }
 

@@ -6,30 +6,30 @@ use serde::Deserialize;
 use super::{Limit, ModeName, Preferences, StoreDownName};
 use crate::scalar::Span;
 
-/// One caller's key, known by its digest.
+/// An API key, identified by its digest.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Key {
     /// `blake3:` and 64 hex digits, as printed by `tidegate key new`.
     pub(crate) digest: String,
-    /// Refuses the key without forgetting it.
+    /// Rejects the key without deleting it.
     #[serde(default)]
     pub(crate) disabled: bool,
     /// When the key stops working, as in RFC 3339: `2027-01-31T00:00:00Z`, or `2027-01-31` for the start of that UTC day.
     pub(crate) expires_at: Option<String>,
-    /// Slugs of models this key may use. Without it: all.
+    /// Slugs of models this key may use. Default: all.
     #[serde(default)]
     pub(crate) allowed_models: Vec<String>,
-    /// Preferences that hold for every request of this key; requests can only tighten them.
+    /// Preferences that apply to every request of this key; requests can only tighten them.
     #[serde(default)]
     pub(crate) preferences: Preferences,
-    /// How to choose among endpoints unless the request says otherwise. Without it: the default of all keys.
+    /// Routing mode, unless the request sets one. Default: `defaults.mode`.
     pub(crate) mode: Option<ModeName>,
-    /// Ask a second provider when the first token of a stream takes long. Bounded to one request in fifty, never for prompts above 8 k
-    /// tokens or reasoning; both providers bill.
+    /// Hedge requests: call a second provider when a stream's first token is slow. Limited to 1 request in 50, and never used for prompts above 8k
+    /// tokens or for reasoning. Both providers bill.
     #[serde(default)]
     pub(crate) hedge: bool,
-    /// Show the provider's own error text to this caller.
+    /// Show the provider's own error text to this client.
     #[serde(default)]
     pub(crate) raw_errors: bool,
     /// Reject requests for a service tier or speed above the standard price, such as `priority` or `fast`. `flex` stays allowed.
@@ -38,17 +38,17 @@ pub(crate) struct Key {
     /// Reject requests with tools that the provider runs and bills, such as web search, and with server tools that Tidegate does not know.
     #[serde(default)]
     pub(crate) deny_paid_tools: bool,
-    /// Name of the organisation that pays. Without it: the workspace's, or none.
+    /// Name of the organisation that pays. Default: the workspace's, or none.
     pub(crate) organisation: Option<String>,
     /// Name of the workspace.
     pub(crate) workspace: Option<String>,
-    /// Limits of this key alone; those of its workspace and organisation hold too.
+    /// Limits of this key alone; those of its workspace and organisation also apply.
     #[serde(default)]
     pub(crate) limits: Vec<Limit>,
-    /// What the key may do while its use cannot be counted.
+    /// Behavior while the quota store is unavailable.
     #[serde(default)]
     pub(crate) on_store_down: StoreDownName,
-    /// Prompts and answers of this key are stored where `ledger.content` says.
+    /// Store this key's prompts and responses in `ledger.content`.
     #[serde(default)]
     pub(crate) store_content: bool,
 }
@@ -57,26 +57,26 @@ pub(crate) struct Key {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct KeyPolicy {
-    /// Slugs of models this key may use. Without it: all.
+    /// Slugs of models this key may use. Default: all.
     pub(crate) allowed_models: Vec<String>,
-    /// Preferences that hold for every request of this key; requests can only tighten them.
+    /// Preferences that apply to every request of this key; requests can only tighten them.
     pub(crate) preferences: Preferences,
-    /// How to choose among endpoints unless the request says otherwise. Without it: the default of all keys.
+    /// How to choose among endpoints unless the request says otherwise. Default: the default of all keys.
     pub(crate) mode: Option<ModeName>,
     /// Ask a second provider when the first token of a stream takes long; both bill.
     pub(crate) hedge: bool,
-    /// Show the provider's own error text to this caller.
+    /// Show the provider's own error text to this client.
     pub(crate) raw_errors: bool,
     /// Reject requests for a service tier or speed above the standard price, such as `priority` or `fast`. `flex` stays allowed.
     pub(crate) deny_premium_tiers: bool,
     /// Reject requests with tools that the provider runs and bills, such as web search, and with server tools that Tidegate does not know.
     pub(crate) deny_paid_tools: bool,
-    /// Limits of this key alone; those of its workspace and organisation hold too.
+    /// Limits of this key alone; those of its workspace and organisation also apply.
     pub(crate) limits: Vec<Limit>,
-    /// What the key may do while its use cannot be counted.
+    /// Behavior while the quota store is unavailable.
     pub(crate) on_store_down: StoreDownName,
-    /// Prompts and answers of this key are stored where the edge's `ledger.content` says.
+    /// Prompts and responses of this key are stored where the edge's `ledger.content` says.
     pub(crate) store_content: bool,
-    /// How long an edge serves the key without word from the control plane. Without it: as the edge says.
+    /// How long an edge accepts the key without contact to the control plane. Default: the edge's `control.key_grace`.
     pub(crate) grace: Option<Span>,
 }

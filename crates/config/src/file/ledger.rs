@@ -8,59 +8,59 @@ use tidegate_edge::config as domain;
 
 use crate::scalar::{SecretRef, Size, Span};
 
-/// Records of generations, and sums over them.
+/// Generation records and usage totals.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Ledger {
-    /// Where the journal and the file of sums are, and how far rates are used up that are counted in memory: a directory of this edge's own,
-    /// on a disk that outlives the process. Without it sums are kept in memory, and budgets and rates begin anew with each start.
+    /// Directory for the journal, usage totals and in-memory rate limit state. It must be on a persistent disk and exclusive to this edge. If unset,
+    /// totals are kept in memory, and budgets and rate limits reset at each start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) directory: Option<PathBuf>,
-    /// Whether this edge may serve while it cannot write its journal, as on a full disk. With `true` it says at `/readyz` that it takes no traffic
-    /// until it can. With `false` it serves on, and what finds no room in memory is lost and counted.
+    /// Require a writable journal. If `true`, `/readyz` fails while the journal cannot be written, as on a full disk. If `false`, the edge keeps
+    /// serving, and records that do not fit in memory are dropped and counted.
     pub(crate) required: bool,
-    /// Size at which a new segment of the journal is begun.
+    /// Size at which a new journal segment starts.
     pub(crate) segment_bytes: Size,
-    /// Segments older than this are removed, once they were passed on.
+    /// Age after which journal segments are deleted, once they have been delivered.
     pub(crate) keep: Span,
-    /// The oldest segments are removed beyond this, passed on or not.
+    /// Maximum size of the journal. Above it the oldest segments are deleted, even if undelivered.
     pub(crate) keep_bytes: Size,
-    /// The journal is made safe against power loss this often. The end of the process alone, however sudden, loses nothing that was written.
+    /// Interval between fsyncs of the journal, which protect against power loss. A process crash alone loses nothing that was written.
     pub(crate) fsync_every: Span,
-    /// And after this many bytes.
+    /// Bytes written after which the journal is also fsynced.
     pub(crate) fsync_bytes: Size,
-    /// How often it is noted what open streams have delivered: the most that the sudden end of the process leaves uncharged.
+    /// Interval at which the usage of open streams is checkpointed. It bounds the usage that a crash leaves unbilled.
     pub(crate) checkpoint: Span,
-    /// How long hourly sums are kept.
+    /// Retention of hourly totals.
     pub(crate) keep_hours: Span,
-    /// How long daily sums are kept. Sums per key since the beginning are kept for ever.
+    /// Retention of daily totals. Lifetime totals per key are kept forever.
     pub(crate) keep_days: Span,
     /// Report daily totals per end user (the `user` field of a request) to the control plane. They can be erased there.
     pub(crate) end_users: bool,
-    /// How much may wait in memory for a disk that is slow or takes nothing.
+    /// Limits of the in-memory queues for a slow or failed disk.
     pub(crate) queue: Queue,
-    /// Files of records for a warehouse. Needs `directory`.
+    /// Export records to files, for a data warehouse. Requires `directory`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) export: Option<Export>,
-    /// The same records in a bucket of an S3-compatible object store. Needs `directory`.
+    /// Export records to an S3-compatible bucket. Requires `directory`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) objects: Option<Objects>,
-    /// Where prompts and answers of keys with `store_content` go. Without it nothing is stored, whatever a key says.
+    /// Storage for the prompts and responses of keys with `store_content`. If unset, no content is stored for any key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) content: Option<Content>,
 }
 
-/// What waits in memory for the ledger's disk. No request waits for it: beyond a bound something is lost, and counted in
-/// `tidegate_ledger_dropped_total` or `tidegate_edge_content_dropped_total`.
+/// In-memory queues in front of the ledger's disk. Requests never block on them. Overflow is dropped and counted in `tidegate_ledger_dropped_total`
+/// or `tidegate_edge_content_dropped_total`.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Queue {
-    /// Notes of requests, 64 to 4194304: each request leaves two, of some two kilobytes while it waits. The default is two seconds of 16 000
-    /// requests per second.
+    /// Maximum queued request events, 64 to 4194304. Each request produces 2, of about 2 kB. The default holds 2 seconds at 16,000 requests per
+    /// second.
     pub(crate) notes: usize,
-    /// Entries of the journal, `64KiB` to `1GiB`: while a disk takes nothing, these fill first, then notes.
+    /// Maximum size of queued journal entries, `64KiB` to `1GiB`. While the disk is stalled, this queue fills before `notes`.
     pub(crate) bytes: Size,
-    /// Prompts and answers that are to be stored, 1 to 65536. Each takes what the request and its answer take.
+    /// Maximum queued prompt and response pairs, 1 to 65536. Each uses the size of its request and response.
     pub(crate) content: usize,
 }
 
@@ -68,60 +68,60 @@ pub(crate) struct Queue {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Export {
-    /// Where finished files appear; moving them on is up to whoever reads them.
+    /// Directory for finished files. The consumer must move or delete them.
     pub(crate) directory: PathBuf,
-    /// A file is finished when it holds this much before compression. Without it: `64MiB`.
+    /// Uncompressed size at which a file is rotated. Default: `64MiB`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rotate_bytes: Option<Size>,
-    /// And when it is this old. Without it: `1h`.
+    /// Age at which a file is rotated. Default: `1h`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rotate_every: Option<Span>,
 }
 
-/// Objects of records: one JSON object per line, compressed with zstd. The credentials need the right to put objects, and no other.
+/// Export to object storage: one JSON object per line, compressed with zstd. The credentials need only the permission to put objects.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Objects {
     /// The bucket.
     pub(crate) bucket: String,
-    /// What the name of every object begins with, such as `tidegate/production`; then follow the day, the journal and the part of it.
+    /// Prefix of object names, such as `tidegate/production`. The day, journal and part follow it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) prefix: Option<String>,
-    /// The store's region, which is part of every signature. Without it: `us-east-1`.
+    /// The store's region, which is part of every signature. Default: `us-east-1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) region: Option<String>,
     /// A store other than Amazon's: `https://minio.internal:9000`, or `https://storage.googleapis.com` with its HMAC keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) endpoint: Option<String>,
-    /// Allows an endpoint with `http://`: records can be read on the way.
+    /// Allow an `http://` endpoint, which sends records unencrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) allow_plain_http: Option<bool>,
-    /// PEM file of authorities that are trusted beside the system's.
+    /// PEM file of CAs that are trusted beside the system's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ca: Option<PathBuf>,
-    /// Who asks: `env:NAME` or `file:/path`.
+    /// Access key ID: `env:NAME` or `file:/path`.
     pub(crate) access_key_id: SecretRef,
-    /// What signs: `env:NAME` or `file:/path`.
+    /// Secret access key: `env:NAME` or `file:/path`.
     pub(crate) secret_access_key: SecretRef,
-    /// Of temporary credentials.
+    /// Session token of temporary credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) session_token: Option<SecretRef>,
-    /// An object is finished when it holds this much before compression. Without it: `64MiB`.
+    /// Uncompressed size at which an object is finished. Default: `64MiB`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rotate_bytes: Option<Size>,
-    /// And when it is this old. Without it: `5m`.
+    /// Age at which an object is finished. Default: `5m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rotate_every: Option<Span>,
-    /// Objects that the store does not take wait on the disk up to this much, further records in the journal. Without it: `1GiB`.
+    /// Disk space for objects that could not be uploaded. Beyond it, records wait in the journal. Default: `1GiB`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) waiting_bytes: Option<Size>,
 }
 
-/// Files of prompts and answers, one per key and day.
+/// Files of prompts and responses, one per key and day.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Content {
-    /// Where they are written, readable by this process's user only.
+    /// Directory for the files, readable only by the process's user.
     pub(crate) directory: PathBuf,
 }
 

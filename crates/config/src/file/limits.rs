@@ -9,7 +9,7 @@ use crate::scalar::{Size, Span};
 /// Declares the section once: documentation, default (the edge's own) and both conversions.
 macro_rules! limits {
     ($($(#[$doc:meta])* $name:ident: $kind:ty = $read:expr, $write:expr;)*) => {
-        /// Sizes and times that a stranger cannot exceed.
+        /// Size limits and timeouts for client connections and requests.
         #[derive(Debug, Deserialize, Serialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub(crate) struct Limits {
@@ -31,13 +31,13 @@ macro_rules! limits {
 }
 
 limits! {
-    /// Time for a TLS handshake.
+    /// Timeout of a TLS handshake.
     tls_handshake: Span = Span, time;
     /// Time from the first byte of a request to the end of its headers.
     header_read: Span = Span, time;
-    /// A kept-alive connection without a request is closed after this.
+    /// Time after which an idle keep-alive connection is closed.
     idle: Span = Span, time;
-    /// Largest request body.
+    /// Maximum request body.
     body_bytes: Size = size, bytes;
     /// Slowest acceptable body, bytes per second, once `body_grace` has passed.
     body_rate: u64 = same, same;
@@ -53,22 +53,22 @@ limits! {
     connections: usize = same, same;
     /// Open connections from one address; 0 means unlimited.
     connections_per_ip: usize = same, same;
-    /// Requests in flight over all listeners; more are answered 503 with `Retry-After`.
+    /// Maximum in-flight requests over all listeners. Further requests get 503 with `Retry-After`.
     requests_in_flight: usize = same, same;
-    /// Share of the container's memory limit above which new requests are answered 503 with `Retry-After`; 0 means never. Without a
-    /// limit of the control group nothing is refused.
+    /// Share of the container's memory limit above which new requests get 503 with `Retry-After`; 0 means never. Has no effect without a cgroup
+    /// limit.
     memory_share: f64 = same, same;
     /// Concurrent HTTP/2 streams per connection.
     http2_streams: u32 = same, same;
-    /// A caller that takes no bytes for this long loses its stream.
+    /// Time after which a stream is aborted if the client reads nothing.
     write_stall: Span = Span, time;
-    /// Largest upstream answer that is not a stream.
+    /// Maximum size of a non-streaming upstream response.
     answer_bytes: Size = size, bytes;
-    /// Failed key checks per minute and address before further ones are answered 429; 0 means unlimited.
+    /// Failed authentications per minute and address before further attempts get 429; 0 means unlimited.
     auth_failures_per_minute: u32 = same, same;
-    /// Silence after which a streaming caller gets a keep-alive comment.
+    /// Silence after which a streaming client gets a keep-alive comment.
     keep_alive_comment: Span = Span, time;
-    /// Time that running requests get to end after a stop signal.
+    /// Time that in-flight requests get to finish after a stop signal.
     drain: Span = Span, time;
     /// Time between turning unready and closing the listeners, so that load balancers notice. HTTP/1.1 responses have `Connection: close`
     /// meanwhile.

@@ -5,51 +5,51 @@ use serde::Deserialize;
 
 use crate::scalar::Decimal;
 
-/// Who pays for keys.
+/// An organization, which owns and pays for keys.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Organisation {
-    /// What is charged on top of what answers cost. Without it: nothing.
+    /// Fee added to the cost of responses. Default: none.
     pub(crate) fee: Fee,
-    /// All credits that were ever bought, US dollars: what is spent counts against it and nothing is lent. To top up, raise it. Without it
-    /// nothing is prepaid.
+    /// Total credits ever purchased, in US dollars. Spend counts against it, with no overdraft. Raise it to top up. If unset, the organization is not
+    /// prepaid.
     pub(crate) credits: Option<Decimal>,
-    /// Limits that all its keys share.
+    /// Limits shared by all keys of the organization.
     pub(crate) limits: Vec<Limit>,
 }
 
-/// What is charged on top of what answers cost.
+/// Fee added to the cost of responses.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Fee {
-    /// Per cent of the cost, for answers from the mesh's own accounts. Without it: 0.
+    /// Percentage of the cost, for responses served with the gateway's own credentials. Default: 0.
     pub(crate) markup_percent: Option<Decimal>,
-    /// Per cent of the list price, for answers from credentials with `own_key`, whose price the provider bills itself. Without it: 0.
+    /// Percentage of the list price, for responses served with `own_key` (BYOK) credentials, which the provider bills directly. Default: 0.
     pub(crate) own_key_percent: Option<Decimal>,
 }
 
-/// Part of an organisation.
+/// A workspace of an organization.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Workspace {
-    /// Name of its organisation.
+    /// Name of the workspace's organization.
     pub(crate) organisation: String,
-    /// Limits that all its keys share.
+    /// Limits shared by all keys of the workspace.
     #[serde(default)]
     pub(crate) limits: Vec<Limit>,
 }
 
-/// One limit: exactly one of the amounts, and how it is kept.
+/// A rate limit or budget. Set exactly one amount.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Limit {
     /// Requests that may begin per minute.
     pub(crate) requests_per_minute: Option<u64>,
-    /// Tokens of prompts and answers together per minute.
+    /// Tokens of prompts and responses together per minute.
     pub(crate) tokens_per_minute: Option<u64>,
     /// Tokens of prompts per minute.
     pub(crate) input_tokens_per_minute: Option<u64>,
-    /// Tokens of answers per minute.
+    /// Tokens of responses per minute.
     pub(crate) output_tokens_per_minute: Option<u64>,
     /// Requests that may run at the same time.
     pub(crate) concurrent_requests: Option<u64>,
@@ -59,35 +59,35 @@ pub(crate) struct Limit {
     pub(crate) spend_per_week: Option<Decimal>,
     /// US dollars per calendar month.
     pub(crate) spend_per_month: Option<Decimal>,
-    /// US dollars, ever.
+    /// Lifetime budget in US dollars.
     pub(crate) spend_total: Option<Decimal>,
     /// Requests to models that cost nothing, from midnight to midnight.
     pub(crate) free_requests_per_day: Option<u64>,
-    /// Counts only requests for this model. Without it: all.
+    /// Counts only requests for this model. Default: all.
     pub(crate) model: Option<String>,
-    /// Counts only requests that this provider serves; when it has no room, they go to another provider. Without it: all.
+    /// Counts only requests that this provider serves. When the limit is reached, they go to another provider. Default: all providers.
     pub(crate) provider: Option<String>,
-    /// How much may be taken at once (rates per minute only). Without it: 10 s worth of requests, 60 s worth of tokens.
+    /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
     pub(crate) burst: Option<u64>,
-    /// Count and report, but never refuse.
+    /// Count and report, but never reject.
     pub(crate) shadow: bool,
-    /// Warn from this percentage of use on, in log and metrics.
+    /// Usage percentage from which warnings appear in logs and metrics.
     pub(crate) warn_at: Option<u8>,
-    /// Shared by all regions of `defaults.quota_regions`, where a control plane is followed; otherwise each region has the whole amount.
+    /// Share the limit across all regions of `defaults.quota_regions`. Requires a control plane. Otherwise each region gets the full amount.
     pub(crate) global: bool,
-    /// Where the day begins, in minutes east of UTC, for budgets. Without it: 0.
+    /// Start of the day for budgets, in minutes east of UTC. Default: 0.
     pub(crate) utc_offset_minutes: Option<i16>,
 }
 
-/// What a key may do while its use cannot be counted.
+/// Behavior while the quota store is unavailable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StoreDownName {
-    /// Each edge counts by itself, with its part of the limit.
+    /// Each edge enforces its share of the limit locally.
     #[default]
     Local,
-    /// Everything is allowed and settled later.
+    /// Fail open: allow all requests and account for them later.
     Open,
-    /// Nothing is allowed: 503.
+    /// Fail closed: reject requests with 503.
     Closed,
 }

@@ -6,23 +6,23 @@ use serde::{Deserialize, Serialize};
 use super::QuantizationName;
 use crate::scalar::Decimal;
 
-/// What is asked of providers: filters, order and bounds.
+/// Provider preferences: filters, order and bounds.
 #[derive(Debug, Clone, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Preferences {
     /// Slugs or tags to try first, in this order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) order: Option<Vec<String>>,
-    /// Whether others than the first choice may be tried. Without it: they may.
+    /// Allow failover to endpoints other than the first choice. Default: `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) allow_fallbacks: Option<bool>,
-    /// Use only endpoints that honour every parameter of the request.
+    /// Use only endpoints that honor every parameter of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) require_parameters: Option<bool>,
     /// `deny` removes endpoints that train on prompts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) data_collection: Option<DataCollectionName>,
-    /// Use only endpoints that keep nothing.
+    /// Use only endpoints with zero data retention (ZDR).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) zdr: Option<bool>,
     /// Use only models whose author permits training on the output.
@@ -40,10 +40,10 @@ pub(crate) struct Preferences {
     /// Strict order instead of load balancing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sort: Option<SortName>,
-    /// Median output speed, tokens per second, below which an endpoint goes to the end.
+    /// Endpoints whose median output speed is below this, in tokens per second, are tried last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) preferred_min_throughput: Option<f64>,
-    /// Median time to first token, seconds, above which an endpoint goes to the end.
+    /// Endpoints whose median time to first token is above this, in seconds, are tried last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) preferred_max_latency: Option<f64>,
     /// Highest acceptable prices; a request fails when nothing cheaper is left.
@@ -58,19 +58,19 @@ pub(crate) struct Preferences {
 #[derive(Debug, Clone, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct MaxPrice {
-    /// Per million prompt tokens.
+    /// Maximum price per million prompt tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) prompt: Option<Decimal>,
-    /// Per million completion tokens.
+    /// Maximum price per million completion tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) completion: Option<Decimal>,
-    /// Per request.
+    /// Maximum price per request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) request: Option<Decimal>,
-    /// Per image.
+    /// Maximum price per image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) image: Option<Decimal>,
-    /// Per million audio tokens.
+    /// Maximum price per million audio tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) audio: Option<Decimal>,
 }
@@ -79,13 +79,13 @@ pub(crate) struct MaxPrice {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DataCollectionName {
-    /// They may.
+    /// Providers may collect prompts.
     Allow,
-    /// They must not.
+    /// Providers must not collect prompts.
     Deny,
 }
 
-/// What to order by.
+/// Sort order of endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum SortName {
@@ -99,19 +99,19 @@ pub(crate) enum SortName {
     Exacto,
 }
 
-/// How to choose among endpoints.
+/// Routing mode: how an endpoint is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ModeName {
     /// Price, success, headroom and speed together.
     Balanced,
-    /// Mostly the cheap ones, among those without a recent outage.
+    /// Prefers cheap endpoints among those without a recent outage.
     Simple,
     /// Almost always the cheapest.
     Price,
-    /// The fastest to the first token.
+    /// Lowest time to first token.
     Latency,
-    /// The fastest over a long answer.
+    /// Highest throughput over a long response.
     Throughput,
     /// The order of this file.
     Order,

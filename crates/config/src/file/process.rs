@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::scalar::Span;
 
-/// One address that callers connect to.
+/// One address that clients connect to.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Listener {
-    /// Label of the listener in metrics and logs. Without it: `https` with `tls`, else `http`; a number is added when taken.
+    /// Label of the listener in metrics and logs. Default: `https` with `tls`, else `http`; a number is added when taken.
     pub(crate) name: Option<String>,
     /// Address and port, such as `0.0.0.0:8443` or `[::]:8443`. Port 0 picks a free one.
     pub(crate) address: Address,
-    /// Serve TLS. Without it: plain HTTP.
+    /// Serve TLS. Default: plain HTTP.
     pub(crate) tls: Option<ListenerTls>,
 }
 
@@ -27,14 +27,14 @@ pub(crate) struct Listener {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ListenerTls {
-    /// Certificates, chosen by the name the caller asks for; the first is the default.
+    /// Certificates, selected by SNI. The first is the default.
     pub(crate) certificates: Vec<Certificate>,
-    /// PEM file of authorities. When given, callers must present a certificate of one of them (mutual TLS).
+    /// PEM file of client CAs. If set, clients must present a certificate from one of them (mTLS).
     pub(crate) client_ca: Option<PathBuf>,
     /// Offer TLS 1.2 besides 1.3.
     #[serde(default)]
     pub(crate) tls12: bool,
-    /// How often the files are looked at for a change; new files are used without a restart. Without it: `30s`.
+    /// Interval for checking the certificate files. Changes are reloaded without a restart. Default: `30s`.
     pub(crate) reload_every: Option<Span>,
 }
 
@@ -52,9 +52,9 @@ pub(crate) struct Certificate {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Operations {
-    /// Serve the port at all.
+    /// Enable the operations port.
     pub(crate) enabled: bool,
-    /// Address and port. Do not show it to callers: it has no authentication.
+    /// Address and port. Do not expose it to clients: it has no authentication.
     pub(crate) address: Address,
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum RuntimeModelName {
     /// A connection and its upstreams stay on one thread: the best latency under load.
     #[default]
     PerCore,
-    /// Threads take work from each other: better for a few very busy connections.
+    /// Work stealing between threads: better for a few very busy connections.
     Shared,
 }
 
@@ -94,13 +94,13 @@ pub(crate) enum AccessLog {
     File(PathBuf),
 }
 
-/// What the process says about itself. Options of the command line win.
+/// Logging. Command-line options take precedence.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Log {
-    /// Form of the lines.
+    /// Log format.
     pub(crate) format: LogFormatName,
-    /// Level, or levels by target such as `info,tidegate_edge=debug`. Libraries log errors only, unless named or from `debug` on. Without it: `info`.
+    /// Level, or levels by target such as `info,tidegate_edge=debug`. Libraries log errors only, unless named or from `debug` on. Default: `info`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) level: Option<String>,
 }
@@ -122,13 +122,13 @@ pub enum LogFormatName {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Telemetry {
-    /// The collector, such as `http://127.0.0.1:4317`. Without it no traces are sent.
+    /// The collector, such as `http://127.0.0.1:4317`. If unset, no traces are sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) otlp_endpoint: Option<String>,
-    /// PEM file of authorities to trust for an `https` collector, besides the system's.
+    /// PEM file of CAs to trust for an `https` collector, besides the system's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ca: Option<PathBuf>,
-    /// Share of traces that are recorded, 0 to 1. A caller's own sampling decision wins.
+    /// Share of traces that are recorded, 0 to 1. A client's own sampling decision wins.
     pub(crate) sample_ratio: f64,
     /// Record failed requests whatever the ratio.
     pub(crate) always_on_error: bool,
@@ -144,9 +144,9 @@ impl Default for Telemetry {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Generations {
-    /// How many.
+    /// Number of generations to keep.
     pub(crate) kept: u64,
-    /// For how long.
+    /// How long a generation is kept.
     pub(crate) ttl: Span,
 }
 

@@ -10,60 +10,60 @@ use tidegate_wire::Corrections;
 
 use crate::scalar::{Named, SecretRef, Span};
 
-/// One vendor and how to reach it.
+/// A provider and its connection settings.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Provider {
-    /// Slug of a shipped provider to start from: address, dialect, authentication and quirks. Without it: the shipped provider of
-    /// the same slug, if there is one.
+    /// Slug of a built-in provider to start from: address, dialect, authentication and quirks. Default: the built-in provider of the same slug, if
+    /// there is one.
     pub(crate) inherits: Option<String>,
-    /// Shown to callers. Without it: the inherited name, else the slug.
+    /// Display name. Default: the inherited name, else the slug.
     pub(crate) name: Option<String>,
-    /// API shape it speaks. Without it: the inherited one, else `openai-chat`.
+    /// The provider's API format. Default: inherited, else `openai-chat`.
     pub(crate) dialect: Option<DialectName>,
     /// Address up to and including the version, such as `https://api.example.com/v1`.
     pub(crate) base_url: Option<String>,
-    /// How credentials are sent: `bearer`, `header:NAME`, `query:NAME` or `none`. Without it: the inherited way, else `bearer`.
+    /// How credentials are sent: `bearer`, `header:NAME`, `query:NAME` or `none`. Default: the inherited way, else `bearer`.
     pub(crate) auth: Option<Auth>,
-    /// Our accounts. Several share the traffic by weight and stand in for each other. `none` for a provider that needs no key.
-    /// Without it: the first well-known variable of the shipped provider that is set.
+    /// Credentials of your accounts. Multiple credentials share traffic by weight and fail over to each other. Use `none` for a provider that needs
+    /// no key. Default: the first of the built-in provider's environment variables that is set.
     pub(crate) credentials: Vec<Credential>,
     /// Headers sent with every request, such as an organisation id. Not for secrets.
     pub(crate) headers: Named<String>,
-    /// Certificate authorities.
+    /// CAs to trust for this provider.
     pub(crate) tls: ProviderTls,
-    /// Permit an `http://` address. Without it plain HTTP is permitted to loopback addresses only.
+    /// Permit an `http://` address. If unset, plain HTTP is permitted to loopback addresses only.
     pub(crate) allow_plain_http: bool,
     /// Permit private, link-local and other internal addresses. Loopback addresses written in `base_url` need no permission.
     pub(crate) allow_private_addresses: bool,
-    /// HTTP version. Without it: `auto`.
+    /// HTTP version. Default: `auto`.
     pub(crate) http: Option<UpstreamHttpName>,
-    /// Time to establish a connection, TLS included. Without it: `5s`.
+    /// Time to establish a connection, TLS included. Default: `5s`.
     pub(crate) connect_timeout: Option<Span>,
-    /// Idle connections kept per worker. Without it: 64.
+    /// Idle connections kept per worker. Default: 64.
     pub(crate) idle_connections: Option<usize>,
-    /// Idle connections are closed after this. Without it: `90s`.
+    /// Time after which an idle connection is closed. Default: `90s`.
     pub(crate) idle_timeout: Option<Span>,
     /// Send W3C `traceparent` to this provider.
     pub(crate) propagate_trace: bool,
-    /// The provider stops billing when a stream is cancelled. Without it: what is known of the shipped provider.
+    /// The provider stops billing when a stream is cancelled. Default: what is known of the built-in provider.
     pub(crate) cancels_billing: Option<bool>,
-    /// Which rate-limit headers it answers with. Without it: the inherited ones, else `none`.
+    /// Format of the provider's rate-limit headers. Default: inherited, else `none`.
     pub(crate) rate_limits: Option<RateLimitsName>,
     /// Path of chat completions below `base_url`, where it is not the dialect's own; starts with a slash.
     pub(crate) chat_path: Option<String>,
-    /// The same of embeddings. With two slashes ahead it begins at the root of the host: `//v2/embed`.
+    /// Path of embeddings below `base_url`. With two leading slashes it is relative to the host's root: `//v2/embed`.
     pub(crate) embeddings_path: Option<String>,
-    /// The same of ranking.
+    /// Path of reranking, in the same format as `embeddings_path`.
     pub(crate) rerank_path: Option<String>,
-    /// Differences from the dialect, whatever the model. What is not given is inherited.
+    /// Deviations from the dialect that apply to all models. Unset fields are inherited.
     pub(crate) quirks: Corrections,
-    /// Differences of some models, by a pattern for the catalog's name or the provider's own: `*` stands for anything, `{5.1..}` for a
-    /// range of versions. Later entries correct earlier ones, and all of them what ships with Tidegate.
+    /// Deviations of specific models, by a pattern for the catalog name or the provider's name: `*` matches anything, `{5.1..}` a range of versions.
+    /// Later entries override earlier ones, and all override the built-in ones.
     pub(crate) models: Named<Corrections>,
 }
 
-/// Which rate-limit headers a provider answers with.
+/// Format of a provider's rate-limit headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RateLimitsName {
@@ -96,23 +96,23 @@ pub(crate) struct Credential {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct FullCredential {
-    /// Name in logs and metrics. Without it: the name of the variable or file.
+    /// Name in logs and metrics. Default: the name of the variable or file.
     name: Option<String>,
     /// Where the secret is found.
     secret: SecretRef,
-    /// Share of requests relative to the provider's other credentials; 0 takes it out. Without it: 1.
+    /// Share of requests relative to the provider's other credentials; 0 disables the credential. Default: 1.
     weight: Option<u32>,
-    /// The account is the callers' own, so that the provider bills them: they are charged `fee.own_key_percent` only. Without it: `false`.
+    /// Bring your own key (BYOK): the provider bills the client directly, and Tidegate charges only `fee.own_key_percent`. Default: `false`.
     own_key: Option<bool>,
 }
 
-/// Certificate authorities of a provider.
+/// CAs of a provider.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ProviderTls {
-    /// PEM files of additional authorities.
+    /// PEM files of additional CAs.
     pub(crate) extra_roots: Vec<PathBuf>,
-    /// Trust only `extra_roots`, not the system's authorities.
+    /// Trust only `extra_roots`, not the system's CAs.
     pub(crate) only_extra_roots: bool,
 }
 
@@ -143,7 +143,7 @@ pub(crate) enum Auth {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum UpstreamHttpName {
-    /// What TLS agrees on; HTTP/1.1 without TLS.
+    /// Negotiated by ALPN; HTTP/1.1 without TLS.
     Auto,
     /// HTTP/1.1 only.
     Http1,

@@ -11,7 +11,7 @@ use crate::scalar::Span;
 /// Declares the section once: documentation, default (routing's own) and both conversions.
 macro_rules! settings {
     ($($(#[$doc:meta])* $name:ident: $kind:ty = $read:expr, $write:expr;)*) => {
-        /// Constants of health, breakers and weights.
+        /// Tuning of health checks, circuit breakers and load balancing.
         #[derive(Debug, Deserialize, Serialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub(crate) struct Routing {
@@ -59,7 +59,7 @@ settings! {
     throughput_output_tokens: u32 = same, same;
     /// Prior success probability.
     success_prior: f64 = same, same;
-    /// Samples the prior is worth.
+    /// Weight of `success_prior`, in samples.
     success_prior_samples: f64 = same, same;
     /// Local samples that remote evidence of full confidence is worth.
     remote_samples: f64 = same, same;
@@ -68,52 +68,51 @@ settings! {
     /// Share of failures in the window above which an endpoint had an outage (mode `simple`): below 95 % is the public
     /// boundary of "degraded".
     outage_ratio: f64 = same, same;
-    /// Hard failures in a row that open a breaker. Envoy uses 5, Linkerd 7.
+    /// Consecutive hard failures that open a circuit breaker. Envoy uses 5, Linkerd 7.
     breaker_consecutive: u32 = same, same;
-    /// The same when others report the endpoint as degraded.
+    /// Replaces `breaker_consecutive` while other edges report the endpoint as degraded.
     breaker_consecutive_degraded: u32 = same, same;
-    /// Samples in the window before the failure ratio may open a breaker.
+    /// Samples in the window before the failure ratio may open a circuit breaker.
     breaker_ratio_samples: f64 = same, same;
-    /// Failure ratio that opens a breaker.
+    /// Failure ratio that opens a circuit breaker.
     breaker_ratio: f64 = same, same;
     /// Samples in the window before an endpoint is compared with its peers.
     breaker_peer_samples: f64 = same, same;
-    /// How many times the peers' median failure ratio, plus `breaker_peer_margin`, opens a breaker.
+    /// How many times the peers' median failure ratio, plus `breaker_peer_margin`, opens a circuit breaker.
     breaker_peer_factor: f64 = same, same;
-    /// Margin above that bound.
+    /// Margin added to the threshold of `breaker_peer_factor`.
     breaker_peer_margin: f64 = same, same;
-    /// First open time; doubles with every opening that follows soon.
+    /// Initial time that a circuit breaker stays open. It doubles each time the breaker reopens soon after.
     breaker_open: Span = Span, time;
-    /// Longest open time: with `jitter`, an endpoint that works again is found out within half a minute.
+    /// Maximum time that a circuit breaker stays open. With `jitter`, the default detects a recovery within 30 seconds.
     breaker_open_cap: Span = Span, time;
     /// Relative spread of every block and open time, so that edges do not come back together.
     jitter: f64 = same, same;
-    /// Healthy time after which one doubling is forgotten.
+    /// Healthy time after which one doubling of `breaker_open` is undone.
     breaker_forget: Span = Span, time;
-    /// Successful probes in a row that close a breaker.
+    /// Successful probes in a row that close a circuit breaker.
     breaker_close_successes: u32 = same, same;
     /// Probability that a request which could probe a half-open endpoint does; 1 / (edges in the region).
     probe_probability: f64 = same, same;
-    /// While an endpoint is down and no caller asks for it, ask its provider for the list of models: free, and shows only that the host answers.
+    /// While an endpoint is down and has no traffic, probe its provider's model list. This is free, and shows only that the host responds.
     probe_hosts: bool = same, same;
-    /// US dollars a day that each region may spend on finding out whether endpoints that are down work again: where no caller asks, the edges send
-    /// small requests of their own. 0: none.
+    /// Daily budget per region, in US dollars, for small probe requests to endpoints that are down and have no traffic. 0 disables them.
     probe_spend_per_day: f64 = same, same;
-    /// Length of the ramp after a breaker closed or an endpoint appeared.
+    /// Length of the ramp after a circuit breaker closed or an endpoint appeared.
     ramp: Span = Span, time;
-    /// Where the ramp starts. Envoy's slow start has the same floor.
+    /// Initial share of the weight during `ramp`. Envoy's slow start has the same floor.
     ramp_floor: f64 = same, same;
     /// Weight of new evidence per second when a time to first token is above the estimate.
     first_token_rise: Span = Span, time;
-    /// Least time a rise is credited with, so that a burst of slow answers still moves the estimate.
+    /// Minimum time a rise is credited with, so that a burst of slow responses still moves the estimate.
     first_token_rise_least: Span = Span, time;
     /// Time constant with which an estimate falls.
     first_token_fall: Span = Span, time;
     /// A sample counts at most this many times the current 95th percentile: first-token times are heavy-tailed.
     first_token_clip: f64 = same, same;
-    /// What a failure counts as at least, instead of its real and short latency: else a fast failure attracts traffic.
+    /// Minimum latency recorded for a failure, so that fast failures do not attract traffic.
     failure_penalty: Span = Span, time;
-    /// Longest `Retry-After` that counts as latency.
+    /// Maximum `Retry-After` that counts as latency.
     failure_penalty_cap: Span = Span, time;
     /// Time constant of the output speed.
     speed_fade: Span = Span, time;
@@ -123,7 +122,7 @@ settings! {
     speed_guess: f64 = same, same;
     /// How much slower than the peers' median an endpoint without data is taken to be.
     unknown_first_token_factor: f64 = same, same;
-    /// Concurrency limit before anything was learned. High: ignorance must not refuse.
+    /// Initial adaptive concurrency limit. It is high so that a lack of data does not reject requests.
     limit_initial: f64 = same, same;
     /// Lowest learned concurrency limit.
     limit_least: f64 = same, same;
@@ -131,13 +130,13 @@ settings! {
     limit_most: f64 = same, same;
     /// Rise of the time to first token that is tolerated before the limit shrinks.
     limit_tolerance: f64 = same, same;
-    /// Share of the new value in each step.
+    /// Weight of the new value in each update of the concurrency limit.
     limit_smoothing: f64 = same, same;
-    /// Time between two steps of the limit.
+    /// Interval between updates of the concurrency limit.
     limit_step: Span = Span, time;
-    /// Samples a step needs.
+    /// Samples required for an update of the concurrency limit.
     limit_samples: u32 = same, same;
-    /// What is left of the limit after 429, 503 or 529; at most once per step.
+    /// Factor applied to the concurrency limit after a 429, 503 or 529, at most once per step.
     limit_backoff: f64 = same, same;
     /// Time constant of the long-run time to first token.
     limit_long: Span = Span, time;
@@ -145,54 +144,54 @@ settings! {
     limit_short: Span = Span, time;
     /// First block after a 429 without `Retry-After`; doubles while 429s go on.
     rate_limit_block: Span = Span, time;
-    /// Longest such block.
+    /// Maximum block after a 429 without `Retry-After`.
     rate_limit_block_cap: Span = Span, time;
-    /// Longest `Retry-After` that is believed.
+    /// Maximum `Retry-After` that is honored.
     retry_after_cap: Span = Span, time;
     /// Block of a credential that ran out of credit.
     credit_block: Span = Span, time;
     /// Block of a credential the provider does not accept.
     unauthorized_block: Span = Span, time;
-    /// Share of 429s among five seconds' answers above which the learned tokens per minute of an account fall.
+    /// Share of 429s over 5 seconds above which an account's learned tokens-per-minute limit is lowered.
     cap_burst_share: f64 = same, same;
-    /// What is left of them then.
+    /// Factor applied to the learned tokens-per-minute limit when it is lowered.
     cap_backoff: f64 = same, same;
-    /// How much they grow with every quiet step.
+    /// Growth of the learned tokens-per-minute limit in each quiet `cap_step`.
     cap_growth: f64 = same, same;
-    /// Length of a quiet step.
+    /// Quiet interval after which the learned tokens-per-minute limit grows.
     cap_step: Span = Span, time;
-    /// Retries earned per request.
+    /// Retry budget earned per request.
     retry_share: f64 = same, same;
-    /// Retries per second that are free.
+    /// Retries per second allowed in addition to the retry budget.
     retry_reserve: f64 = same, same;
     /// Attempts per request, unless the intent says otherwise.
     max_attempts: u8 = same, same;
-    /// Least wait before a request is sent a second time elsewhere, for keys with `hedge`.
+    /// Minimum delay before a hedged request is sent, for keys with `hedge`.
     hedge_least: Span = Span, time;
-    /// Most such hedges, as a share of the requests that may have one.
+    /// Maximum hedged requests, as a share of eligible requests.
     hedge_share: f64 = same, same;
-    /// Longest prompt that is hedged, tokens: both attempts are billed.
+    /// Maximum prompt that is hedged, tokens: both attempts are billed.
     hedge_prompt_most: u32 = same, same;
-    /// Least wait for a first token.
+    /// Minimum first-token timeout.
     first_token_timeout_least: Span = Span, time;
-    /// Longest wait for a first token while there is somewhere else to go.
+    /// Maximum first-token timeout while another endpoint is available.
     first_token_timeout_most: Span = Span, time;
-    /// How many times the 95th percentile is waited for.
+    /// First-token timeout as a multiple of the endpoint's p95.
     first_token_timeout_factor: f64 = same, same;
     /// Silence between two chunks after which a stream is given up, once the endpoint's other streams are silent too.
     idle_timeout: Span = Span, time;
-    /// Requests below which no share of successes is stated.
+    /// Minimum requests for a success rate to be reported.
     uptime_min_requests: u32 = same, same;
     /// Requests in 30 minutes below which an endpoint's quality is unknown (mode `exacto`).
     exacto_requests: u32 = same, same;
     /// Share of its weight that an endpoint keeps while others report it as degraded.
     degraded_weight: f64 = same, same;
-    /// Answers with tool calls that were judged, below which the quality of an endpoint's calls is unknown.
+    /// Minimum evaluated responses with tool calls for an endpoint's tool-call quality to be known.
     exacto_tool_requests: u32 = same, same;
-    /// How far back such answers count.
+    /// Time window over which tool-call quality is measured.
     exacto_tool_window: Span = Span, time;
-    /// Endpoints of a model whose quality must be known before it is compared. Requests with tools go by quality where it is; a number that no
-    /// model reaches ends that.
+    /// Minimum endpoints of a model with known quality before quality is compared. Requests with tools are then routed by quality. A number that no
+    /// model reaches disables this.
     exacto_endpoints: usize = same, same;
 }
 

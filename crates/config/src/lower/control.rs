@@ -97,9 +97,9 @@ impl Lowering<'_> {
         if command.first().is_none_or(String::is_empty) {
             self.error(place, "no program", "write the program and its arguments: `[/opt/unwrap, --key, mesh]`");
         }
-        let timeout = raw.kek_patience.map_or(KEK_TIMEOUT, |span| span.0);
+        let timeout = raw.kek_timeout.or(raw.kek_patience).map_or(KEK_TIMEOUT, |span| span.0);
         if timeout.is_zero() {
-            self.error(place, "`kek_patience` leaves it no time", "some seconds, such as `10s`");
+            self.error(place, "`kek_timeout` is zero", "set a timeout such as `10s`");
         }
         Some(KekSource::Command { command: command.clone(), timeout })
     }
@@ -110,7 +110,7 @@ impl Lowering<'_> {
     }
 }
 
-/// Default for `kek_patience`: enough for a call to another network, with its retries.
+/// Default for `kek_timeout`: enough for a call to another network, with its retries.
 const KEK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether TLS is wanted, and `host:port`.

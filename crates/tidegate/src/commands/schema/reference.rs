@@ -1,61 +1,95 @@
 //! The configuration reference as Markdown, made from the schema.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write as _;
 
 use serde_json::{Map, Value};
 
 /// A page that begins with `introduction` and then explains every key of the schema.
 pub(super) fn document(introduction: &str, schema: &Value) -> String {
-    let mut out = String::from(introduction);
-    let mut queue = VecDeque::from([("The file".to_owned(), schema.clone())]);
-    let mut seen = BTreeSet::new();
-    while let Some((title, definition)) = queue.pop_front() {
-        section(&title, &definition, schema, &mut out, &mut |name| {
-            if seen.insert(name.to_owned()) {
-                queue.push_back((name.to_owned(), schema["$defs"][name].clone()));
-            }
-        });
+    let mut sections = Sections::default();
+    let mut out = format!("{introduction}\n## Top-level keys\n\n{}", body("", schema, schema, &mut sections));
+    // Rendering a section can add sections, and further paths to earlier ones, so the headings are written last.
+    let mut bodies = Vec::new();
+    while let Some(section) = sections.0.get(bodies.len()).cloned() {
+        bodies.push(body(&section.path, &schema["$defs"][section.name.as_str()], schema, &mut sections));
+    }
+    for (section, body) in sections.0.iter().zip(bodies) {
+        // Writing to a String cannot fail, here and below.
+        let _ = writeln!(out, "\n## `{}`\n", section.path);
+        if !section.other_paths.is_empty() {
+            let _ = writeln!(out, "Also applies to `{}`.\n", section.other_paths.join("`, `"));
+        }
+        out.push_str(&body);
     }
     out
+}
+
+/// A definition of the schema, headed by the first configuration path that uses it.
+#[derive(Clone)]
+struct Section {
+    name: String,
+    path: String,
+    other_paths: Vec<String>,
+}
+
+#[derive(Default)]
+struct Sections(Vec<Section>);
+
+impl Sections {
+    /// Records that `path` uses the definition `name`, and returns the anchor of its section.
+    fn refer(&mut self, name: &str, path: &str) -> String {
+        if let Some(section) = self.0.iter_mut().find(|section| section.name == name) {
+            section.other_paths.push(path.to_owned());
+            return anchor(&section.path);
+        }
+        self.0.push(Section { name: name.to_owned(), path: path.to_owned(), other_paths: Vec::new() });
+        anchor(path)
+    }
+}
+
+/// The anchor that GitHub gives the heading of a path.
+fn anchor(path: &str) -> String {
+    path.chars().filter(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-')).collect()
 }
 
 /// How `docs/configuration.md` begins.
 pub(super) const EDGE: &str = "\
 # Configuration
 
-One YAML file says what an edge is. `tidegate check FILE` names every problem in it, with line, reason and remedy; `tidegate edge
---config FILE` runs it and takes changes over while serving. A complete example is [examples/tidegate.yaml](examples/tidegate.yaml).
+An edge is configured by one YAML file. `tidegate check FILE` reports every problem with its line, cause and fix. `tidegate edge
+--config FILE` runs the edge and hot-reloads changes. See [examples/tidegate.yaml](examples/tidegate.yaml) for a complete example.
 
-* Unknown keys are errors. A key that is given twice is an error.
-* Secrets never stand in the file. They are referred to: `env:NAME`, or `file:/path` (surrounding white space is dropped).
-* Times need a unit: `500ms`, `30s`, `5m`, `1h`, `7d`. Sizes may have one: `64KiB`, `32MiB`.
-* Prices are decimal USD, per million tokens, and are read exactly, as a number or in quotes.
-* An environment variable overrides a key: `TIDEGATE__OPERATIONS__ADDRESS=0.0.0.0:9090` sets `operations.address`. Keys are joined
-  by two underscores, list items are numbered from 0, values are YAML.
-* What a reload takes over: `catalog`, `providers`, `models`, `endpoints`, `organisations`, `workspaces`, `keys`, `keys_pepper`, `presets`, `defaults`, `routing`,
-  `log.level`. Everything else needs a restart, and the log says so when it changed.
-* A reload waits until the file and its secrets have stood still for two seconds. A file that is invalid or deleted is refused, and what was
-  read before goes on. So is one that looks cut off: it would take away all endpoints, more than half of the keys, or a restriction of its
-  last key (see `may_remove`). `tidegate status` then ends with 1 and says
-  why, and `tidegate_config_file_differs` is 1.
+* Unknown and duplicate keys are errors.
+* Secrets are references, never values: `env:NAME` or `file:/path` (surrounding whitespace is trimmed).
+* Durations need a unit: `500ms`, `30s`, `5m`, `1h`, `7d`. Sizes may have one: `64KiB`, `32MiB`.
+* Prices are decimal USD per million tokens. They are parsed exactly, as numbers or quoted strings.
+* Environment variables override keys: `TIDEGATE__OPERATIONS__ADDRESS=0.0.0.0:9090` sets `operations.address`. Keys are joined
+  by two underscores, list items are numbered from 0, and values are YAML.
+* A hot reload applies `catalog`, `providers`, `models`, `endpoints`, `organisations`, `workspaces`, `keys`, `keys_pepper`, `presets`,
+  `defaults`, `routing` and `log.level`. Other changes require a restart, and the edge logs that.
+* A reload waits until the file and its secrets have not changed for 2 seconds.
+* If the file is invalid, deleted or looks truncated, the edge keeps its previous configuration. `tidegate status` then exits with 1 and
+  gives the reason, and `tidegate_config_file_differs` is 1. A file looks truncated if it removes all endpoints, more than half of the
+  keys, or a restriction of its last key (see `may_remove`).
 * Files are UTF-8, or UTF-16 with a byte-order mark.
+
+In headings, `*` stands for a name in a mapping and `[]` for an item of a list.
 
 Editors complete and check the file with [tidegate.schema.json](tidegate.schema.json); its first line is then
 `# yaml-language-server: $schema=tidegate.schema.json`.
 
-This page is made from the schema; the tests compare them. The file of a control node has [its own](control-configuration.md).
+This page is generated from the schema. The file of a control node has [its own](control-configuration.md).
 ";
 
 /// How `docs/control-configuration.md` begins.
 pub(super) const CONTROL: &str = "\
 # Configuration of a control node
 
-One YAML file says what a control node is. `tidegate check control.yaml` names every problem in it, with line, reason and remedy; `tidegate control
---config control.yaml` runs it. Changes need a restart. What the mesh is (providers, models, prices, keys) is not in this file: `tidegate apply`
-declares it, and the nodes agree on it ([control-plane.md](control-plane.md)).
+A control node is configured by one YAML file. `tidegate check control.yaml` reports every problem with its line, cause and fix.
+`tidegate control --config control.yaml` runs the node. Changes require a restart. Providers, models, prices and keys are not in this
+file: `tidegate apply` sends them to the cluster, which replicates them ([control-plane.md](control-plane.md)).
 
-A node for one machine, where everything may be plain:
+A single local node, without TLS:
 
 ```yaml
 name: c1
@@ -65,47 +99,47 @@ cluster: { id: try, founder: c1 }
 raft: { listen: 127.0.0.1:7201 }
 ```
 
-Unknown keys are errors. Secrets, times, sizes and variables such as `TIDEGATE__ADMIN__LISTEN` are written as in [the file of an edge](configuration.md).
+Unknown keys are errors. Secrets, durations, sizes and variables such as `TIDEGATE__ADMIN__LISTEN` are written as in [the file of an edge](configuration.md).
 
 Editors complete and check the file with [control.schema.json](control.schema.json); its first line is then
 `# yaml-language-server: $schema=control.schema.json`.
 
-This page is made from the schema; the tests compare them.
+This page is generated from the schema.
 ";
 
-fn section(title: &str, definition: &Value, schema: &Value, out: &mut String, refer: &mut dyn FnMut(&str)) {
-    // Writing to a String cannot fail, here and below.
-    let _ = writeln!(out, "\n## {title}\n");
+fn body(path: &str, definition: &Value, schema: &Value, sections: &mut Sections) -> String {
+    let mut out = String::new();
     let description = text(definition, "description");
     if !description.is_empty() {
         let _ = writeln!(out, "{description}\n");
     }
     if let Some(values) = variants(definition) {
-        out.push_str("| value | meaning |\n|---|---|\n");
+        out.push_str("| value | description |\n|---|---|\n");
         for (value, meaning) in values {
-            let _ = writeln!(out, "| `{value}` | {meaning} |");
+            let _ = writeln!(out, "| `{}` | {} |", cell(&value), cell(&meaning));
         }
-        return;
+        return out;
     }
-    if let Some(options) = definition["anyOf"].as_array() {
-        let options: Vec<String> = options.iter().map(|option| kind(option, schema, refer)).collect();
-        let _ = writeln!(out, "Either {}.", options.join(" or "));
-        return;
-    }
-    let Some(properties) = definition["properties"].as_object() else {
-        if let Some(pattern) = definition["pattern"].as_str() {
-            let _ = writeln!(out, "Pattern: `{}`", pattern.replace('|', "\\|"));
-        }
-        return;
-    };
-    out.push_str("| key | type | default | meaning |\n|---|---|---|---|\n");
+    out.push_str("| key | type | default | description |\n|---|---|---|---|\n");
     let required: Vec<&str> = definition["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    for (name, property) in properties {
-        let kind = kind(property, schema, refer);
-        let default = if required.contains(&name.as_str()) { "**required**".to_owned() } else { default(property) };
-        let meaning = text(property, "description").replace('\n', " ").replace('|', "\\|");
+    for (name, property) in definition["properties"].as_object().into_iter().flatten() {
+        let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+        let kind = kind(&path, property, schema, sections);
+        let description = cell(&text(property, "description"));
+        // A default that the schema cannot express is the last sentence of the description.
+        let (meaning, default) = match description.rsplit_once(" Default: ") {
+            Some((meaning, stated)) => (meaning, stated.trim_end_matches('.').to_owned()),
+            None if required.contains(&name.as_str()) => (description.as_str(), "**required**".to_owned()),
+            None => (description.as_str(), cell(&default(property))),
+        };
         let _ = writeln!(out, "| `{name}` | {kind} | {default} | {meaning} |");
     }
+    out
+}
+
+/// Text for a cell of a Markdown table.
+fn cell(text: &str) -> String {
+    text.replace('\n', " ").replace('|', "\\|")
 }
 
 /// The words of an enumeration with their meanings.
@@ -127,27 +161,32 @@ fn variants(definition: &Value) -> Option<Vec<(String, String)>> {
     Some(values)
 }
 
-fn kind(property: &Value, schema: &Value, refer: &mut dyn FnMut(&str)) -> String {
-    if let Some(name) = property["$ref"].as_str().and_then(|path| path.strip_prefix("#/$defs/")) {
+fn kind(path: &str, property: &Value, schema: &Value, sections: &mut Sections) -> String {
+    if let Some(name) = property["$ref"].as_str().and_then(|target| target.strip_prefix("#/$defs/")) {
         let definition = &schema["$defs"][name];
-        // Patterns are explained once, at the top of the page; what has parts or values gets a section.
-        if definition["properties"].is_object() || variants(definition).is_some() || definition["anyOf"].is_array() {
-            refer(name);
-            return format!("[{name}](#{})", name.to_lowercase());
+        // Scalar formats are explained once, at the top of the page. Mappings and enumerations get a section.
+        if definition["properties"].is_object() {
+            return format!("[mapping](#{})", sections.refer(name, path));
+        }
+        if variants(definition).is_some() {
+            return format!("[enum](#{})", sections.refer(name, path));
+        }
+        if definition["anyOf"].is_array() {
+            return kind(path, definition, schema, sections);
         }
         return match name {
-            "Duration" => "time".to_owned(),
+            "Duration" => "duration".to_owned(),
             "Size" => "size".to_owned(),
             "Decimal" => "decimal".to_owned(),
             "Address" => "address".to_owned(),
-            "SecretRef" => "reference".to_owned(),
+            "SecretRef" => "secret reference".to_owned(),
             "JsonObject" => "mapping".to_owned(),
-            _ => "text".to_owned(),
+            _ => "string".to_owned(),
         };
     }
     if let Some(options) = property["anyOf"].as_array() {
         let options: Vec<String> =
-            options.iter().filter(|option| option["type"] != "null").map(|option| kind(option, schema, refer)).collect();
+            options.iter().filter(|option| option["type"] != "null").map(|option| kind(path, option, schema, sections)).collect();
         return options.join(" or ");
     }
     let name = match &property["type"] {
@@ -156,13 +195,15 @@ fn kind(property: &Value, schema: &Value, refer: &mut dyn FnMut(&str)) -> String
         _ => "",
     };
     match name {
-        "array" => format!("list of {}", kind(&property["items"], schema, refer)),
+        "array" => format!("list of {}", kind(&format!("{path}[]"), &property["items"], schema, sections)),
         "object" => match &property["additionalProperties"] {
-            Value::Object(_) => format!("mapping from names to {}", kind(&property["additionalProperties"], schema, refer)),
+            Value::Object(_) => {
+                format!("mapping from names to {}", kind(&format!("{path}.*"), &property["additionalProperties"], schema, sections))
+            }
             _ => "mapping".to_owned(),
         },
-        "string" => "text".to_owned(),
-        "integer" => "whole number".to_owned(),
+        "string" => "string".to_owned(),
+        "integer" => "integer".to_owned(),
         "number" => "number".to_owned(),
         "boolean" => "`true` or `false`".to_owned(),
         _ => "any".to_owned(),
