@@ -35,8 +35,14 @@ pub(crate) struct ControlPlane {
     pub(crate) json: bool,
     /// Seconds to retry while the control node is unreachable or there is no leader. The default covers a leader change and one connection timeout.
     /// Scripts that start together with the mesh need more.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, env = "TIDEGATE_PATIENCE")]
-    pub(crate) patience: u64,
+    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 10, env = timeout_variable())]
+    pub(crate) timeout: u64,
+}
+
+/// The environment variable of `--timeout`. Its former name still works when the current one is not set.
+fn timeout_variable() -> &'static str {
+    let is_set = |name: &str| std::env::var_os(name).is_some();
+    if is_set("TIDEGATE_PATIENCE") && !is_set("TIDEGATE_TIMEOUT") { "TIDEGATE_PATIENCE" } else { "TIDEGATE_TIMEOUT" }
 }
 
 /// Why something is changed; lands in the audit log.
@@ -103,14 +109,14 @@ impl AdminClient {
             client: BlockingClient::with_transport(&format!("{scheme}://{address}{PREFIX}"), transport, LIMITS)?,
             url: plane.url.clone(),
             token: plane.token.clone(),
-            retry_for: Duration::from_secs(plane.patience),
+            retry_for: Duration::from_secs(plane.timeout),
         })
     }
 
     /// For the read routes, which a standalone edge serves too. If no control node is named and none runs on this machine, it calls the local edge.
     pub(crate) fn for_reads(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
         let is_absent = |url: &str| {
-            let client = Self::new(&ControlPlane { url: url.to_owned(), patience: 0, ..plane.clone() });
+            let client = Self::new(&ControlPlane { url: url.to_owned(), timeout: 0, ..plane.clone() });
             client.and_then(|client| client.get("/models")).is_err_and(|error| is_connect_error(&error))
         };
         let is_standalone = plane.url == DEFAULT_CONTROL && is_absent(DEFAULT_CONTROL) && !is_absent(LOCAL_EDGE);

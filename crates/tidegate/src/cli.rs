@@ -398,8 +398,8 @@ pub(crate) struct StatusArgs {
     #[arg(long)]
     pub(crate) json: bool,
     /// Seconds to wait for every edge to be healthy.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    pub(crate) patience: u64,
+    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 0)]
+    pub(crate) timeout: u64,
 }
 
 /// `tidegate quota …`.
@@ -416,7 +416,7 @@ Bounds are computed offline from the configuration. `--edges` and `--regions` de
 
 Examples:
   tidegate quota explain team-search --config tidegate.yaml
-  tidegate quota explain team-search --config tidegate.yaml --edges 8 --most-edges 20 --regions 3 --json")]
+  tidegate quota explain team-search --config tidegate.yaml --edges 8 --max-edges 20 --regions 3 --json")]
 pub(crate) struct QuotaExplainArgs {
     /// Name of the key in the configuration file, or its ID in the control plane.
     #[arg(value_name = "KEY")]
@@ -428,8 +428,8 @@ pub(crate) struct QuotaExplainArgs {
     #[arg(long)]
     pub(crate) edges: Option<u32>,
     /// Maximum number of edges per region, such as the autoscaler's limit. Default: `--edges`.
-    #[arg(long)]
-    pub(crate) most_edges: Option<u32>,
+    #[arg(long, alias = "most-edges")]
+    pub(crate) max_edges: Option<u32>,
     /// Number of regions that serve the key. Default: those in `defaults.quota_regions`, at least 1.
     #[arg(long)]
     pub(crate) regions: Option<u32>,
@@ -466,7 +466,7 @@ mod tests {
             ("status", "--timeout=5", "--patience=5"),
             ("edges", "--timeout=5", "--patience=5"),
             ("ask hello --key=k", "--timeout=5", "--patience=5"),
-            ("kubernetes wait --url=http://localhost", "--timeout=5", "--patience=5"),
+            ("kubernetes wait", "--timeout=5", "--patience=5"),
             ("quota explain k --config=f", "--max-edges=5", "--most-edges=5"),
             ("health", "--unhealthy", "--unwell"),
         ] {

@@ -52,7 +52,7 @@ def create_keys(namespace: Namespace, options: tuple[str, ...]) -> Action:
     """A write through the CLI, without its retries. A refusal during a change of leader is no failure: by default the CLI retries it."""
 
     def create() -> str | None:
-        done = namespace.attempt("tidegate", "keys", "create", "--name=load", "--patience=0", *options)
+        done = namespace.attempt("tidegate", "keys", "create", "--name=load", "--timeout=0", *options)
         return None if done.returncode == 0 or re.search("no leader|no control node leads", done.stderr) else done.stderr
 
     return create

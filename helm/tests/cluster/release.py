@@ -64,7 +64,7 @@ class Release:
         return f"--control=https://{host}:{port}", "--identity=admin"
 
     def admin(self, *arguments: str) -> str:
-        return self.namespace.run("tidegate", *arguments, *self.admin_options, "--patience=120")
+        return self.namespace.run("tidegate", *arguments, *self.admin_options, "--timeout=120")
 
     def members(self) -> list[Manifest]:
         return json.loads(self.admin("control", "status", "--json"))["cluster"]["members"]

@@ -39,8 +39,8 @@ pub(crate) struct AskArgs {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<PathBuf>,
     /// Seconds to retry until a response arrives.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    patience: u64,
+    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 0)]
+    timeout: u64,
     /// Print the raw JSON response.
     #[arg(long)]
     json: bool,
@@ -53,7 +53,7 @@ pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCod
         let asked = Instant::now();
         match ask(&client, args) {
             Ok(answer) => break (answer, asked.elapsed()),
-            Err(error) if since.elapsed() < Duration::from_secs(args.patience) => {
+            Err(error) if since.elapsed() < Duration::from_secs(args.timeout) => {
                 output.note(format_args!("{error:#}; asking again"));
                 std::thread::sleep(AGAIN);
             }

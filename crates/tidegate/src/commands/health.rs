@@ -18,7 +18,7 @@ excludes periods without data. See docs/health.md for states, verdicts and rules
 Examples:
   tidegate health
   tidegate health --provider groq --region eu
-  tidegate health --unwell
+  tidegate health --unhealthy
   tidegate health --json | jq '.rows[] | select(.state == \"down\")'")]
 pub(crate) struct HealthArgs {
     /// Only this provider.
@@ -28,8 +28,8 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     region: Option<String>,
     /// Only endpoints that are degraded, down or drained.
-    #[arg(long)]
-    unwell: bool,
+    #[arg(long, alias = "unwell")]
+    unhealthy: bool,
     #[command(flatten)]
     plane: ControlPlane,
 }
@@ -39,7 +39,7 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
     if let Some(rows) = table["rows"].as_array_mut() {
         let is =
             |row: &Value, field: &str, wanted: &Option<String>| wanted.as_ref().is_none_or(|wanted| row[field].as_str() == Some(wanted));
-        rows.retain(|row| is(row, "provider", &args.provider) && is(row, "region", &args.region) && !(args.unwell && is_well(row)));
+        rows.retain(|row| is(row, "provider", &args.provider) && is(row, "region", &args.region) && !(args.unhealthy && is_well(row)));
     }
     for list in ["credentials_out", "refusals"] {
         if let (Some(rows), Some(provider)) = (table[list].as_array_mut(), &args.provider) {

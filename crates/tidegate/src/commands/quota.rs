@@ -32,7 +32,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
     let edges = args.edges.or_else(|| u32::try_from(now.as_ref()?["edges"].as_u64()?).ok()).unwrap_or(1);
     let topology = Topology {
         known_edges: edges,
-        most_edges: args.most_edges.unwrap_or(edges),
+        most_edges: args.max_edges.unwrap_or(edges),
         regions: args.regions.unwrap_or(sharing).max(1),
         sharing,
         shared_store: config.edge.quota.is_shared(),
@@ -305,7 +305,7 @@ mod tests {
             key: "everything".to_owned(),
             config: Some(format!("{ROOT}/tests/golden/quota_explain.yaml").into()),
             edges: Some(4),
-            most_edges: Some(6),
+            max_edges: Some(6),
             regions: None,
             operations: Some(format!("http://{address}")),
             json: false,

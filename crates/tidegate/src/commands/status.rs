@@ -93,7 +93,7 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
     let began = Instant::now();
     for url in &args.url {
         let mut asked = ask(url);
-        while !asked.as_ref().is_ok_and(|(_, edge)| edge.problems().is_empty()) && began.elapsed().as_secs() < args.patience {
+        while !asked.as_ref().is_ok_and(|(_, edge)| edge.problems().is_empty()) && began.elapsed().as_secs() < args.timeout {
             std::thread::sleep(Duration::from_secs(1));
             asked = ask(url);
         }

@@ -36,7 +36,7 @@ pub(super) fn run(args: &TopArgs) -> anyhow::Result<ExitCode> {
         bail!("`tidegate top` needs a terminal; for a script, use `tidegate health --json` and `tidegate usage --json`");
     }
     // An error is shown on the screen, and the next sample is the retry.
-    let client = AdminClient::for_reads(&ControlPlane { patience: 0, ..args.plane.clone() })?;
+    let client = AdminClient::for_reads(&ControlPlane { timeout: 0, ..args.plane.clone() })?;
     let mut screen = Screen::new(client.url().to_owned(), Sample::load(&client)?);
     let (sender, samples) = mpsc::sync_channel(1);
     // On a thread, so that a slow node does not block the keyboard. It ends when nobody receives.

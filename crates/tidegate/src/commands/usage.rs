@@ -257,7 +257,7 @@ mod tests {
             csv: false,
             edge: false,
             url: Vec::new(),
-            plane: ControlPlane { url: String::new(), identity: None, token: None, json: false, patience: 0 },
+            plane: ControlPlane { url: String::new(), identity: None, token: None, json: false, timeout: 0 },
         }
     }
 

@@ -280,7 +280,7 @@ impl Mesh<'_> {
         let one_of = |wanted: &'static str| self.plan.nodes().find(|(_, region)| *region == wanted).map(|(node, _)| node);
         let planes = REGIONS.into_iter().filter_map(|region| {
             let identity = Some(self.plan.path("certs/admin"));
-            Some((region, ControlPlane { url: self.plan.admin(one_of(region)?), identity, token: None, json: true, patience: 0 }))
+            Some((region, ControlPlane { url: self.plan.admin(one_of(region)?), identity, token: None, json: true, timeout: 0 }))
         });
         let mut watch = Watch::new(planes)?;
         loop {

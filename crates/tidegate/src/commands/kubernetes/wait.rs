@@ -22,8 +22,8 @@ pub(crate) struct WaitArgs {
     #[arg(long, default_value = "http://127.0.0.1:9090", value_hint = ValueHint::Url)]
     url: String,
     /// Seconds to wait.
-    #[arg(long, value_name = "SECONDS", default_value_t = 240)]
-    patience: u64,
+    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 240)]
+    timeout: u64,
 }
 
 pub(super) fn run(args: &WaitArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
@@ -39,7 +39,7 @@ pub(super) fn run(args: &WaitArgs, output: &mut Output) -> anyhow::Result<ExitCo
             Err(_) => format!("{} does not respond: does the pod of `tidegate kubernetes reconcile` run?", args.url),
         };
         rejected_since = reason.starts_with(REJECTED).then(|| rejected_since.unwrap_or_else(Instant::now));
-        if rejected_since.is_some_and(|since| since.elapsed() >= CONFIRM) || began.elapsed().as_secs() >= args.patience {
+        if rejected_since.is_some_and(|since| since.elapsed() >= CONFIRM) || began.elapsed().as_secs() >= args.timeout {
             bail!("{reason}");
         }
         std::thread::sleep(POLL);
