@@ -3,20 +3,20 @@
 # Comments that begin with `--` are the manual: README.md and values.schema.json are made from them by `python3 helm/manual.py`.
 # `@type` names a type where the default does not tell it, `@enum` the words that are allowed.
 
-# -- Region of this release: a label of every metric, and what data policies and limits are judged by.
+# -- Region of this release. It labels every metric, and data policies and limits are evaluated against it.
 region: local
 
 # == Image ==
 image:
-  # -- Registry, without a slash at its end. Empty: the default of Kubernetes. `global.imageRegistry` wins.
+  # -- Image registry, without a trailing slash. Empty: the Kubernetes default. `global.imageRegistry` overrides it.
   registry: ""
   # -- Name of the image.
   repository: tidegate
-  # -- Tag. Empty: the chart's `appVersion`.
+  # -- Image tag. Empty: the chart's `appVersion`.
   tag: ""
-  # -- Digest such as `sha256:…`; wins over the tag.
+  # -- Image digest, such as `sha256:…`. Overrides the tag.
   digest: ""
-  # -- When to pull.
+  # -- Image pull policy.
   # @enum Always, IfNotPresent, Never
   pullPolicy: IfNotPresent
   # -- Names of Secrets with registry credentials.
@@ -29,14 +29,14 @@ global:
   imageRegistry: ""
 # -- Replaces `tidegate` in the names of objects.
 nameOverride: ""
-# -- Replaces the whole beginning of the names of objects.
+# -- Replaces the whole name prefix of all objects.
 fullnameOverride: ""
 # -- Namespace of all objects. Empty: that of the release.
 namespaceOverride: ""
-# -- Addresses that pods listen on: `[::]` where they have IPv6, alone or beside IPv4.
+# -- Address that pods listen on. Use `[::]` for IPv6 or dual-stack.
 # @enum 0.0.0.0, [::]
 listen: "0.0.0.0"
-# -- Domain of Kubernetes' DNS names.
+# -- DNS domain of the cluster.
 clusterDomain: cluster.local
 # -- Labels of every object.
 # @type map of string
@@ -55,17 +55,17 @@ edge:
   # -- Settings of an edge, merged over what the chart writes: any key of `tidegate schema`, such as `limits`, `telemetry` or `ledger`.
   # @type settings of an edge
   config: {}
-  # -- Longest time that running requests get when a pod is stopped, in seconds. Streams that take longer are cut.
+  # -- Time that in-flight requests get to finish when a pod stops, in seconds. Longer streams are aborted.
   # @type integer
   drainSeconds: 300
   # -- Time between turning unready and closing the listeners, in seconds: what Kubernetes needs to take the pod out of its Services.
   # @type integer
   unreadySeconds: 10
 
-  # The certificate that callers see.
+  # The TLS certificate that clients see.
   tls:
-    # -- Where it comes from: `identity` is the edge's own certificate of the mesh (callers then trust its authority), `secret` one of yours,
-    # `cert-manager` one that this chart asks for, `none` leaves TLS to whatever stands before the edges.
+    # -- Source of the certificate. `identity`: the edge's mesh certificate, so clients must trust the mesh CA. `secret`: your own Secret.
+    # `cert-manager`: a Certificate that the chart creates. `none`: a load balancer or ingress terminates TLS.
     # @enum identity, secret, cert-manager, none
     source: identity
     # -- Name of the Secret with `tls.crt` and `tls.key`.
@@ -78,16 +78,17 @@ edge:
     issuerRef: {}
 
   service:
-    # -- Type of the Service that callers reach.
+    # -- Type of the Service that clients reach.
     # @enum ClusterIP, LoadBalancer, NodePort
     type: ClusterIP
     # -- Port for HTTPS.
     # @type integer
     httpsPort: 443
-    # -- Port for plain HTTP; 0 leaves it out. `null`: 80 for a `ClusterIP` or without TLS, else none, as keys could be read on the way.
+    # -- Port for plain HTTP; 0 disables it. `null`: 80 for a `ClusterIP` or without TLS, otherwise disabled, because API keys would travel
+    # unencrypted.
     # @type port or null
     httpPort: null
-    # -- Annotations, such as those that ask a cloud for an internal load balancer or a longer idle time.
+    # -- Annotations of the Service, such as those for an internal load balancer or a longer idle timeout.
     # @type map of string
     annotations: {}
     # -- Class of the load balancer.
@@ -95,38 +96,38 @@ edge:
     # -- Addresses that may reach a load balancer.
     # @type list of string
     loadBalancerSourceRanges: []
-    # -- `Local` keeps the caller's address, and sends traffic only to nodes with an edge.
+    # -- `Local` keeps the client's address, and sends traffic only to nodes with an edge.
     # @enum "", Cluster, Local
     externalTrafficPolicy: ""
     # -- IP families, such as `PreferDualStack`.
     # @enum "", SingleStack, PreferDualStack, RequireDualStack
     ipFamilyPolicy: ""
 
-  # Scales on open streams, which is what an edge is full of; CPU says little about a process that waits.
+  # Autoscaling uses open streams, not CPU, because an edge mostly waits for providers.
   autoscaling:
-    # -- Who scales: `none`, `hpa` (needs an adapter that offers Prometheus metrics of pods) or `keda`.
+    # -- Autoscaler: `none`, `hpa` (requires a Prometheus adapter for pod metrics) or `keda`.
     # @enum none, hpa, keda
     kind: none
-    # -- Fewest edges.
+    # -- Minimum number of edges.
     # @type integer
     min: 2
-    # -- Most edges.
+    # -- Maximum number of edges.
     # @type integer
     max: 20
-    # -- Open streams for each edge.
+    # -- Target number of open streams per edge.
     # @type integer
     streamsPerEdge: 1000
-    # -- Seconds that demand has to be lower before an edge is taken away. Streams last minutes.
+    # -- Seconds that demand must stay lower before scaling down. Streams can last minutes.
     # @type integer
     scaleDownSeconds: 900
     # -- Address of Prometheus, for `keda`.
     prometheus: http://prometheus-operated.monitoring:9090
 
-  # Needs an ingress controller. Streams need long idle times and no buffering there.
+  # Requires an ingress controller. For streams, set long idle timeouts and turn off response buffering there.
   ingress:
-    # -- Make an Ingress.
+    # -- Create an Ingress.
     enabled: false
-    # -- Class of the controller.
+    # -- Ingress class name.
     className: ""
     # -- Annotations, such as the controller's timeouts.
     # @type map of string
@@ -136,9 +137,9 @@ edge:
     hosts: []
     # -- Secret with the certificate of the Ingress.
     tlsSecretName: ""
-  # Gateway API. `TLSRoute` passes TLS through to the edges, `HTTPRoute` ends it at the gateway.
+  # Gateway API. `TLSRoute` passes TLS through to the edges; `HTTPRoute` terminates it at the gateway.
   gateway:
-    # -- Make a route.
+    # -- Kind of Gateway API route to create.
     # @enum none, HTTPRoute, TLSRoute
     route: none
     # -- Gateways, such as `[{name: public, namespace: gateways}]`.
@@ -148,39 +149,38 @@ edge:
     # @type list of string
     hosts: []
 
-  # What an edge keeps: the last good state, so that it starts without a control node, and the journal of what was used.
+  # Edge storage: the last good state, which lets an edge start without a control node, and the usage journal.
   storage:
-    # -- `emptyDir` outlives the container but not the pod: a deleted pod loses nothing after a drain, and after a kill what it had not passed
-    # on, at most the last seconds. `volume` gives each pod a volume of its own, which outlives it until the pod's end is final.
+    # -- `emptyDir` survives container restarts but not pod deletion. A drained pod loses nothing; a killed pod loses undelivered usage, at most the
+    # last few seconds. `volume` gives each pod a persistent volume, which is kept until the pod is removed for good.
     # @enum emptyDir, volume
     kind: emptyDir
-    # -- Size.
+    # -- Size of each edge's storage.
     size: 10Gi
     # -- Storage class for `volume`. Empty: the default one.
     className: ""
 
-  # -- Requests and limits. Memory has a limit, CPU has none: a throttled edge is a slow edge. The demo lowers the default CPU request
-  # to 100m.
+  # -- Resource requests and limits. There is no CPU limit, because throttling adds latency. The demo lowers the default CPU request to 100m.
   # @type object
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 512Mi }
-  # -- Environment, as in a container.
+  # -- Additional environment variables, as a container's `env`.
   # @type list of object
   extraEnv: []
-  # -- Secrets and ConfigMaps that become environment, such as the keys of providers for an edge without a control plane.
+  # -- Secrets and ConfigMaps to load as environment variables, such as provider keys for a standalone edge.
   # @type list of object
   extraEnvFrom: []
-  # -- Volumes of the pod.
+  # -- Additional volumes of the pod.
   # @type list of object
   extraVolumes: []
-  # -- Mounts of the container.
+  # -- Additional volume mounts of the container.
   # @type list of object
   extraVolumeMounts: []
-  # -- Containers beside the edge.
+  # -- Sidecar containers of edge pods.
   # @type list of object
   extraContainers: []
-  # -- Containers before the edge.
+  # -- Init containers of edge pods.
   # @type list of object
   initContainers: []
   # -- Labels of the pods.
@@ -192,23 +192,23 @@ edge:
   # -- Annotations of the ServiceAccount, for workload identity.
   # @type map of string
   serviceAccountAnnotations: {}
-  # -- Where pods may run.
+  # -- Node selector of the pods.
   # @type map of string
   nodeSelector: {}
-  # -- Taints that pods accept.
+  # -- Tolerations of the pods.
   # @type list of object
   tolerations: []
-  # -- Affinity, in place of none.
+  # -- Affinity of edge pods.
   # @type object
   affinity: {}
-  # -- Spread over zones and hosts. Replaces the chart's own when it is not empty.
+  # -- Topology spread constraints over zones and hosts. Replaces the chart's own when it is not empty.
   # @type list of object
   topologySpreadConstraints: []
   # -- Priority class.
   priorityClassName: ""
   # -- Runtime class.
   runtimeClassName: ""
-  # -- Merged over the pod's spec, for whatever has no value of its own. Lists are replaced.
+  # -- Merged over the pod's spec, for fields without a dedicated value. Lists are replaced.
   # @type object
   podPatch: {}
 
@@ -227,25 +227,25 @@ control:
   # @type integer or null
   finalizeFeatureLevel: null
 
-  # The cluster that all regions form together. One region needs none of it.
+  # The Raft cluster that spans all regions. A single region needs none of these values.
   cluster:
-    # -- Name of the cluster. Never to be used for another one.
+    # -- Cluster name. Never reuse it for another cluster.
     id: tidegate
-    # -- Region whose first control node founds the cluster, and whose release has `mesh` and `keys`. Empty: this one.
+    # -- Region whose first control node bootstraps the cluster, and whose release has `mesh` and `keys`. Empty: this region.
     founder: ""
-    # -- Found no cluster: control nodes wait until `tidegate control restore` has filled the first one from a backup.
+    # -- Do not bootstrap a cluster. Control nodes wait until `tidegate control restore` loads a backup into the first one.
     fromBackup: false
     # -- Voters of each region, the same in every release: `{eu: 2, us: 2, ap: 1}`. Empty: this region's `control.replicas` vote.
     # @type map of integer
     voters: {}
     # -- Host name under which other regions reach a pod, such as `$(POD_NAME).$(REGION).mesh.example.org`. Empty: its name within Kubernetes.
     advertise: ""
-    # -- Control nodes of other regions, where `$(REGION)` in `advertise` does not tell them: `raft` addresses to ask for a place in the cluster,
-    # and `sync` addresses for edges that find no control node of their own.
+    # -- Control nodes of other regions, if `$(REGION)` in `advertise` does not give their addresses: `raft` addresses for joining the cluster, and
+    # `sync` addresses for edges that cannot reach a local control node.
     # Example: `{us: {raft: ["control-0.us.example.org:7201"], sync: ["https://control.us.example.org:7202"]}}`
     # @type map of object
     peers: {}
-    # -- Round trips between voters: `local` in one region, `continental`, `global`. Empty: `local` for one region, else `continental`.
+    # -- Raft timing profile: `local` (one region), `continental` or `global`. Empty: `local` for one region, else `continental`.
     # @enum "", local, continental, global
     timing: ""
 
@@ -254,22 +254,21 @@ control:
   storageSize: 10Gi
   # -- Storage class. Empty: the default one.
   storageClassName: ""
-  # -- Keep nothing over a restart. Only for one control node, to try things out. After a restart, edges follow it only once they are replaced.
+  # -- Run without persistent storage. Only for trials with one control node. After it restarts, edges must be replaced to follow it.
   ephemeral: false
-  # -- How pods are replaced: `OnDelete` waits until you delete them.
+  # -- Update strategy. `OnDelete` waits until you delete the pods.
   # @enum RollingUpdate, OnDelete
   updateStrategy: RollingUpdate
-  # -- Only pods with this number or a higher one are replaced, to try a new version on the last ones first.
+  # -- Update only pods with this ordinal or higher, to canary a new version.
   # @type integer
   partition: 0
-  # -- Let a pod that is scaled away leave the cluster before it stops, for which it may read its StatefulSet and that set's pods. Without it,
-  # others take it out after five minutes, going from three to one at once would leave no majority, and a replaced pod is unreachable for as long as
-  # DNS caches its old address.
+  # -- Let a pod leave the cluster before a scale-down stops it. This grants read access to its StatefulSet and that set's pods. If disabled, the node
+  # is removed after 5 minutes, scaling from 3 to 1 at once loses quorum, and a replaced pod is unreachable while DNS caches its old address.
   leavesWhenScaledDown: true
   # -- Time that a terminating pod keeps serving, in seconds: what Kubernetes needs to take the pod out of its Services.
   # @type integer
   unreadySeconds: 5
-  # -- Two control nodes on one host: `soft` avoids it, `hard` never allows it. `hard` needs as many hosts as control nodes.
+  # -- Anti-affinity by host: `soft` avoids two control nodes on one host, `hard` forbids it. `hard` needs as many hosts as control nodes.
   # @enum soft, hard
   podAntiAffinity: soft
   # -- Requests and limits. The demo lowers the default CPU request to 100m.
@@ -280,43 +279,43 @@ control:
 
   # A Service for every pod, for control nodes that other regions reach.
   podServices:
-    # -- Make them.
+    # -- Create a Service for each control node pod.
     enabled: false
-    # -- Their type.
+    # -- Type of the per-pod Services.
     # @enum ClusterIP, LoadBalancer, NodePort
     type: LoadBalancer
-    # -- Their annotations; `$(POD_NAME)` and `$(REGION)` stand for the pod's name and the region.
+    # -- Annotations of the per-pod Services. `$(POD_NAME)` and `$(REGION)` expand to the pod's name and the region.
     # @type map of string
     annotations: {}
 
-  # Copies of the agreed state. Secrets in them stay sealed.
+  # Backups of the replicated state. Secrets in them stay encrypted.
   backup:
-    # -- Make them.
+    # -- Create a CronJob that backs up the control plane.
     enabled: false
-    # -- When, as in cron.
+    # -- Backup schedule, in cron syntax.
     schedule: "17 3 * * *"
-    # -- PersistentVolumeClaim that holds them; a CSI driver can make one of a bucket.
+    # -- PersistentVolumeClaim for the backups. A CSI driver can back it with a bucket.
     claimName: ""
-    # -- How many are kept.
+    # -- Number of backups to keep.
     # @type positive integer
     keep: 14
 
-  # -- Environment, as in a container.
+  # -- Additional environment variables, as a container's `env`.
   # @type list of object
   extraEnv: []
-  # -- Secrets and ConfigMaps that become environment.
+  # -- Secrets and ConfigMaps to load as environment variables.
   # @type list of object
   extraEnvFrom: []
-  # -- Volumes of the pod.
+  # -- Additional volumes of the pod.
   # @type list of object
   extraVolumes: []
-  # -- Mounts of the container.
+  # -- Additional volume mounts of the container.
   # @type list of object
   extraVolumeMounts: []
-  # -- Containers beside the control node.
+  # -- Sidecar containers of control node pods.
   # @type list of object
   extraContainers: []
-  # -- Containers before the control node.
+  # -- Init containers of control node pods.
   # @type list of object
   initContainers: []
   # -- Labels of the pods.
@@ -328,30 +327,30 @@ control:
   # -- Annotations of the ServiceAccount.
   # @type map of string
   serviceAccountAnnotations: {}
-  # -- Where pods may run.
+  # -- Node selector of the pods.
   # @type map of string
   nodeSelector: {}
-  # -- Taints that pods accept.
+  # -- Tolerations of the pods.
   # @type list of object
   tolerations: []
   # -- Affinity, in place of `control.podAntiAffinity`.
   # @type object
   affinity: {}
-  # -- Spread over zones. Replaces the chart's own when it is not empty.
+  # -- Topology spread constraints over zones. Replaces the chart's own when it is not empty.
   # @type list of object
   topologySpreadConstraints: []
   # -- Priority class.
   priorityClassName: ""
   # -- Runtime class.
   runtimeClassName: ""
-  # -- Merged over the pod's spec, for whatever has no value of its own. Lists are replaced.
+  # -- Merged over the pod's spec, for fields without a dedicated value. Lists are replaced.
   # @type object
   podPatch: {}
 
 # == Console ==
 # The web console, served by control nodes: docs/console.md.
 console:
-  # -- Serve the console. The demo does, too.
+  # -- Serve the web console. The demo also enables it.
   enabled: false
   # -- The address that browsers open, with a path prefix if you want one. The Ingress or HTTPRoute gets its host and path from it. The default
   # works with `kubectl port-forward`; any other host needs `https`.
@@ -365,9 +364,9 @@ console:
   # -- Secret with at least 32 random characters under `session-key`. Empty: `<fullname>-console`, which only `identity.source: generated` makes.
   sessionSecretName: ""
   ingress:
-    # -- Make an Ingress.
+    # -- Create an Ingress.
     enabled: false
-    # -- Class of the controller.
+    # -- Ingress class name.
     className: ""
     # -- Annotations of the Ingress.
     # @type map of string
@@ -375,35 +374,35 @@ console:
     # -- Secret with the certificate of the Ingress.
     tlsSecretName: ""
   httpRoute:
-    # -- Make an HTTPRoute of the Gateway API.
+    # -- Create an HTTPRoute of the Gateway API.
     enabled: false
     # -- Gateways, such as `[{name: internal, namespace: gateways}]`.
     # @type list of object
     parentRefs: []
 
 # == Identity ==
-# Members of the mesh know each other by certificates, and providers' keys are sealed: only edges can open them.
+# Edges and control nodes authenticate each other with mTLS. Provider keys are encrypted, and only edges can decrypt them.
 identity:
-  # -- Where certificates come from: `generated` has a Job make them once and a CronJob renew them, `cert-manager` asks an issuer, `secrets` uses
-  # yours, named `<fullname>-control-identity`, `-edge-identity` and `-admin-identity`, with `tls.crt`, `tls.key` and `ca.crt`.
+  # -- Source of mesh certificates. `generated`: a Job creates them and a CronJob renews them. `cert-manager`: an issuer provides them. `secrets`:
+  # your own Secrets, named `<fullname>-control-identity`, `-edge-identity` and `-admin-identity`, with `tls.crt`, `tls.key` and `ca.crt`.
   # @enum generated, cert-manager, secrets
   source: generated
   # -- Trust domain: the name of the mesh, the same in every region.
   trustDomain: tidegate.local
-  # -- Issuer for `cert-manager`, such as `{kind: ClusterIssuer, name: mesh}`. All regions need the same authority.
+  # -- Issuer for `cert-manager`, such as `{kind: ClusterIssuer, name: mesh}`. All regions need the same CA.
   # @type object
   issuerRef: {}
-  # -- Secret with the sealing key: `kek` for edges, `kek.pub` for control nodes. Empty: `<fullname>-sealing`, which only `generated` makes.
+  # -- Secret with the key-encryption key: `kek` for edges, `kek.pub` for control nodes. Empty: `<fullname>-sealing`, which only `generated` creates.
   sealingSecretName: ""
 
-# == What the mesh is ==
+# == Mesh configuration ==
 # -- Providers, models, endpoints, organisations, workspaces and presets, as `tidegate apply` takes them. In exactly one release of a mesh:
 # the one of `control.cluster.founder`. Secrets are references: `env:NAME` with `declare.extraEnvFrom`, never values.
 # @type declaration
 mesh: {}
 # How `mesh` is applied: by the Deployment `<fullname>-declare`, which is ready only while the current values and Secrets are applied.
 declare:
-  # -- Also remove what `mesh` does not name any more.
+  # -- Also delete resources that are no longer in `mesh`.
   prune: false
   # -- Secrets with the keys of providers, as `envFrom` of a container. A change of such a Secret is applied within seconds.
   # @type list of object
@@ -411,69 +410,69 @@ declare:
   # -- Single variables, as `env` of a container. Those with a `secretKeyRef` follow their Secret too.
   # @type list of object
   extraEnv: []
-# -- Callers' keys to make, by name. Each is kept in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`
+# -- API keys to create, by name. Each is stored in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`
 # @type keys
 keys: {}
 
 # == Jobs ==
-# Pods beside edges and control nodes: they make certificates and keys, apply `mesh`, back up, and test.
+# Auxiliary pods that create certificates and keys, apply `mesh`, take backups and run tests.
 jobs:
-  # -- Labels of the pods, such as one that keeps a service mesh from adding a container that never ends.
+  # -- Labels of the pods, such as one that disables service mesh sidecar injection.
   # @type map of string
   podLabels: {}
   # -- Annotations of the pods.
   # @type map of string
   podAnnotations: {}
-  # -- Where pods may run.
+  # -- Node selector of the pods.
   # @type map of string
   nodeSelector: {}
-  # -- Taints that pods accept.
+  # -- Tolerations of the pods.
   # @type list of object
   tolerations: []
 
 # == Redis ==
 redis:
-  # -- Run a small Redis beside the edges, to try things out. It keeps nothing.
+  # -- Run a small Redis without persistence, for trials.
   trial: true
-  # -- Image of it.
+  # -- Image of the trial Redis.
   image: docker.io/valkey/valkey:8.1-alpine
   # -- Your Redis or Valkey, as `quota.redis` of the configuration: `{address: "redis:6379"}`, `{sentinels: [...], primary: mymaster}` or
   # `{cluster: [...]}`, with `tls: {}` where it is encrypted. Switches `trial` off.
   # @type redis
   external: {}
-  # -- Secret with its `password`, and its ACL user under `username` where it has one.
+  # -- Secret with the Redis `password`, and optionally the ACL user under `username`.
   secretName: ""
-  # -- Secret with the authority of its certificate under `ca.crt`. Its other files lie beside it, for `tls: {cert: /etc/tidegate/redis/tls.crt,
-  # key: /etc/tidegate/redis/tls.key}`.
+  # -- Secret with the CA of the Redis certificate under `ca.crt`. Its other files are mounted too, for `tls: {cert: /etc/tidegate/redis/tls.crt, key:
+  # /etc/tidegate/redis/tls.key}`.
   tlsSecretName: ""
 
 # == Demo ==
 demo:
-  # -- Simulated providers, a model `tidal/harbor`, a key and the console: the first answer without any account.
+  # -- Install a demo that needs no provider account: simulated providers, the model `tidal/harbor`, an API key and the console.
   enabled: false
 
 # == Monitoring ==
 monitoring:
-  # -- Make a PodMonitor (Prometheus Operator).
+  # -- Create a PodMonitor (Prometheus Operator).
   podMonitor: false
   # -- Annotations for a Prometheus that finds pods by `prometheus.io/scrape`.
   annotations: false
-  # -- How often metrics are read.
+  # -- Scrape interval.
   interval: 15s
   # -- Labels that the operator looks for, such as `{release: prometheus}`.
   # @type map of string
   labels: {}
-  # Alerts, and what they are computed from. docs/alerts.md says what to do about each.
+  # Alerting and recording rules. docs/alerts.md has a runbook for each alert.
   rules:
-    # -- Make a PrometheusRule (Prometheus Operator). In one release for each Prometheus, or everybody hears of everything twice.
+    # -- Create a PrometheusRule (Prometheus Operator). Enable it in only one release per Prometheus, or alerts fire twice.
     enabled: false
-    # -- One request in so many may fail: 1000 stands for an availability of 99.9 %.
+    # -- Error budget, as 1 failed request in this many: 1000 means 99.9% availability.
     # @type integer
     oneFailureIn: 1000
     # -- Address of your copy of docs/alerts.md, for the links in alerts.
     runbooks: ""
   dashboards:
-    # -- Make a ConfigMap for each dashboard of Grafana.
+    # -- Create a ConfigMap for each dashboard of Grafana.
     enabled: false
     # -- Labels that Grafana's sidecar looks for.
     # @type map of string
@@ -484,16 +483,16 @@ monitoring:
 
 # == Network ==
 networkPolicy:
-  # -- Let pods be reached, and reach, only what they need.
+  # -- Create NetworkPolicies that allow only the required ingress and egress.
   enabled: false
   # -- Labels of the namespace that metrics are read from.
   # @type map of string
   monitoringNamespace: { kubernetes.io/metadata.name: monitoring }
-  # -- Further destinations of edges, as rules of `egress`, such as providers at other ports than 443. Redis and the collector of traces are known.
+  # -- Additional `egress` rules for edges, such as for providers on ports other than 443. Redis and the trace collector are already allowed.
   # @type list of object
   edgeEgress: []
 
-# == Anything else ==
-# -- Objects of your own; strings in them are templates.
+# == Extra objects ==
+# -- Additional Kubernetes objects. Strings in them are rendered as templates.
 # @type list of object
 extraObjects: []

@@ -209,11 +209,11 @@ REFUSED = [
     ({"region": "eu", "control": {"cluster": {"voters": {"eu": 2, "us": 1}}}}, "control.cluster.advertise to a host name"),
     (
         {"region": "us", "control": {"cluster": {"founder": "eu"}}, "mesh": {"models": {"a/b": {}}}},
-        "belong into one release, that of region eu",
+        "belong in the release of region eu",
     ),
     ({"edge": {"tls": {"source": "secret"}}}, "edge.tls.secretName"),
     ({"identity": {"source": "cert-manager"}}, "identity.issuerRef"),
-    ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "callers could not connect"),
+    ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "clients could not connect"),
     ({"edge": {"autoscaling": {"kind": "keda", "min": 30}}}, "no number of edges is allowed"),
     ({"redis": {"secretName": "password"}}, "say where it is in redis.external"),
     ({"console": {"enabled": True, "ingress": {"enabled": True}}}, "set the https address that browsers open"),
@@ -241,10 +241,10 @@ def test_what_cannot_work_is_refused_with_advice(values: Manifest, advice: str) 
 
 WARNED = [
     ({}, "Redis for trials"),
-    ({"redis": {"trial": False}}, "each edge counts by itself"),
+    ({"redis": {"trial": False}}, "each edge counts separately"),
     ({"control": {"replicas": 1}}, "Set control.replicas to 3"),
-    ({"control": {"replicas": 1, "ephemeral": True}}, "keys included, is gone"),
-    ({"edge": {"service": {"type": "LoadBalancer", "httpPort": 80}}}, "can be read on the way"),
+    ({"control": {"replicas": 1, "ephemeral": True}}, "including API keys, is lost"),
+    ({"edge": {"service": {"type": "LoadBalancer", "httpPort": 80}}}, "travel unencrypted"),
     (
         {"region": "eu", "control": {"cluster": {"voters": {"eu": 2, "us": 1}, "advertise": "$(POD_NAME).$(REGION).example.org"}}},
         "Add a witness",

@@ -21,7 +21,7 @@
 {{- end -}}
 {{- if $voters -}}
   {{- if eq (mod $sum 2) 0 -}}
-  {{- fail (printf "control.cluster.voters has %d voters: an even number survives no more losses than one less; make it odd" $sum) -}}
+  {{- fail (printf "control.cluster.voters has %d voters: an even number tolerates no more failures than one voter fewer; make it odd" $sum) -}}
   {{- end -}}
   {{- if and (ge (len $voters) 3) (gt (mul $most 2) $sum) -}}
   {{- fail (printf "control.cluster.voters gives %s %d of %d voters: losing that region would stop all writes; give no region more than %d" $largest $most $sum (div $sum 2)) -}}
@@ -30,33 +30,33 @@
   {{- fail "region is still `local`, and control.cluster.voters names others: name the region of this release, such as `--set region=eu`" -}}
   {{- end -}}
   {{- if not (hasKey $voters $founder) -}}
-  {{- fail (printf "control.cluster.voters has none in %s, which founds the cluster: give it some, or set control.cluster.founder to a region that votes" $founder) -}}
+  {{- fail (printf "control.cluster.voters has none in %s, which bootstraps the cluster: give it some, or set control.cluster.founder to a region that votes" $founder) -}}
   {{- end -}}
   {{- if and $control.enabled (hasKey $voters .Values.region) (ne $replicas (int (get $voters .Values.region))) -}}
   {{- fail (printf "control.replicas is %d and control.cluster.voters.%s is %d: leave control.replicas out" $replicas .Values.region (int (get $voters .Values.region))) -}}
   {{- end -}}
   {{- range $region, $count := $voters -}}
     {{- if and (ne $region $.Values.region) (not (dig $region "raft" list $peers)) -}}
-    {{- fail (printf "nothing says where the control nodes of %s are: set control.cluster.advertise to a host name with $(REGION) in it, or name them in control.cluster.peers.%s.raft as `host:port`" $region $region) -}}
+    {{- fail (printf "the addresses of the control nodes of %s are unknown: set control.cluster.advertise to a host name with $(REGION) in it, or name them in control.cluster.peers.%s.raft as `host:port`" $region $region) -}}
     {{- end -}}
   {{- end -}}
   {{- if and $control.enabled (gt (len $voters) 1) (not $control.cluster.advertise) (eq .Values.clusterDomain "cluster.local") -}}
   {{- fail "control.cluster.advertise is empty: other regions cannot reach pods by their names within Kubernetes; set a host name such as `$(POD_NAME).$(REGION).mesh.example.org`" -}}
   {{- end -}}
 {{- else if and $control.enabled (eq (mod $replicas 2) 0) -}}
-{{- fail (printf "control.replicas is %d: an even number of voters survives no more losses than one less; set 1, 3 or 5" $replicas) -}}
+{{- fail (printf "control.replicas is %d: an even number of voters tolerates no more failures than one voter fewer; set 1, 3 or 5" $replicas) -}}
 {{- end -}}
 {{- if and $control.enabled $control.ephemeral (gt $replicas 1) -}}
 {{- fail "control.ephemeral with several control nodes: a voter that forgets its votes breaks the cluster; set control.replicas to 1, or control.ephemeral to false" -}}
 {{- end -}}
 {{- if and (not $control.enabled) (not $peers) (not .Values.edge.config.endpoints) (not .Values.edge.config.catalog) -}}
-{{- fail "control.enabled is false, and edges have nothing to follow: name control nodes of other regions in control.cluster.peers, or declare providers, models and endpoints in edge.config" -}}
+{{- fail "control.enabled is false, and edges have nothing to follow: name control nodes of other regions in control.cluster.peers, or configure providers, models and endpoints in edge.config" -}}
 {{- end -}}
 {{- if and (or .Values.mesh .Values.keys .Values.demo.enabled) (not (include "tidegate.isFounder" .)) -}}
-{{- fail (printf "mesh, keys and demo belong into one release, that of region %s; this one is of %s" $founder .Values.region) -}}
+{{- fail (printf "mesh, keys and demo belong in the release of region %s; this release is for %s" $founder .Values.region) -}}
 {{- end -}}
 {{- if and (or .Values.mesh .Values.keys .Values.demo.enabled) (not $control.enabled) -}}
-{{- fail "mesh, keys and demo need control.enabled: without control nodes, declare providers and keys in edge.config" -}}
+{{- fail "mesh, keys and demo need control.enabled: without control nodes, configure providers and keys in edge.config" -}}
 {{- end -}}
 {{- if and (eq .Values.identity.source "cert-manager") (not .Values.identity.issuerRef.name) -}}
 {{- fail "identity.source is cert-manager: name an issuer in identity.issuerRef, such as {kind: ClusterIssuer, name: mesh}" -}}
@@ -68,19 +68,19 @@
 {{- fail "edge.tls.source is secret: name it in edge.tls.secretName" -}}
 {{- end -}}
 {{- if and (eq .Values.edge.tls.source "none") (eq (int (include "tidegate.edge.httpPort" .)) 0) -}}
-{{- fail "edge.tls.source is none and edge.service.httpPort is 0: callers could not connect" -}}
+{{- fail "edge.tls.source is none and edge.service.httpPort is 0: clients could not connect" -}}
 {{- end -}}
 {{- if and (eq .Values.edge.service.ipFamilyPolicy "RequireDualStack") (eq .Values.listen "0.0.0.0") -}}
 {{- fail "edge.service.ipFamilyPolicy is RequireDualStack, and pods listen on IPv4 only: set listen to `[::]`" -}}
 {{- end -}}
 {{- if and $control.backup.enabled (not $control.backup.claimName) -}}
-{{- fail "control.backup.enabled: name the PersistentVolumeClaim for the copies in control.backup.claimName" -}}
+{{- fail "control.backup.enabled: name the PersistentVolumeClaim for the backups in control.backup.claimName" -}}
 {{- end -}}
 {{- if and (ne .Values.edge.gateway.route "none") (not .Values.edge.gateway.parentRefs) -}}
 {{- fail "edge.gateway.route: name the gateway in edge.gateway.parentRefs" -}}
 {{- end -}}
 {{- if and (eq .Values.edge.gateway.route "HTTPRoute") (eq (int (include "tidegate.edge.httpPort" .)) 0) -}}
-{{- fail "edge.gateway.route is HTTPRoute, which ends TLS at the gateway, and edge.service.httpPort is 0: set a port, or use TLSRoute" -}}
+{{- fail "edge.gateway.route is HTTPRoute, which terminates TLS at the gateway, and edge.service.httpPort is 0: set a port, or use TLSRoute" -}}
 {{- end -}}
 {{- if and (eq .Values.edge.gateway.route "TLSRoute") (eq .Values.edge.tls.source "none") -}}
 {{- fail "edge.gateway.route is TLSRoute, which leaves TLS to the edges, and edge.tls.source is none: choose a source, or use HTTPRoute" -}}
