@@ -1,4 +1,4 @@
-//! Dashboards for Grafana, one file each. A panel is a question, its unit, and the queries that answer it.
+//! Dashboards for Grafana, one file each. A panel has a title, a unit and queries.
 
 mod control;
 mod edge;

@@ -104,13 +104,7 @@ fn rules_and_dashboards_ask_for_what_exists() {
         for panel in board.panels() {
             for asked in &panel.queries {
                 // Dashboards work without the rules.
-                assert_eq!(
-                    query::problems(&asked.expression, &BTreeSet::new()),
-                    Vec::<String>::new(),
-                    "{}: {}",
-                    board.title,
-                    panel.question
-                );
+                assert_eq!(query::problems(&asked.expression, &BTreeSet::new()), Vec::<String>::new(), "{}: {}", board.title, panel.title);
             }
         }
     }
@@ -125,7 +119,7 @@ fn dashboards_are_made_to_be_read() {
         let panels: Vec<_> = board.panels().collect();
         assert!(panels.len() <= 20, "{} has {} panels", board.title, panels.len());
         for panel in &panels {
-            assert!(panel.question.ends_with('?') && !panel.queries.is_empty(), "{}: {}", board.title, panel.question);
+            assert!(!panel.title.is_empty() && !panel.queries.is_empty(), "{}: {}", board.title, panel.title);
             assert!(panel.view != View::Spread || panel.queries.len() == 1, "a heat map has one query");
         }
         let all: String = panels.iter().flat_map(|panel| &panel.queries).map(|query| query.expression.as_str()).collect();

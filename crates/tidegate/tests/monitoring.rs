@@ -125,7 +125,7 @@ fn a_provider_that_fails_raises_its_alert_and_every_panel_has_data() {
     until("every panel to have data", KNOWN, || {
         empty = boards()
             .iter()
-            .flat_map(|board| board.panels().flat_map(|panel| panel.queries.iter().map(|query| (board.title, panel.question, query))))
+            .flat_map(|board| board.panels().flat_map(|panel| panel.queries.iter().map(|query| (board.title, panel.title, query))))
             .filter(|(_, _, query)| prometheus.query(&filled_in(query)).is_empty())
             .map(|(board, question, query)| format!("{board}: {question} {}\n  {}", query.legend, filled_in(query)))
             .collect();

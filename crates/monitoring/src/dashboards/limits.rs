@@ -6,7 +6,7 @@ pub(super) fn board() -> Dashboard {
     Dashboard {
         uid: "tidegate-limits",
         title: "Tidegate: Limits and spend",
-        about: "What is used, what it costs, and who is refused. For single keys and teams: `tidegate usage`.",
+        about: "Usage, cost and rate limiting. For individual keys and teams, use `tidegate usage`.",
         variables: &[Variable::Region, Variable::Provider, Variable::Model],
         rows: vec![spend(), limits(), books()],
     }
@@ -21,20 +21,19 @@ fn spend() -> Row {
     let dollars = |by: &str| format!("sum by ({by}) ({}) * 3600 / 1e6", rate("tidegate_edge_cost_microdollars_total", ""));
     let tokens = |kind: &str| rate("tidegate_edge_tokens_total", &format!(", kind=~\"{kind}\""));
     Row {
-        title: "What does it cost?",
+        title: "Cost",
         panels: vec![
-            Panel::new(View::Parts, Unit::DollarsPerHour, "Who gets the money?").ask("{{provider}}", dollars("provider")),
-            Panel::new(View::Ranking, Unit::DollarsPerHour, "Which models cost most?")
-                .ask("{{model}}", format!("topk(10, {})", dollars("model"))),
-            Panel::new(View::Parts, Unit::Tokens, "How many tokens are used?")
+            Panel::new(View::Parts, Unit::DollarsPerHour, "Spend by provider").ask("{{provider}}", dollars("provider")),
+            Panel::new(View::Ranking, Unit::DollarsPerHour, "Spend by model").ask("{{model}}", format!("topk(10, {})", dollars("model"))),
+            Panel::new(View::Parts, Unit::Tokens, "Token usage")
                 .about("`cached` are among `prompt`, `reasoning` among `completion`.")
                 .width(8)
                 .ask("{{kind}}", format!("sum by (kind) ({})", tokens("prompt|completion"))),
-            Panel::new(View::Lines, Unit::Share, "How much of the prompts is cached?")
-                .about("Cached tokens cost a fraction. A fall: conversations change their provider, or prompts their beginning.")
+            Panel::new(View::Lines, Unit::Share, "Prompt cache hit rate")
+                .about("Cached tokens are cheaper. A drop means that conversations switch providers or prompt prefixes change.")
                 .width(8)
                 .ask("{{model}}", format!("sum by (model) ({}) / (sum by (model) ({}) > 0)", tokens("cached"), tokens("prompt"))),
-            Panel::new(View::Lines, Unit::Count, "What does a million tokens cost, in dollars?")
+            Panel::new(View::Lines, Unit::Count, "Cost per million tokens (USD)")
                 .about("Prompt and completion together. A rise at the same models: cheaper providers are out.")
                 .width(8)
                 .ask(
@@ -54,18 +53,18 @@ fn limits() -> Row {
         format!("sum by ({by}) (rate(tidegate_quota_decisions_total{{region=~\"$region\"{more}}}[$__rate_interval]))")
     };
     Row {
-        title: "Who is refused?",
+        title: "Rate limiting",
         panels: vec![
-            Panel::new(View::Lines, Unit::Requests, "Which limits refuse requests?")
+            Panel::new(View::Lines, Unit::Requests, "Rejections by limit")
                 .about("Empty when none does. `tidegate quota explain` says what a key may use.")
                 .ask("{{kind}}", decisions("kind", ", decision=\"refused\"")),
-            Panel::new(View::Parts, Unit::Requests, "Who decides?")
+            Panel::new(View::Parts, Unit::Requests, "Source of limit decisions")
                 .about("`exact` and `slice`: the store. `local` and `open`: edges by themselves, as the store is away.")
                 .ask("{{mode}}", decisions("mode", "")),
-            Panel::new(View::States, Unit::Count, "Was the store of limits there?")
+            Panel::new(View::States, Unit::Count, "Quota store availability")
                 .ask("{{region}}", r#"min by (region) (tidegate_quota_store_up{region=~"$region"})"#),
-            Panel::new(View::Lines, Unit::Seconds, "How long does the store take?")
-                .about("One call in a hundred takes longer. Each request waits for one.")
+            Panel::new(View::Lines, Unit::Seconds, "Quota store latency")
+                .about("p99. Each request waits for one call.")
                 .should_be_low(0.01, 0.05)
                 .ask(
                     "{{operation}}",
@@ -77,18 +76,18 @@ fn limits() -> Row {
 
 fn books() -> Row {
     Row {
-        title: "Do the books hold it all?",
+        title: "Ledger completeness",
         panels: vec![
-            Panel::new(View::Parts, Unit::Events, "How do generations end?")
+            Panel::new(View::Parts, Unit::Events, "Generation outcomes")
                 .about("Each leaves a record. Those that were `cut` or `cancelled` cost what was delivered.")
                 .width(8)
                 .ask("{{ending}}", r#"sum by (ending) (rate(tidegate_ledger_records_total{region=~"$region"}[$__rate_interval]))"#),
-            Panel::new(View::Lines, Unit::Count, "Where do records not arrive?")
+            Panel::new(View::Lines, Unit::Count, "Blocked record destinations")
                 .about("Edges whose records wait for this destination.")
                 .width(8)
                 .should_be_low(1.0, 2.0)
                 .ask("{{destination}}", r#"sum by (destination) (tidegate_ledger_failing{region=~"$region"})"#),
-            Panel::new(View::Lines, Unit::Count, "Is anything lost?")
+            Panel::new(View::Lines, Unit::Count, "Lost records")
                 .about("In the last hour. Bills are too low by what is lost.")
                 .width(8)
                 .should_be_low(1.0, 1.0)

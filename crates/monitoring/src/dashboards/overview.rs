@@ -14,7 +14,7 @@ pub(super) fn board() -> Dashboard {
     Dashboard {
         uid: "tidegate-overview",
         title: "Tidegate: Overview",
-        about: "Is it us or them? Begin here.",
+        about: "Start here to tell gateway problems from provider problems.",
         variables: &[Variable::Region],
         rows: vec![now(), callers(), routing()],
     }
@@ -22,10 +22,10 @@ pub(super) fn board() -> Dashboard {
 
 fn now() -> Row {
     Row {
-        title: "Is it us or them?",
+        title: "Gateway and provider status",
         panels: vec![
-            Panel::new(View::Figures, Unit::Share, "Are callers served?")
-                .about("Requests that did not fail by no fault of their callers.")
+            Panel::new(View::Figures, Unit::Share, "Availability")
+                .about("Share of requests that did not fail. Client errors do not count as failures.")
                 .should_be_high(0.999, 0.99)
                 .ask(
                     "{{region}}",
@@ -33,27 +33,27 @@ fn now() -> Row {
                         "1 - sum by (region) (\n  {FAILED}\n    or {UNROUTABLE}\n)\n  / (sum by (region) (rate(tidegate_edge_requests_total{{region=~\"$region\"}}[$__rate_interval])) > 0)"
                     ),
                 ),
-            Panel::new(View::Figures, Unit::Share, "Do providers work?")
-                .about("Endpoints that are up. Low, while callers are served: it is them, and routing copes.")
+            Panel::new(View::Figures, Unit::Share, "Healthy endpoints")
+                .about("Endpoints that are up. If this is low while availability is high, failover is absorbing a provider outage.")
                 .should_be_high(0.95, 0.7)
                 .ask("{{region}}", format!("avg by (region) ({UP})")),
-            Panel::new(View::Figures, Unit::Count, "How many models cannot be served?")
-                .about("Models without a healthy endpoint. Callers of these get errors, whatever Tidegate does.")
+            Panel::new(View::Figures, Unit::Count, "Unavailable models")
+                .about("Models without a healthy endpoint. Clients of these get errors, whatever Tidegate does.")
                 .should_be_low(1.0, 1.0)
                 .ask(
                     "{{region}}",
                     r#"sum by (region) (max by (region, model) (tidegate_edge_model_endpoints{region=~"$region", state="healthy"}) == bool 0)"#,
                 ),
-            Panel::new(View::Figures, Unit::Seconds, "How long ago did the control plane agree?")
-                .about("More than seconds: nothing can be changed. Callers notice nothing at first.")
+            Panel::new(View::Figures, Unit::Seconds, "Time since last quorum contact")
+                .about("Above a few seconds, the configuration cannot be changed. Clients are not affected at first.")
                 .should_be_low(10.0, 30.0)
                 .ask("{{region}}", r#"min by (region) (tidegate_raft_leader_age_seconds{region=~"$region"})"#),
-            Panel::new(View::Lines, Unit::Requests, "Which requests fail, and whose fault is it?")
+            Panel::new(View::Lines, Unit::Requests, "Failed requests by cause")
                 .about("`provider_…` and `timeout`: theirs. `server`: ours. See docs/errors.md.")
                 .ask("all", format!("sum(\n  {FAILED}\n    or {UNROUTABLE}\n)"))
                 .ask("{{error_type}}", format!("sum by (error_type) (\n  {FAILED}\n)")),
-            Panel::new(View::Lines, Unit::Requests, "What do providers do wrong?")
-                .about("Attempts that failed. Most are repeated elsewhere, and callers never hear of them.")
+            Panel::new(View::Lines, Unit::Requests, "Provider errors")
+                .about("Failed attempts. Most fail over to another endpoint, unnoticed by clients.")
                 .ask(
                     "{{provider}} {{outcome}}",
                     r#"sum by (provider, outcome) (rate(tidegate_edge_attempts_total{region=~"$region", outcome!="success"}[$__rate_interval]))"#,
@@ -68,17 +68,17 @@ fn callers() -> Row {
     };
     let (first_token, overhead) = ("tidegate_edge_first_token_seconds", "tidegate_edge_overhead_seconds");
     Row {
-        title: "How is it for callers?",
+        title: "Client experience",
         panels: vec![
-            Panel::new(View::Parts, Unit::Requests, "How much do they ask?")
+            Panel::new(View::Parts, Unit::Requests, "Request rate")
                 .width(8)
                 .ask("{{region}}", r#"sum by (region) (rate(tidegate_edge_requests_total{region=~"$region"}[$__rate_interval]))"#),
-            Panel::new(View::Lines, Unit::Seconds, "How long do they wait for the first token?")
-                .about("Answers that are not streamed count with their whole time.")
+            Panel::new(View::Lines, Unit::Seconds, "Time to first token")
+                .about("Non-streaming responses count with their total duration.")
                 .width(8)
                 .ask("half of them", quantile(first_token, "0.5"))
                 .ask("one in twenty", quantile(first_token, "0.95")),
-            Panel::new(View::Lines, Unit::Seconds, "How much of it is Tidegate's own time?")
+            Panel::new(View::Lines, Unit::Seconds, "Gateway overhead")
                 .width(8)
                 .should_be_low(0.005, 0.05)
                 .ask("half of them", quantile(overhead, "0.5"))
@@ -89,16 +89,16 @@ fn callers() -> Row {
 
 fn routing() -> Row {
     Row {
-        title: "What does Tidegate do about it?",
+        title: "Failover and alerts",
         panels: vec![
-            Panel::new(View::States, Unit::Count, "Which providers were up, and where?")
+            Panel::new(View::States, Unit::Count, "Provider state by region")
                 .about("The worst endpoint of each provider in each region. More on the board *Provider health*.")
                 .ask("{{provider}} in {{region}}", format!("min by (provider, region) ({UP})")),
-            Panel::new(View::Lines, Unit::Requests, "How many failures did callers not notice?")
-                .about("Requests that another attempt answered, and second attempts that did not wait for a failure.")
+            Panel::new(View::Lines, Unit::Requests, "Failovers and hedged requests")
+                .about("Requests served by a later attempt, and hedged attempts.")
                 .ask("answered elsewhere", r#"sum(rate(tidegate_edge_failovers_total{region=~"$region"}[$__rate_interval]))"#)
                 .ask("asked twice", r#"sum(rate(tidegate_edge_hedges_total{region=~"$region"}[$__rate_interval]))"#),
-            Panel::new(View::Table, Unit::Count, "Which alerts fire?")
+            Panel::new(View::Table, Unit::Count, "Firing alerts")
                 .about("Empty when none does, and when the rules are not loaded. docs/alerts.md says what to do about each.")
                 .width(24)
                 .ask(

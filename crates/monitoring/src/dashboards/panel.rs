@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-/// A question with its answer.
+/// A Grafana panel.
 #[derive(Debug, Clone)]
 pub struct Panel {
     /// The title.
-    pub question: &'static str,
-    /// What to make of the answer; shown beside the title.
+    pub title: &'static str,
+    /// How to read the panel; shown beside the title.
     pub about: &'static str,
     /// How it is drawn.
     pub view: View,
@@ -15,7 +15,7 @@ pub struct Panel {
     pub unit: Unit,
     /// Columns of the 24 that a dashboard has.
     pub width: u32,
-    /// What answers the question.
+    /// The queries whose results it shows.
     pub queries: Vec<Query>,
     judged: Thresholds,
 }
@@ -106,9 +106,9 @@ enum Thresholds {
 
 impl Panel {
     /// An empty one of usual width.
-    pub(super) fn new(view: View, unit: Unit, question: &'static str) -> Self {
+    pub(super) fn new(view: View, unit: Unit, title: &'static str) -> Self {
         let width = if matches!(view, View::Figures | View::Names) { 6 } else { 12 };
-        Self { question, about: "", view, unit, width, queries: Vec::new(), judged: Thresholds::Not }
+        Self { title, about: "", view, unit, width, queries: Vec::new(), judged: Thresholds::Not }
     }
 
     pub(super) fn about(self, about: &'static str) -> Self {
@@ -144,7 +144,7 @@ impl Panel {
         let mut panel = json!({
             "id": id,
             "type": self.kind(),
-            "title": self.question,
+            "title": self.title,
             "description": self.about,
             "datasource": source(),
             "gridPos": place,

@@ -21,21 +21,21 @@ fn states() -> Row {
     };
     let up = UP.replace(r#"region=~"$region""#, r#"region=~"$region", provider=~"$provider""#);
     Row {
-        title: "How are they?",
+        title: "Provider health",
         panels: vec![
-            Panel::new(View::States, Unit::Count, "When was which provider up, and where?")
-                .about("The worst endpoint of each. Red in one region only: look at that region's way out before you call the provider.")
+            Panel::new(View::States, Unit::Count, "Provider state by region")
+                .about("The worst endpoint of each provider. If only one region is red, check that region's egress first.")
                 .width(24)
                 .ask("{{provider}} in {{region}}", format!("min by (provider, region) ({up})")),
-            Panel::new(View::Table, Unit::Share, "How much of the time were they up?")
-                .about("Time up, of the time in which anybody knew. The mean of a provider's endpoints.")
+            Panel::new(View::Table, Unit::Share, "Uptime")
+                .about("Uptime over the time with data, averaged over a provider's endpoints.")
                 .should_be_high(0.999, 0.95)
                 .ask("5 minutes", uptime("5m"))
                 .ask("30 minutes", uptime("30m"))
                 .ask("a day", uptime("1d"))
                 .ask("30 days", uptime("30d")),
-            Panel::new(View::Lines, Unit::Share, "How many of the requests to them succeed?")
-                .about("Not uptime: nobody asks a provider that is down, so this recovers before it does.")
+            Panel::new(View::Lines, Unit::Share, "Success rate")
+                .about("Differs from uptime: a provider that is down gets no traffic, so this rate recovers first.")
                 .ask("{{provider}}", format!("{}\n  / ({} > 0)", attempts("provider", r#", outcome="success""#), attempts("provider", ""))),
         ],
     }
@@ -53,19 +53,19 @@ fn speed() -> Row {
     };
     let quantile = |share: &str, of: &str| format!("histogram_quantile({share}, {})", buckets(of, "provider, le"));
     Row {
-        title: "How fast are they?",
+        title: "Latency and throughput",
         panels: vec![
-            Panel::new(View::Lines, Unit::Seconds, "How long until the first token?")
-                .about("Half of the answers begin sooner.")
+            Panel::new(View::Lines, Unit::Seconds, "Time to first token")
+                .about("Median (p50).")
                 .ask("{{provider}}", quantile("0.5", "first_token_seconds")),
-            Panel::new(View::Spread, Unit::Seconds, "How are these times spread?")
+            Panel::new(View::Spread, Unit::Seconds, "Time to first token distribution")
                 .about("Two bands: one of the providers, or one of the models, is much slower than the others.")
                 .ask("{{le}}", buckets("first_token_seconds", "le")),
-            Panel::new(View::Lines, Unit::Tokens, "How fast do they write?")
-                .about("Half of the answers are faster.")
+            Panel::new(View::Lines, Unit::Tokens, "Output speed")
+                .about("Median (p50).")
                 .ask("{{provider}}", quantile("0.5", "output_tokens_per_second")),
-            Panel::new(View::Lines, Unit::Seconds, "Do streams stutter?")
-                .about("One in a hundred pieces of a stream comes later than this after the one before.")
+            Panel::new(View::Lines, Unit::Seconds, "Inter-chunk latency")
+                .about("p99 of the time between stream chunks.")
                 .ask("{{provider}}", quantile("0.99", "inter_chunk_seconds")),
         ],
     }
@@ -75,23 +75,24 @@ fn routing() -> Row {
     let of = |metric: &str| format!("{metric}{{region=~\"$region\", provider=~\"$provider\"}}");
     let drained = |moment: &str| format!("tidegate_drain_{moment}_timestamp_seconds{{region=~\"$region|\", provider=~\"$provider\"}}");
     Row {
-        title: "What did routing do about it?",
+        title: "Routing",
         panels: vec![
-            Panel::new(View::Parts, Unit::Requests, "Who answers?").ask("{{provider}}", attempts("provider", r#", outcome="success""#)),
-            Panel::new(View::Lines, Unit::Requests, "Why did attempts fail?")
+            Panel::new(View::Parts, Unit::Requests, "Traffic by provider")
+                .ask("{{provider}}", attempts("provider", r#", outcome="success""#)),
+            Panel::new(View::Lines, Unit::Requests, "Failed attempts by cause")
                 .ask("{{provider}} {{outcome}}", attempts("provider, outcome", r#", outcome!="success""#)),
-            Panel::new(View::Table, Unit::Seconds, "What did operators take out?")
+            Panel::new(View::Table, Unit::Seconds, "Active drains")
                 .about("Empty when nothing is drained; without a region it holds in all. `tidegate drain … --lift` ends it.")
                 .ask("for", format!("max by (region, provider, endpoint) (time() - {})", drained("started")))
                 .ask("ends in", format!("max by (region, provider, endpoint) ({} - time())", drained("ends"))),
-            Panel::new(View::Lines, Unit::Count, "How many edges keep away by themselves?")
-                .about("Open breakers. Many edges: the region takes the endpoint out. One edge: see below.")
+            Panel::new(View::Lines, Unit::Count, "Open circuit breakers")
+                .about("If many edges open theirs, the region ejects the endpoint. For a single edge, see below.")
                 .ask("{{provider}} in {{region}}", format!("sum by (provider, region) ({} == bool 2)", of("tidegate_edge_breaker_state"))),
-            Panel::new(View::Lines, Unit::Count, "Who asks us to wait?")
-                .about("Endpoints, summed over edges, that answer 429.")
+            Panel::new(View::Lines, Unit::Count, "Rate-limited endpoints")
+                .about("Endpoints, summed over edges, that return 429.")
                 .ask("{{provider}}", format!("sum by (provider) ({})", of("tidegate_edge_endpoint_blocked"))),
-            Panel::new(View::Lines, Unit::Share, "How much of what they take at once do we use?")
-                .about("Of the limits that edges have learnt. Near 100 %: requests go elsewhere, or wait.")
+            Panel::new(View::Lines, Unit::Share, "Concurrency limit usage")
+                .about("Share of the adaptive concurrency limits in use. Near 100%, requests go elsewhere or wait.")
                 .should_be_low(0.8, 0.95)
                 .ask(
                     "{{provider}}",
@@ -101,8 +102,8 @@ fn routing() -> Row {
                         of("tidegate_edge_endpoint_limit")
                     ),
                 ),
-            Panel::new(View::Parts, Unit::Events, "Can the tools be called as they answer?")
-                .about("Judged answers with tool calls, a sample.")
+            Panel::new(View::Parts, Unit::Events, "Tool call validity")
+                .about("A sample of responses with tool calls.")
                 .ask("{{result}}", format!("sum by (result) (rate({}[$__rate_interval]))", of("tidegate_edge_tool_answers_total"))),
         ],
     }
@@ -110,14 +111,14 @@ fn routing() -> Row {
 
 fn doubts() -> Row {
     Row {
-        title: "Is it really the provider?",
+        title: "Edge and credential problems",
         panels: vec![
-            Panel::new(View::Lines, Unit::Share, "Which edge sees it differently?")
+            Panel::new(View::Lines, Unit::Share, "Outlier edges")
                 .about("Distance between an edge's failures and what its region says. One high line: that edge is the problem.")
                 .should_be_low(0.3, 0.6)
                 .ask("{{instance}}", r#"max by (instance) (tidegate_verdict_disagreement{region=~"$region"})"#),
-            Panel::new(View::Table, Unit::Count, "Which credentials are refused?")
-                .about("Empty when all work. The provider is well; pay, or replace the key. See docs/health.md.")
+            Panel::new(View::Table, Unit::Count, "Rejected credentials")
+                .about("Empty if all credentials work. Otherwise add credit or replace the key. See docs/health.md.")
                 .ask(
                     "edges",
                     r#"sum by (provider, credential, reason, region) (tidegate_edge_credential_out{region=~"$region", provider=~"$provider"})"#,

@@ -8,7 +8,7 @@ const PAIR: &[&str] = &["provider", "model"];
 pub(super) const REQUESTS: Section = Section {
     title: "Requests",
     role: Role::Edge,
-    text: "What callers see.",
+    text: "Requests as clients see them.",
     metrics: &[
         counter(
             "tidegate_edge_requests_total",
@@ -24,22 +24,18 @@ pub(super) const REQUESTS: Section = Section {
         histogram(
             "tidegate_edge_request_duration_seconds",
             &["dialect", "stream"],
-            "From the head of a request to the last byte of its answer.",
+            "Time from the request headers to the last byte of the response.",
         ),
         histogram(
             "tidegate_edge_overhead_seconds",
             &["dialect"],
-            "Time that a request spent in Tidegate itself, without waiting for caller or provider. Shows an edge that is short of CPU.",
+            "Time that a request spent in Tidegate itself, without waiting for client or provider. Shows an edge that is short of CPU.",
         ),
-        gauge("tidegate_edge_requests_active", &[], "Requests being served. What edges are scaled by."),
-        gauge("tidegate_edge_streams_active", &[], "Streams among them."),
+        gauge("tidegate_edge_requests_active", &[], "In-flight requests. The autoscaling metric."),
+        gauge("tidegate_edge_streams_active", &[], "In-flight streaming requests."),
         counter("tidegate_edge_request_bytes_total", &[], "Bytes of request bodies."),
-        counter("tidegate_edge_response_bytes_total", &[], "Bytes of answer bodies."),
-        counter(
-            "tidegate_edge_client_retries_total",
-            &[],
-            "Requests that say they repeat an earlier one. Many of them make an outage larger.",
-        ),
+        counter("tidegate_edge_response_bytes_total", &[], "Bytes of response bodies."),
+        counter("tidegate_edge_client_retries_total", &[], "Requests marked as retries by the client. Many retries amplify an outage."),
     ],
 };
 
@@ -51,10 +47,10 @@ pub(super) const ANSWERS: Section = Section {
         histogram(
             "tidegate_edge_first_token_seconds",
             PAIR,
-            "From sending a request to its first token, or to the whole answer when it is not streamed.",
+            "From sending a request to its first token, or to the whole response when it is not streamed.",
         ),
-        histogram("tidegate_edge_inter_chunk_seconds", PAIR, "Time between two pieces of a stream. Shows streams that stutter."),
-        histogram("tidegate_edge_output_tokens_per_second", PAIR, "Speed of one answer, the wait for its first token included."),
+        histogram("tidegate_edge_inter_chunk_seconds", PAIR, "Time between two chunks of a stream."),
+        histogram("tidegate_edge_output_tokens_per_second", PAIR, "Speed of one response, the wait for its first token included."),
         counter("tidegate_edge_tokens_total", &["provider", "model", "kind"], "Tokens: `prompt`, `completion`, `cached`, `reasoning`."),
         counter(
             "tidegate_edge_cost_microdollars_total",
@@ -64,7 +60,7 @@ pub(super) const ANSWERS: Section = Section {
         counter(
             "tidegate_edge_tool_answers_total",
             &["provider", "endpoint", "result"],
-            "Judged answers with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. See [health.md](health.md#tool-calls).",
+            "Evaluated responses with tool calls: `valid`, `invalid_json`, `unknown_name`, `schema_mismatch`. See [health.md](health.md#tool-calls).",
         ),
     ],
 };
@@ -80,18 +76,14 @@ pub(super) const ROUTING: Section = Section {
             "Requests to providers, by how they ended: `success`, `server_error`, `rate_limited`, `connect`, `cut`, …",
         ),
         counter("tidegate_edge_retries_total", &["reason"], "Further attempts, by the `outcome` of the one before."),
-        counter(
-            "tidegate_edge_failovers_total",
-            &[],
-            "Requests that a later attempt than the first answered: what callers did not notice.",
-        ),
-        counter("tidegate_edge_hedges_total", &[], "Second attempts that began while the first was still waited for."),
+        counter("tidegate_edge_failovers_total", &[], "Requests that succeeded after a failover or retry."),
+        counter("tidegate_edge_hedges_total", &[], "Hedged attempts, started while the first attempt was still pending."),
         gauge(
             "tidegate_edge_model_endpoints",
             &["model", "state"],
-            "Endpoints of a model that this edge would send to (`healthy`) and that it keeps away from (`out`). No `healthy` one: callers get errors.",
+            "Endpoints of a model that this edge routes to (`healthy`) or has ejected (`out`). With no `healthy` endpoint, clients get errors.",
         ),
-        gauge("tidegate_edge_breaker_state", ENDPOINT, "This edge's own breaker: 0 closed, 1 half-open, 2 open."),
+        gauge("tidegate_edge_breaker_state", ENDPOINT, "This edge's circuit breaker: 0 closed, 1 half-open, 2 open."),
         counter(
             "tidegate_edge_paid_probes_total",
             &["provider", "result"],
@@ -116,10 +108,10 @@ pub(super) const ROUTING: Section = Section {
         counter(
             "tidegate_edge_host_probes_total",
             &["provider", "result"],
-            "Times that the host of a provider was asked whether it is back, because an endpoint is down and nobody asks for it: `answers`, `silent`.",
+            "Probes of a provider's host while an endpoint is down and has no traffic: `answers`, `silent`.",
         ),
         gauge("tidegate_edge_endpoint_in_flight", ENDPOINT, "Requests of this edge at the endpoint now."),
-        gauge("tidegate_edge_endpoint_limit", ENDPOINT, "Most requests at once that this edge sends there, as it has learnt."),
+        gauge("tidegate_edge_endpoint_limit", ENDPOINT, "This edge's adaptive concurrency limit for the endpoint."),
         gauge("tidegate_edge_endpoint_blocked", ENDPOINT, "1 while the endpoint has asked this edge to wait (429)."),
         gauge(
             "tidegate_edge_credential_out",
@@ -129,7 +121,7 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_learnt_refusals",
             ENDPOINT,
-            "Request fields that an endpoint was seen to refuse; they are left out for a day, or such requests go elsewhere.",
+            "Request fields that an endpoint was seen to reject; they are left out for a day, or such requests go elsewhere.",
         ),
         gauge(
             "tidegate_provider_first_token_seconds",
@@ -149,12 +141,12 @@ pub(super) const CONNECTIONS: Section = Section {
     role: Role::Edge,
     text: "",
     metrics: &[
-        gauge("tidegate_edge_connections", &[], "Open connections of callers."),
+        gauge("tidegate_edge_connections", &[], "Open connections of clients."),
         counter("tidegate_edge_connections_refused_total", &[], "Connections closed at once because `limits.connections` was reached."),
         gauge("tidegate_edge_upstream_connections_idle", &[], "Idle connections to providers that are kept for the next request."),
         counter("tidegate_edge_tls_handshakes_total", &["listener", "result"], "TLS handshakes: `full`, `resumed`, `failed`, `timeout`."),
-        counter("tidegate_edge_access_log_dropped_total", &[], "Lines of the access log that a slow or full disk has cost."),
-        counter("tidegate_edge_content_dropped_total", &[], "Kept prompts and answers that a slow or full disk has cost."),
+        counter("tidegate_edge_access_log_dropped_total", &[], "Access log lines dropped because of a slow or full disk."),
+        counter("tidegate_edge_content_dropped_total", &[], "Stored prompts and responses dropped because of a slow or full disk."),
         counter(
             "tidegate_trace_spans_total",
             &["result"],
@@ -166,7 +158,7 @@ pub(super) const CONNECTIONS: Section = Section {
 pub(super) const FOLLOWING: Section = Section {
     title: "Following the control plane",
     role: Role::Edge,
-    text: "An edge that has lost the control plane serves on with what it knows. These say how old that is.",
+    text: "An edge without a control plane connection keeps serving its last state. These metrics show the age of that state.",
     metrics: &[
         gauge(
             "tidegate_edge_control_connected",
@@ -181,25 +173,21 @@ pub(super) const FOLLOWING: Section = Section {
         counter(
             "tidegate_edge_control_snapshots_total",
             &[],
-            "Whole states taken in. Differences suffice unless an edge is new or was away for long.",
+            "Full state transfers. Deltas suffice unless an edge is new or was disconnected for long.",
         ),
         counter(
             "tidegate_edge_refused_revisions_total",
             &["stage"],
-            "Changes that the edge refused, as it could not serve by them. It goes on with what it had.",
+            "Changes that the edge rejected as unusable. It keeps its previous state.",
         ),
         gauge(
             "tidegate_state_age_seconds",
             &["kind"],
             "Time since the `keys`, the `snapshot` (what requests are routed by) or the `health` in use was known to be current.",
         ),
-        gauge("tidegate_state_revision", &["kind"], "Revision in use. Edges that differ for long have refused something."),
-        histogram(
-            "tidegate_revocation_lag_seconds",
-            &[],
-            "From the moment at which a revocation was agreed on until it is in force on this edge.",
-        ),
-        counter("tidegate_config_reloads_total", &["result"], "Readings of a changed file: `applied`, `unchanged`, `refused`."),
+        gauge("tidegate_state_revision", &["kind"], "Revision in use. Edges that differ for long have rejected something."),
+        histogram("tidegate_revocation_lag_seconds", &[], "Time from the commit of a key revocation until this edge enforces it."),
+        counter("tidegate_config_reloads_total", &["result"], "Configuration file reloads: `applied`, `unchanged`, `refused`."),
         gauge(
             "tidegate_config_file_differs",
             &["reason"],
@@ -208,12 +196,12 @@ pub(super) const FOLLOWING: Section = Section {
         gauge(
             "tidegate_config_refused_timestamp_seconds",
             &["source"],
-            "Since when an edge refuses its newest configuration, from a `file` or the `control_plane`; absent while it refuses none.",
+            "Time at which the edge began rejecting its latest configuration, from a `file` or the `control_plane`. Absent otherwise.",
         ),
         gauge(
             "tidegate_edge_control_lost_timestamp_seconds",
             &[],
-            "Since when an edge follows no control node; absent while it follows one, and where a file is the authority.",
+            "Time at which the edge lost its control node. Absent while connected, and on standalone edges.",
         ),
     ],
 };

@@ -7,10 +7,14 @@ pub(super) const MESH: Section = Section {
     role: Role::Both,
     text: "",
     metrics: &[
-        gauge("tidegate_cert_expiry_seconds", &["certificate"], "Time until the certificate in this file ends; negative when it has."),
+        gauge(
+            "tidegate_cert_expiry_seconds",
+            &["certificate"],
+            "Time until the certificate in this file expires; negative once it has expired.",
+        ),
         counter("tidegate_cert_reloads_total", &["result"], "Certificates that changed while running: `replaced`, `refused`."),
-        gauge("tidegate_disk_free_bytes", &["folder"], "Room on the disk with the `state`, or with an edge's `ledger`."),
-        gauge("tidegate_disk_size_bytes", &["folder"], "Size of that disk."),
+        gauge("tidegate_disk_free_bytes", &["folder"], "Free space on the disk with the `state`, or with an edge's `ledger`."),
+        gauge("tidegate_disk_size_bytes", &["folder"], "Total size of the disk."),
         counter("tidegate_mesh_connections_total", &["side"], "Connections between members of the mesh."),
         counter(
             "tidegate_mesh_refused_total",
@@ -25,11 +29,11 @@ pub(super) const PROCESS: Section = Section {
     role: Role::Both,
     text: "Those of `process_…` exist on Linux.",
     metrics: &[
-        gauge("tidegate_build_info", &["version", "commit", "rustc"], "Always 1: what runs where."),
+        gauge("tidegate_build_info", &["version", "commit", "rustc"], "Always 1. The labels identify the process."),
         counter("process_cpu_seconds_total", &[], "CPU time used."),
         gauge("process_resident_memory_bytes", &[], "Memory in use."),
         gauge("process_open_fds", &[], "Open files and sockets."),
-        gauge("process_max_fds", &[], "Most of them that the process may have."),
+        gauge("process_max_fds", &[], "Maximum number of open file descriptors."),
         gauge("process_threads", &[], "Threads."),
         gauge("process_start_time_seconds", &[], "When the process started, as Unix time."),
     ],

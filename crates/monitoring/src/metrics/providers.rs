@@ -20,14 +20,10 @@ pub(super) const FORCED: Section = Section {
     role: Role::Both,
     text: "What operators force, in Unix seconds. An empty `endpoint` means all of the provider, and an empty `region` every region.",
     metrics: &[
-        gauge("tidegate_drain_started_timestamp_seconds", ENDPOINT, "Since when an operator keeps new requests away."),
-        gauge("tidegate_drain_ends_timestamp_seconds", ENDPOINT, "When a drain ends by itself; absent for one without an end."),
-        gauge(
-            "tidegate_pin_started_timestamp_seconds",
-            ENDPOINT,
-            "Since when an operator keeps breakers and verdicts from taking something out.",
-        ),
-        gauge("tidegate_pin_ends_timestamp_seconds", ENDPOINT, "When a pin ends by itself; absent for one without an end."),
+        gauge("tidegate_drain_started_timestamp_seconds", ENDPOINT, "Start time of a drain."),
+        gauge("tidegate_drain_ends_timestamp_seconds", ENDPOINT, "Expiry time of a drain; absent if it has none."),
+        gauge("tidegate_pin_started_timestamp_seconds", ENDPOINT, "Start time of a pin."),
+        gauge("tidegate_pin_ends_timestamp_seconds", ENDPOINT, "Expiry time of a pin; absent if it has none."),
     ],
 };
 
@@ -46,5 +42,5 @@ const UPTIME: Metric = gauge(
 const SUCCESS: Metric = gauge(
     "tidegate_provider_success_ratio",
     WINDOWED,
-    "Successes divided by successes and the endpoint's faults; absent below a minimum count. Stays high while a provider is out, as nobody asks it then.",
+    "Successes divided by successes plus endpoint faults; absent below a minimum count. Stays high while a provider is ejected, because it gets no traffic.",
 );

@@ -40,7 +40,7 @@ tidegate:first_token_seconds:median5m > 3 * tidegate:first_token_seconds:usual
   and sum by (region, model) (increase(tidegate_edge_first_token_seconds_count[30m])) >= 50"
                 .to_owned(),
             hold: "5m",
-            summary: "Answers of {{ $labels.model }} in {{ $labels.region }} begin after {{ $value | humanizeDuration }}, three times as late as usual.",
+            summary: "Responses of {{ $labels.model }} in {{ $labels.region }} have a time to first token of {{ $value | humanizeDuration }}, 3 times the usual.",
         },
         Alert {
             name: "TidegateRegionSilent",
@@ -50,7 +50,7 @@ count by (region) (last_over_time(tidegate_edge_connections[6h]))
   unless count by (region) (tidegate_edge_connections)"
                 .to_owned(),
             hold: "2m",
-            summary: "No edge of {{ $labels.region }} shows metrics any more: {{ $value }} did within the last six hours.",
+            summary: "No edge of {{ $labels.region }} reports metrics any more: {{ $value }} did within the last 6 hours.",
         },
     ]
 }
@@ -79,7 +79,7 @@ fn providers() -> Vec<Alert> {
             severity: Severity::Info,
             expression: "count by (provider, region) (tidegate:provider_up < 1)".to_owned(),
             hold: "15s",
-            summary: "{{ $labels.provider }} does not work as it should in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none.",
+            summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none.",
         },
         Alert {
             name: "TidegateDrainForgotten",
@@ -90,14 +90,14 @@ max by (region, provider, endpoint) (time() - tidegate_drain_started_timestamp_s
   unless max by (region, provider, endpoint) (tidegate_drain_ends_timestamp_seconds)"
                 .to_owned(),
             hold: "5m",
-            summary: "{{ $labels.provider }}{{ with $labels.endpoint }} ({{ . }}){{ end }} has been drained{{ with $labels.region }} in {{ . }}{{ end }} for {{ $value | humanizeDuration }}, without an end.",
+            summary: "{{ $labels.provider }}{{ with $labels.endpoint }} ({{ . }}){{ end }} has been drained{{ with $labels.region }} in {{ . }}{{ end }} for {{ $value | humanizeDuration }}, with no expiry.",
         },
         Alert {
             name: "TidegateCredentialRefused",
             severity: Severity::Warning,
             expression: "max by (region, provider, credential, reason) (tidegate_edge_credential_out) == 1".to_owned(),
             hold: "5m",
-            summary: "{{ $labels.provider }} refuses the credential {{ $labels.credential }}: {{ $labels.reason }}.",
+            summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}.",
         },
         Alert {
             name: "TidegateUnpricedUsage",
@@ -130,7 +130,7 @@ fn control() -> Vec<Alert> {
             severity: Severity::Critical,
             expression: "min by (region) (tidegate_raft_leader_age_seconds) > 30".to_owned(),
             hold: "30s",
-            summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: nothing can be changed.",
+            summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: the configuration cannot be changed.",
         },
         Alert {
             name: "TidegateEdgeAlone",
@@ -140,14 +140,14 @@ tidegate_edge_control_connected == 0
   and ignoring (kind) tidegate_state_age_seconds{kind=\"snapshot\"} > 0"
                 .to_owned(),
             hold: "5m",
-            summary: "The edge {{ $labels.instance }} in {{ $labels.region }} follows no control node.",
+            summary: "The edge {{ $labels.instance }} in {{ $labels.region }} is not connected to a control node.",
         },
         Alert {
             name: "TidegateStateOld",
             severity: Severity::Critical,
             expression: "max by (region, kind) (tidegate_state_age_seconds{kind=~\"keys|snapshot\"}) > 600".to_owned(),
             hold: "1m",
-            summary: "An edge in {{ $labels.region }} works with a state ({{ $labels.kind }}) that is {{ $value | humanizeDuration }} old.",
+            summary: "An edge in {{ $labels.region }} uses stale state ({{ $labels.kind }}) that is {{ $value | humanizeDuration }} old.",
         },
         Alert {
             name: "TidegateChangeRefused",
@@ -157,7 +157,7 @@ sum by (region) (increase(tidegate_edge_refused_revisions_total[10m])) > 0
   or max by (region) (tidegate_config_file_differs{reason=\"refused\"}) == 1"
                 .to_owned(),
             hold: "1m",
-            summary: "Edges in {{ $labels.region }} refuse the newest configuration and go on with the one before.",
+            summary: "Edges in {{ $labels.region }} rejected the latest configuration and still use the previous one.",
         },
         Alert {
             name: "TidegateEdgeSuspect",
@@ -171,7 +171,7 @@ sum by (region) (increase(tidegate_edge_refused_revisions_total[10m])) > 0
             severity: Severity::Warning,
             expression: "min by (region, instance, certificate) (tidegate_cert_expiry_seconds) < 7 * 86400".to_owned(),
             hold: "5m",
-            summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.",
+            summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.",
         },
     ]
 }
@@ -183,14 +183,14 @@ fn stores() -> Vec<Alert> {
             severity: Severity::Critical,
             expression: "count by (region) (tidegate_quota_store_up == 0)".to_owned(),
             hold: "1m",
-            summary: "{{ $value }} edges in {{ $labels.region }} do not reach the Redis that counts limits.",
+            summary: "{{ $value }} edges in {{ $labels.region }} cannot reach the Redis quota store.",
         },
         Alert {
             name: "TidegateRecordsWait",
             severity: Severity::Warning,
             expression: "max by (region, destination) (tidegate_ledger_failing) == 1".to_owned(),
             hold: "10m",
-            summary: "Records of what was used do not reach their store ({{ $labels.destination }}) in {{ $labels.region }}.",
+            summary: "Usage records are not reaching their destination ({{ $labels.destination }}) in {{ $labels.region }}.",
         },
         Alert {
             name: "TidegateRecordsLost",
@@ -200,7 +200,7 @@ sum by (region) (increase(tidegate_ledger_dropped_total[1h])) > 0
   or sum by (region) (increase(tidegate_ledger_lost_total[1h])) > 0"
                 .to_owned(),
             hold: "0s",
-            summary: "Records of what was used are lost in {{ $labels.region }}: bills will be too low.",
+            summary: "Usage records are being lost in {{ $labels.region }}: bills will be too low.",
         },
         Alert {
             name: "TidegateDiskFull",

@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations:
-              summary: "The control nodes of eu have had no leader for 2m 0s: nothing can be changed."
+              summary: "The control nodes of eu have had no leader for 2m 0s: the configuration cannot be changed."
               runbook_url: docs/alerts.md#tidegatenoleader
 
   - name: an edge follows nothing, and one is not meant to
@@ -34,15 +34,15 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, instance: a }
-            exp_annotations: { summary: The edge a in eu follows no control node., runbook_url: docs/alerts.md#tidegateedgealone }
+            exp_annotations: { summary: The edge a in eu is not connected to a control node., runbook_url: docs/alerts.md#tidegateedgealone }
       - { alertname: TidegateStateOld, eval_time: 8m, exp_alerts: [] }
       - alertname: TidegateStateOld
         eval_time: 14m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu, kind: keys }
-            exp_annotations: { summary: An edge in eu works with a state (keys) that is 12m 45s old., runbook_url: docs/alerts.md#tidegatestateold }
+            exp_annotations: { summary: An edge in eu uses stale state (keys) that is 12m 45s old., runbook_url: docs/alerts.md#tidegatestateold }
           - exp_labels: { severity: critical, region: eu, kind: snapshot }
-            exp_annotations: { summary: An edge in eu works with a state (snapshot) that is 12m 45s old., runbook_url: docs/alerts.md#tidegatestateold }
+            exp_annotations: { summary: An edge in eu uses stale state (snapshot) that is 12m 45s old., runbook_url: docs/alerts.md#tidegatestateold }
 
   - name: a change is refused by edges, or a file by an edge
     interval: 15s
@@ -58,11 +58,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, region: eu }
             exp_annotations:
-              summary: Edges in eu refuse the newest configuration and go on with the one before.
+              summary: Edges in eu rejected the latest configuration and still use the previous one.
               runbook_url: docs/alerts.md#tidegatechangerefused
           - exp_labels: { severity: warning, region: ap }
             exp_annotations:
-              summary: Edges in ap refuse the newest configuration and go on with the one before.
+              summary: Edges in ap rejected the latest configuration and still use the previous one.
               runbook_url: docs/alerts.md#tidegatechangerefused
 
   - name: an edge sees what no other sees
@@ -91,5 +91,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, instance: a, certificate: /certs/tls.crt }
             exp_annotations:
-              summary: The certificate /certs/tls.crt on a ends in 6d 23h 50m 0s.
+              summary: The certificate /certs/tls.crt on a expires in 6d 23h 50m 0s.
               runbook_url: docs/alerts.md#tidegatecertificateends

@@ -20,7 +20,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: info, provider: p, region: eu }
             exp_annotations:
-              summary: "p does not work as it should in eu: 1 of its endpoints get less traffic, or none."
+              summary: "p is degraded or down in eu: 1 of its endpoints get less traffic, or none."
               runbook_url: docs/alerts.md#tidegateproviderunwell
 
   - name: a drained provider is nobody's alarm
@@ -56,7 +56,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { severity: warning, provider: p, credential: main, reason: credit_exhausted, region: eu }
-            exp_annotations: { summary: "p refuses the credential main: credit_exhausted.", runbook_url: docs/alerts.md#tidegatecredentialrefused }
+            exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook_url: docs/alerts.md#tidegatecredentialrefused }
 
   - name: one response has no price, and one reports another cost
     interval: 1m
@@ -101,7 +101,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, model: m, region: eu }
             exp_annotations:
-              summary: Answers of m in eu begin after 2.75s, three times as late as usual.
+              summary: Responses of m in eu have a time to first token of 2.75s, 3 times the usual.
               runbook_url: docs/alerts.md#tidegatefirsttokenslow
 
   - name: no edge of a region is read any more
@@ -117,5 +117,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
             exp_annotations:
-              summary: "No edge of eu shows metrics any more: 1 did within the last six hours."
+              summary: "No edge of eu reports metrics any more: 1 did within the last 6 hours."
               runbook_url: docs/alerts.md#tidegateregionsilent

@@ -13,7 +13,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: { summary: 1 edges in eu do not reach the Redis that counts limits., runbook_url: docs/alerts.md#tidegatelimitstoredown }
+            exp_annotations: { summary: 1 edges in eu cannot reach the Redis quota store., runbook_url: docs/alerts.md#tidegatelimitstoredown }
 
   - name: records wait, and are lost
     interval: 15s
@@ -29,13 +29,13 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { severity: warning, region: eu, destination: objects }
-            exp_annotations: { summary: Records of what was used do not reach their store (objects) in eu., runbook_url: docs/alerts.md#tidegaterecordswait }
+            exp_annotations: { summary: Usage records are not reaching their destination (objects) in eu., runbook_url: docs/alerts.md#tidegaterecordswait }
       - { alertname: TidegateRecordsLost, eval_time: 20m, exp_alerts: [] }
       - alertname: TidegateRecordsLost
         eval_time: 21m
         exp_alerts:
           - exp_labels: { severity: critical, region: eu }
-            exp_annotations: { summary: "Records of what was used are lost in eu: bills will be too low.", runbook_url: docs/alerts.md#tidegaterecordslost }
+            exp_annotations: { summary: "Usage records are being lost in eu: bills will be too low.", runbook_url: docs/alerts.md#tidegaterecordslost }
 
   - name: a disk is nearly full
     interval: 15s
