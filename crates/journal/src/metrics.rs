@@ -94,7 +94,7 @@ impl LedgerMetrics {
             )?,
             exported: labelled(
                 "tidegate_ledger_exported_total",
-                "Records that were passed on; for `objects`, that stand in a finished object.",
+                "Records delivered to their destination; for `objects`, records written to a finished object.",
                 "receiver",
             )?,
             objects: labelled("tidegate_ledger_objects_total", "Objects of records that were sent to the object store.", "result")?,

@@ -8,14 +8,10 @@ const LABELS: &[&str] = &["provider", "endpoint", "region"];
 
 /// Name, help text and labels of each metric.
 pub const OVERRIDE_METRICS: [(&str, &str, &[&str]); 4] = [
-    (
-        DRAIN[0],
-        "Since when an operator keeps new requests away; an empty endpoint means all of the provider, an empty region every one.",
-        LABELS,
-    ),
-    (DRAIN[1], "When a drain ends by itself; absent for one without an end.", LABELS),
-    (PIN[0], "Since when an operator keeps breakers and verdicts from taking something out; empty labels as for a drain.", LABELS),
-    (PIN[1], "When a pin ends by itself; absent for one without an end.", LABELS),
+    (DRAIN[0], "Start time of a drain. An empty endpoint means the whole provider, and an empty region means all regions.", LABELS),
+    (DRAIN[1], "Expiry time of a drain; absent if it has none.", LABELS),
+    (PIN[0], "Start time of a pin. Empty labels mean the same as for a drain.", LABELS),
+    (PIN[1], "Expiry time of a pin; absent if it has none.", LABELS),
 ];
 
 const DRAIN: [&str; 2] = ["tidegate_drain_started_timestamp_seconds", "tidegate_drain_ends_timestamp_seconds"];

@@ -91,7 +91,7 @@ pub enum LimitError {
         count: usize,
     },
     /// Two limits would count in the same place.
-    #[error("the {scope} limit `{dimension}` of `{subject}` is declared twice for the same model and provider: keep one")]
+    #[error("the {scope} limit `{dimension}` of `{subject}` is defined twice for the same model and provider: keep one")]
     Twice {
         /// The scope of both.
         scope: Scope,

@@ -171,10 +171,10 @@ pub enum BuildError {
     #[error("a {0} has an empty name")]
     EmptyName(&'static str),
     /// Two providers with one slug.
-    #[error("provider `{0}` is declared twice")]
+    #[error("provider `{0}` is defined twice")]
     DuplicateProvider(String),
     /// Two credentials of a provider with one name.
-    #[error("provider `{provider}`: credential `{credential}` is declared twice")]
+    #[error("provider `{provider}`: credential `{credential}` is defined twice")]
     DuplicateCredential {
         /// Slug of the provider.
         provider: String,
@@ -185,10 +185,10 @@ pub enum BuildError {
     #[error("provider `{0}` has endpoints but no credential with a weight above 0")]
     NoCredential(String),
     /// Two models share a slug or an alias.
-    #[error("model name `{0}` is declared twice, as slug or alias")]
+    #[error("model name `{0}` is defined twice, as slug or alias")]
     DuplicateModel(String),
     /// Two endpoints with one name.
-    #[error("endpoint `{0}` is declared twice")]
+    #[error("endpoint `{0}` is defined twice")]
     DuplicateEndpoint(String),
     /// An endpoint of a provider that is not declared.
     #[error("endpoint `{endpoint}`: no provider `{provider}`")]

@@ -105,7 +105,7 @@ fn running_it_again_keeps_the_authority_and_renews_the_rest() {
 fn an_authority_is_never_overwritten_unasked() {
     let folder = tempfile::tempdir().unwrap();
     let error = bad(folder.path(), &["certs", "issue", "--out", "certs", "--role", "edge", "--region", "eu", "--name", "e"]);
-    assert!(error.contains("no authority in certs") && error.contains("tidegate certs ca --out certs"), "{error}");
+    assert!(error.contains("no CA in certs") && error.contains("tidegate certs ca --out certs"), "{error}");
     good(folder.path(), &["certs", "ca", "--out", "certs", "--trust", "mesh.example.org"]);
     let before = fs::read(folder.path().join("certs/ca.crt")).unwrap();
     let error = bad(folder.path(), &["certs", "ca", "--out", "certs"]);

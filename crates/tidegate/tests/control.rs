@@ -348,7 +348,7 @@ fn keys_are_made_listed_rotated_and_revoked() {
     let gone = node.run(&["keys", "show", id]);
     assert!(String::from_utf8_lossy(&gone.stderr).contains("no key"));
     let stray = node.run(&["keys", "create", "--name", "x", "--organisation", "nobody"]);
-    assert!(String::from_utf8_lossy(&stray.stderr).contains("not declared"));
+    assert!(String::from_utf8_lossy(&stray.stderr).contains("not configured"));
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Lowering<'_> {
         let place = root.get("control");
         for section in FROM_CONTROL {
             if root.has(section) {
-                let help = "declare it there with `tidegate apply`, or leave `control` out";
+                let help = "apply it with `tidegate apply`, or remove `control`";
                 self.warning(root.get(section), "not used: this edge follows the control plane", help);
             }
         }

@@ -102,7 +102,7 @@ impl Lowering<'_> {
             self.file_exists(path, place.get("tls").get("extra_roots").item(index));
         }
         if raw.tls.only_extra_roots && raw.tls.extra_roots.is_empty() {
-            self.error(place.get("tls"), "no authority at all would be trusted", "list PEM files under `extra_roots`");
+            self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
         }
         Some(ProviderConfig {
             extra_roots: raw.tls.extra_roots.clone(),

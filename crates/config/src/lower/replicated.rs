@@ -63,7 +63,7 @@ pub fn compile_resources<'r>(
     let root = Place::within(&tree, whole.as_ref());
     let mut mesh = lowering.mesh(&file, endpoints, root, whole.as_ref());
     if mesh.defaults.anonymous {
-        let help = "a mesh that everyone may use cannot be declared: make keys, or use a file of its own on a loopback address";
+        let help = "anonymous access cannot be applied to a mesh: create API keys, or run a standalone edge on a loopback address";
         lowering.error(root.get("defaults").get("anonymous"), "requests without a key", help);
     }
     mesh.revision = options.revision;

@@ -178,10 +178,14 @@ impl Partial {
     /// Takes the next piece. True when it was the last.
     pub(crate) fn push(&mut self, chunk: &v1::RaftSnapshotChunk) -> Result<(), Status> {
         if chunk.offset != self.data.len() as u64 || chunk.offset + chunk.data.len() as u64 > self.length {
-            return Err(Status::invalid_argument(format!("a piece at {} where {} is due", chunk.offset, self.data.len())));
+            return Err(Status::invalid_argument(format!(
+                "received a snapshot chunk at offset {}, expected offset {}",
+                chunk.offset,
+                self.data.len()
+            )));
         }
         if checksum(&chunk.data) != chunk.checksum {
-            return Err(Status::data_loss(format!("the piece at {} is damaged", chunk.offset)));
+            return Err(Status::data_loss(format!("the snapshot chunk at offset {} is damaged", chunk.offset)));
         }
         self.data.extend_from_slice(&chunk.data);
         Ok(())

@@ -347,7 +347,7 @@ pub(super) fn changes(set: &ResourceSet, changes: &BTreeMap<Id, Option<Bytes>>) 
 fn declared(kind: &str, name: &str) -> Result<Id> {
     let kind = parse_kind(kind)?;
     if !DECLARED.contains(&kind) {
-        return Err(AdminError::bad_request(format!("kind `{kind}` is not declared: it has paths of its own")));
+        return Err(AdminError::bad_request(format!("kind `{kind}` is not part of the configuration: it has its own API routes")));
     }
     if matches!(kind, Kind::Defaults | Kind::Routing) && name != "mesh" {
         return Err(AdminError::bad_request(format!("the one {kind} is named `mesh`, not `{name}`")));

@@ -383,7 +383,7 @@ impl Admin {
 pub(super) fn belongs(state: &State, organisation: &str, workspace: &str) -> Result<()> {
     for (kind, name) in [(Kind::Organisation, organisation), (Kind::Workspace, workspace)] {
         if !name.is_empty() && state.get(kind, name).is_none() {
-            return Err(AdminError::not_found(format!("{} is not declared", Id::new(kind, name))));
+            return Err(AdminError::not_found(format!("{} is not configured", Id::new(kind, name))));
         }
     }
     let Some(declared) = state.get(Kind::Workspace, workspace) else { return Ok(()) };

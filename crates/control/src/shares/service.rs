@@ -184,7 +184,7 @@ impl Inner {
         // The time of the books begins now. When the barrier has passed, all grants of the previous leader are applied.
         let now = self.parts.clock.micros();
         if let Err(error) = self.parts.proposer.agreement().read_barrier().await {
-            return tracing::debug!(%error, "the books of shared limits wait for the state");
+            return tracing::debug!(%error, "the ledger of global limits is waiting for the replicated state");
         }
         let overlap = u64::try_from(self.parts.lease.as_micros()).unwrap_or(u64::MAX);
         // The barrier also proves that no other node has led meanwhile, because a term has one leader.

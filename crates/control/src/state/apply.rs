@@ -194,7 +194,10 @@ fn declared(id: Option<&ResourceId>) -> Result<Id, Refused> {
         return Err(refuse(RefusalCode::Malformed, format!("{id}: kind and name have 1 to {TEXT_BYTES} bytes")));
     }
     if !is_declared(&id) {
-        return Err(refuse(RefusalCode::Malformed, format!("{id} is not declared: kind `{}` has commands of its own", id.kind_name())));
+        return Err(refuse(
+            RefusalCode::Malformed,
+            format!("{id} is not part of the configuration: kind `{}` has its own commands", id.kind_name()),
+        ));
     }
     Ok(id)
 }

@@ -17,7 +17,7 @@ const WRAPPED_BYTES: usize = 1024;
 pub(super) fn put(draft: &mut Draft<'_>, sealed: &SealedCredential) -> Result<(), Refused> {
     let provider = Id::new(Kind::Provider, &sealed.provider);
     if draft.body(&provider).is_none() {
-        return Err(refuse(RefusalCode::NotFound, format!("{provider} is not declared: declare it first")));
+        return Err(refuse(RefusalCode::NotFound, format!("{provider} is not configured: add it with `tidegate apply` first")));
     }
     if sealed.credential.is_empty() || sealed.ciphertext.len() > BODY_BYTES {
         return Err(refuse(RefusalCode::Malformed, format!("credential of {provider}: no name, or too large")));

@@ -42,7 +42,7 @@ pub(super) fn put(draft: &mut Draft<'_>, asked: &PutOverride) -> Result<String, 
         return Err(refuse(RefusalCode::Malformed, "an override says what to do: drain, pin or disable"));
     }
     if draft.body(&target_id).is_none() {
-        return Err(refuse(RefusalCode::NotFound, format!("{target_id} is not declared")));
+        return Err(refuse(RefusalCode::NotFound, format!("{target_id} is not configured")));
     }
     if draft.state.newest().of_kind(Kind::Override).take(OVERRIDES).count() == OVERRIDES {
         return Err(refuse(RefusalCode::Limit, format!("more than {OVERRIDES} overrides: lift some")));

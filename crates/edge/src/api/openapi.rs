@@ -154,7 +154,7 @@ pub(crate) static GENERATE_CONTENT_OF_AUTHOR: Operation =
 pub(crate) static STREAM_CONTENT: Operation = Operation {
     id: "streamGenerateContent",
     summary: "Generate content as a stream",
-    description: "The same piece by piece: with `alt=sse` as server-sent events, otherwise as the elements of one JSON array.",
+    description: "Streams the response in chunks: with `alt=sse` as server-sent events, otherwise as the elements of one JSON array.",
     parameters: &["model", "alt", "X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id"],
     answer: "GenerateContentStream",
     streams: true,

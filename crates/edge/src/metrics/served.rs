@@ -255,7 +255,7 @@ const FAMILIES: &[Family] = &[
     },
     Family {
         name: "tidegate_edge_inter_chunk_seconds",
-        help: "Time between two pieces of a stream as they come from the provider; pieces that are read together count as one.",
+        help: "Time between two chunks of a provider's stream; chunks that are read together count as one.",
         labels: PAIR,
         what: What::InterChunk,
     },

@@ -221,7 +221,7 @@ impl Export {
             }
             (Some((kept, rows)), Passed::Totals { until, rows: passed }) if kept == until => Source::Totals { until, rows, passed },
             (_, Passed::Totals { until, .. } | Passed::Records { summed: until, .. }) => {
-                tracing::error!("the sums that were being passed on to the region's ledger are gone: it knows less than was used");
+                tracing::error!("usage totals in transit to the regional ledger were lost: it undercounts usage");
                 self.journal_from(first, until)
             }
         })

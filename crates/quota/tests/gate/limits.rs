@@ -167,7 +167,7 @@ fn limits_that_cannot_be_counted_are_refused_with_a_reason() {
     let subject = || Subject { organisation: "a{}:b".into(), workspace: None, key: "k".into() };
     let rate = Limit::new(Scope::Key, Dimension::RequestsPerMinute, 10);
     for (limits, reason) in [
-        (vec![rate.clone(), rate.clone()], "declared twice"),
+        (vec![rate.clone(), rate.clone()], "defined twice"),
         (vec![Limit { scope: Scope::Workspace, ..rate.clone() }], "in no workspace"),
         (vec![Limit { burst: Some(0), ..rate.clone() }], "burst of 0"),
         (vec![Limit { burst: Some(5), dimension: Dimension::Concurrent, ..rate.clone() }], "only rates"),

@@ -51,10 +51,10 @@ pub struct Issued {
 #[derive(Debug, thiserror::Error)]
 pub enum MeshCaError {
     /// There is an authority already.
-    #[error("{} exists already; issue from it with `tidegate certs issue`, choose another folder, or give --replace to start a new mesh (every certificate of the old authority is then worthless)", .0.display())]
+    #[error("{} exists already; issue from it with `tidegate certs issue`, choose another folder, or give --replace to start a new mesh (certificates of the old CA are then no longer trusted)", .0.display())]
     Exists(PathBuf),
     /// There is no authority.
-    #[error("no authority in {}: {}; make one with `tidegate certs ca --out {}`", dir.display(), source, dir.display())]
+    #[error("no CA in {}: {}; make one with `tidegate certs ca --out {}`", dir.display(), source, dir.display())]
     Missing {
         /// Where it should be.
         dir: PathBuf,
@@ -63,7 +63,7 @@ pub enum MeshCaError {
         source: io::Error,
     },
     /// What is there is not an authority of a mesh.
-    #[error("{}: {problem}; make another authority with `tidegate certs ca`", path.display())]
+    #[error("{}: {problem}; create a new CA with `tidegate certs ca`", path.display())]
     Unusable {
         /// Which file.
         path: PathBuf,

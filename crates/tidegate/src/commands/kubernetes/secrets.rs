@@ -81,12 +81,12 @@ fn authority(server: &ApiServer, args: &SecretsArgs, folder: &Path, now: u64, ou
     if let Some(kept) = server.secret(&secret)? {
         for key in ["ca.crt", "ca.key"] {
             let text = kept.content.get(key).with_context(|| format!("the Secret `{secret}` has no `{key}`"))?;
-            std::fs::write(folder.join(key), text).context("write the authority")?;
+            std::fs::write(folder.join(key), text).context("write the CA")?;
         }
-        let authority = MeshCa::open(folder).with_context(|| format!("use the authority of the Secret `{secret}`"))?;
+        let authority = MeshCa::open(folder).with_context(|| format!("use the CA in the Secret `{secret}`"))?;
         if authority.trust() != args.trust {
             bail!(
-                "the authority of the Secret `{secret}` is of {}, not of {}: give `--trust {}`",
+                "the CA in the Secret `{secret}` is of {}, not of {}: give `--trust {}`",
                 authority.trust(),
                 args.trust,
                 authority.trust()
