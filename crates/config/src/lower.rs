@@ -175,7 +175,7 @@ impl Lowering<'_> {
                 }
                 _ => "name who serves which model under `endpoints`, or add `catalog: shipped`",
             };
-            self.warning(root.get("endpoints"), "no endpoints: every model will be answered 404", help);
+            self.warning(root.get("endpoints"), "no endpoints: every model will return 404", help);
         }
         let keys_pepper = match &file.keys_pepper {
             Some(reference) => self.pepper(reference, root.get("keys_pepper")),

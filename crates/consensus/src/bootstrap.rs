@@ -102,7 +102,7 @@ impl Consensus {
                     return Err(InitError::PeerInitialised { asked: cluster_id.to_owned(), peer: peer.clone(), theirs: answer.cluster_id });
                 }
                 Ok(_) => {}
-                Err(reason) => tracing::info!(peer, reason, "the peer does not answer, so it has no say in the founding"),
+                Err(reason) => tracing::info!(peer, reason, "the peer is unreachable and is ignored for the bootstrap"),
             }
         }
         let running = self.become_member(hello::identity(cluster_id, FOUNDER)).await?;

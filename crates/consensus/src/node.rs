@@ -130,7 +130,7 @@ impl Node {
             return format!("the node was removed from cluster `{}`", running.own.cluster_id);
         }
         let stopped = self.stopped.lock().clone();
-        stopped.unwrap_or_else(|| "the node belongs to no cluster yet; found one with `init` or join one".to_owned())
+        stopped.unwrap_or_else(|| "the node belongs to no cluster yet; bootstrap one with `init` or join one".to_owned())
     }
 
     pub(crate) fn forget_running(&self, why: &str) -> Option<Arc<Running>> {

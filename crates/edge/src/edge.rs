@@ -483,7 +483,7 @@ impl Edge {
         }
         let unsaved = self.shared.ledger.unsaved(self.shared.totals.region().is_some());
         if let Err(unfinished) = self.settling.close(LAST_SETTLEMENTS).await {
-            tracing::warn!(%unfinished, "the last settlements did not reach the store of counters; the next start repeats them");
+            tracing::warn!(%unfinished, "the last settlements did not reach the quota store; the next start repeats them");
         }
         drop(self.directory);
         if let Err(unfinished) = self.background.close(CLOSE_LISTENERS).await {

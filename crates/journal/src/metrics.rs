@@ -62,7 +62,7 @@ impl LedgerMetrics {
         registry.register(Box::new(fsync.clone()))?;
         let open = IntGauge::new("tidegate_ledger_open", "Requests that the journal knows to have begun and not ended.")?;
         registry.register(Box::new(open.clone()))?;
-        let help = "Bytes of answer that the journal has noted as delivered by requests that are still open.";
+        let help = "Response bytes that the journal has recorded as delivered for open requests.";
         let noted = IntGauge::new("tidegate_ledger_noted_bytes", help)?;
         registry.register(Box::new(noted.clone()))?;
         let objects_waiting =

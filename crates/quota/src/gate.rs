@@ -480,7 +480,7 @@ impl Gate {
             Err(error) => {
                 if !self.down.swap(true, Ordering::Relaxed) {
                     self.metrics.up.set(0);
-                    tracing::warn!(%error, "the quota store gives no answer: limits are kept by each edge alone");
+                    tracing::warn!(%error, "the quota store is not responding: each edge enforces limits locally");
                 }
             }
         }

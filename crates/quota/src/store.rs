@@ -173,7 +173,7 @@ pub enum StoreError {
         organisation: Arc<str>,
     },
     /// The store's answer does not follow the protocol.
-    #[error("the quota store's answer to `{operation}` is not understood: {detail}")]
+    #[error("the quota store's response to `{operation}` is not understood: {detail}")]
     Protocol {
         /// What was asked.
         operation: &'static str,

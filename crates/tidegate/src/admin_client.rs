@@ -217,5 +217,5 @@ pub(crate) fn encode(text: &str) -> String {
 }
 
 fn parse(body: &[u8]) -> anyhow::Result<Value> {
-    serde_json::from_slice(body).context("the answer is not JSON: is this the admin address of a control node?")
+    serde_json::from_slice(body).context("the response is not JSON: is this the admin address of a control node?")
 }

@@ -39,7 +39,7 @@ pub(crate) fn check(own: &RaftHello, greeting: Option<&RaftHello>) -> Result<(),
 pub(crate) fn check_role<T>(request: &tonic::Request<T>) -> Result<(), Status> {
     match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
         Some(name) if name.role() != Role::Control => {
-            tracing::error!(peer = %name, "refused a caller that is no control node");
+            tracing::error!(peer = %name, "rejected a peer that is not a control node");
             Err(Status::permission_denied(format!("{name} is no control node")))
         }
         // Plain connections prove nothing; they are for development and simulation.

@@ -78,7 +78,7 @@ impl Admin {
             }
             Some(cluster_changed::Outcome::Refused(why)) => Err(AdminError::new(StatusCode::CONFLICT, "refused", why)),
             Some(cluster_changed::Outcome::Unfinished(why)) => Err(AdminError::unavailable("unfinished", why)),
-            None => Err(AdminError::unavailable("outcome_unknown", "the leader answered something that this version does not know")),
+            None => Err(AdminError::unavailable("outcome_unknown", "the leader sent a response that this version does not understand")),
         }
     }
 }

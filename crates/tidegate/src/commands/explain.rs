@@ -22,7 +22,7 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
         (None, Some(id)) => ask(&args.url, id)?,
         (None, None) => bail!("give the id of a generation, or `--file`"),
     };
-    let explanation: Value = serde_json::from_str(&text).context("the answer is not JSON")?;
+    let explanation: Value = serde_json::from_str(&text).context("the response is not JSON")?;
     if args.json {
         output.line(serde_json::to_string_pretty(&explanation)?);
         return Ok(ExitCode::SUCCESS);

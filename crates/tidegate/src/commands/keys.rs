@@ -175,7 +175,7 @@ fn shown_once(answer: &Value, plane: &ControlPlane, output: &mut Output, note: &
         return Ok(ExitCode::SUCCESS);
     }
     output.note("This is the only time the key is shown:");
-    output.line(answer["key"].as_str().context("the answer holds no key")?);
+    output.line(answer["key"].as_str().context("the response contains no key")?);
     output.note(note);
     Ok(ExitCode::SUCCESS)
 }

@@ -109,7 +109,7 @@ fn explain_now(now: &Value, args: &QuotaExplainArgs, output: &mut Output) -> any
 fn shares_now(url: &str, key: &str) -> anyhow::Result<Value> {
     let path = format!("/quota/shares?key={}", percent_encoded(key));
     let (status, body) = operations::get(url, &path)?;
-    let answer: Value = serde_json::from_str(&body).with_context(|| format!("the answer of {url} is not JSON"))?;
+    let answer: Value = serde_json::from_str(&body).with_context(|| format!("the response from {url} is not JSON"))?;
     anyhow::ensure!(status.is_success(), "{url}: {}", answer["error"].as_str().unwrap_or("no such route: is this an edge?"));
     Ok(answer)
 }

@@ -123,8 +123,8 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
 fn ask(url: &str) -> anyhow::Result<(Value, Edge)> {
     let (status, text) = operations::get(url, "/status")?;
     anyhow::ensure!(status.is_success(), "it answered {status}: is this the operations port of an edge?");
-    let answer: Value = serde_json::from_str(&text).context("the answer is not JSON")?;
-    let edge = Edge::deserialize(&answer).context("the answer is of another version")?;
+    let answer: Value = serde_json::from_str(&text).context("the response is not JSON")?;
+    let edge = Edge::deserialize(&answer).context("the response is from another version")?;
     Ok((answer, edge))
 }
 
@@ -182,7 +182,7 @@ impl Edge {
                 edges => format!(", with a part of each limit for each of {edges} edges"),
             };
             problems.push(format!(
-                "the store of counters gives no answer: each key's `on_store_down` says what it may do{part}; {waiting} settlements wait"
+                "the quota store is not responding: each key's `on_store_down` says what it may do{part}; {waiting} settlements wait"
             ));
         }
         problems.extend(self.ledger.failing.iter().map(|receiver| {

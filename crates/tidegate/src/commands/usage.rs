@@ -69,7 +69,7 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
         }
         // Where a region has a ledger, all its edges give the same sums: only the first answer counts.
         if region_of(&text).is_none_or(|region| regions.insert(region)) {
-            let report = serde_json::from_str(&text).context("the answer is not JSON");
+            let report = serde_json::from_str(&text).context("the response is not JSON");
             report.and_then(|report| rows.add(&report, args)).with_context(|| format!("read the answer of {url}"))?;
         }
     }

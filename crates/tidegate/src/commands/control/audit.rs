@@ -61,8 +61,8 @@ impl Log {
             let before = log.newest_first.last().and_then(|line| line["index"].as_u64());
             let before = before.map(|before| format!("&before={before}")).unwrap_or_default();
             let answer = client.get(&format!("/audit?limit={PAGE}{before}"))?;
-            let lines = answer["entries"].as_array().context("the answer has no `entries`: is this a control node of this version?")?;
-            log.archived = answer["archived"].as_u64().context("the answer does not say how much is `archived`")?;
+            let lines = answer["entries"].as_array().context("the response has no `entries`: is this a control node of this version?")?;
+            log.archived = answer["archived"].as_u64().context("the response has no `archived` field")?;
             log.newest_first.extend(lines.iter().cloned());
             // A node that ignores `before` sends the same lines again: the loop must end then, too.
             let older = lines.last().and_then(|line| line["index"].as_u64()) < lines.first().and_then(|line| line["index"].as_u64());

@@ -59,7 +59,7 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
             let reason = encode(&reason.or("tidegate control restore"));
             let path = format!("/cluster/restore?cluster_id={}&reason={reason}", encode(cluster_id));
             let answer = AdminClient::new(plane)?.send(Method::POST, &path, Bytes::from(backup))?;
-            let answer: Value = serde_json::from_slice(&answer).context("the answer is not JSON")?;
+            let answer: Value = serde_json::from_slice(&answer).context("the response is not JSON")?;
             done(output, plane, &answer, |answer| match answer["restored"].as_bool() {
                 Some(false) => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", answer["node_id"]),
                 _ => format!("cluster {cluster_id} has node {} as its first voter", answer["node_id"]),

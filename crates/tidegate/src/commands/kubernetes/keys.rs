@@ -97,7 +97,7 @@ impl<'a> KeyIssuer<'a> {
         let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
         let body = json!({ "name": name, "organisation": organisation, "workspace": workspace, "policy": policy, "reason": reason });
         let answer = control.send_json(Method::POST, "/keys", &body)?;
-        let key = answer["key"].as_str().context("the answer holds no key")?;
+        let key = answer["key"].as_str().context("the response contains no key")?;
         Ok(Content::from([("key".to_owned(), key.to_owned()), ("id".to_owned(), answer["id"].as_str().unwrap_or_default().to_owned())]))
     }
 }
