@@ -46,8 +46,14 @@ impl Limits {
     };
 
     /// The console's listener. The timeout is longer than that of common ingress controllers, which keep connections open.
-    pub const CONSOLE: Limits =
-        Limits { name: "console-connection", connections: 1_000, idle_timeout: Duration::from_secs(75), http1_head: None };
+    pub const CONSOLE: Limits = Limits {
+        name: "console-connection",
+        connections: 1_000,
+        idle_timeout: Duration::from_secs(75),
+        // Browsers open connections in advance that never carry a request.
+        first_request_grace: Duration::ZERO,
+        http1_head: None,
+    };
 
     /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
     /// limit is the smallest that hyper permits.
