@@ -246,6 +246,11 @@ impl ChatCall {
         self.messages.count
     }
 
+    /// Whether a tool has the field `cache_control`.
+    pub(crate) fn has_cache_marked_tool(&self) -> bool {
+        self.settings.tools.cache_marked
+    }
+
     pub(crate) fn messages(&self) -> &Messages {
         &self.messages
     }

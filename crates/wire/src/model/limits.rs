@@ -36,3 +36,6 @@ pub(crate) const MAX_BUFFERED_OUTPUT: u64 = 64 << 20;
 
 /// The longest tool name that every provider accepts, in characters.
 pub(crate) const PORTABLE_NAME: usize = 64;
+
+/// Characters of a tool call's id for vendors with the quirk `call_ids: at-most-forty`.
+pub(crate) const SHORT_CALL_ID: usize = 40;

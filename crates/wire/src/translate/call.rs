@@ -113,17 +113,19 @@ impl Call {
 #[derive(Debug, Clone)]
 pub struct OfferedTools {
     api: Api,
-    json: Box<str>,
+    /// Bytes, because checking the encoding again takes a pass that can wait until the tools are needed.
+    json: Box<[u8]>,
 }
 
 impl OfferedTools {
     fn of(call: &ChatCall) -> Option<Self> {
-        call.raw(Field::Tools).map(|json| Self { api: Api::Chat, json: json.into() })
+        call.raw_bytes(Field::Tools).map(|json| Self { api: Api::Chat, json: json.into() })
     }
 
     /// The tools as the JSON array of a chat request. This may translate them, so call it off the request path.
     pub fn as_chat(&self) -> Option<Cow<'_, str>> {
-        if self.api == Api::Chat { Some(Cow::Borrowed(&self.json)) } else { native::translate_tools(self.api, &self.json).map(Cow::Owned) }
+        let json = std::str::from_utf8(&self.json).ok()?;
+        if self.api == Api::Chat { Some(Cow::Borrowed(json)) } else { native::translate_tools(self.api, json).map(Cow::Owned) }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Custom tools of a chat completion, and how to replace them by functions.
 
 use bytes::Bytes;
-use memchr::memmem;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidegate_json::{
@@ -16,15 +15,13 @@ use crate::model::{
     field::Field,
 };
 
-/// The names of the custom tools, which take a text. Hardly any request has one, so a quick search of the bytes comes first.
+/// The names of the custom tools, which take a text.
 pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
     let mut names = Vec::new();
-    if memmem::find(tools.span.of(tools.body), KIND).is_some() {
-        for tool in tools.body.objects(tools.span.start).map_err(not_json)? {
-            if let Some(custom) = custom_in(tools.body, &tools.body.members(tool).map_err(not_json)?) {
-                let name: Option<Named<'_>> = serde_json::from_str(custom.text(tools.body)).ok();
-                names.extend(name.map(|custom| custom.name.inner().into()));
-            }
+    for tool in tools.body.objects(tools.span.start).map_err(not_json)? {
+        if let Some(custom) = custom_in(tools.body, &tools.body.members(tool).map_err(not_json)?) {
+            let name: Option<Named<'_>> = serde_json::from_str(custom.text(tools.body)).ok();
+            names.extend(name.map(|custom| custom.name.inner().into()));
         }
     }
     // Each call in the response is looked up by binary search.

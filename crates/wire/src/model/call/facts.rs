@@ -294,8 +294,15 @@ impl RequestFacts {
     }
 
     pub(crate) fn raw(&self, field: Field) -> Option<&str> {
-        let given = self.members.iter().find(|member| member.field == Some(field) && member.kind != Kind::Null);
-        given.map(|member| member.value.text(&self.body))
+        self.given(field).map(|member| member.value.text(&self.body))
+    }
+
+    pub(crate) fn raw_bytes(&self, field: Field) -> Option<&[u8]> {
+        self.given(field).map(|member| member.value.of(&self.body))
+    }
+
+    fn given(&self, field: Field) -> Option<&JsonField> {
+        self.members.iter().find(|member| member.field == Some(field) && member.kind != Kind::Null)
     }
 
     fn text<'a>(&'a self, text: &'a Option<Text>) -> Option<&'a str> {

@@ -7,7 +7,7 @@ use super::{
     Inputs, not_json,
     prompt::{Opening, PromptFacts},
 };
-use crate::model::error::RequestError;
+use crate::model::{error::RequestError, limits::SHORT_CALL_ID};
 
 /// Bytes of text that are added for the frame of each message; vendors count three or four tokens for it.
 pub(super) const FRAME_BYTES: u64 = 12;
@@ -35,8 +35,10 @@ pub(crate) struct Messages {
     pub(crate) empty_calls: bool,
     /// The spans of all role values (with quotes) that are `developer`.
     pub(crate) developer_roles: SmallVec<[Span; 2]>,
-    /// Offsets of the messages that hold more than a role and content, or a cache mark within the content.
+    /// Offsets of the messages that hold more than a role and content, or a cache mark within the content. Without `plain_results`.
     pub(crate) rich: Vec<usize>,
+    /// Offsets of the tool results that have only a text and a short `tool_call_id`, which nearly every vendor accepts as they are.
+    pub(crate) plain_results: Vec<usize>,
     /// Content of the first system or developer message.
     first_system: Option<Span>,
     /// Content of the first other message.
@@ -84,7 +86,7 @@ impl Messages {
         }
         let mut role = None;
         let mut content = Span::default();
-        let (mut rich, mut calls) = (false, false);
+        let (mut rich, mut calls, mut short_id, mut has_parts) = (false, false, false, false);
         let media_before = self.media_parts;
         let marked_before = std::mem::take(&mut self.cache_marked);
         let (bytes, start) = (cursor.bytes(), cursor.position());
@@ -99,10 +101,15 @@ impl Messages {
             } else if key.is(bytes, "content") {
                 let start = cursor.position();
                 self.read_content(cursor, kind)?;
+                has_parts |= kind == Kind::Array;
                 content = Span { start, end: cursor.position() };
             } else {
                 let value = cursor.skip().map_err(not_json)?;
-                rich = true;
+                if kind == Kind::String && key.is(bytes, "tool_call_id") && value.unquoted().len() <= SHORT_CALL_ID {
+                    short_id = true;
+                } else {
+                    rich = true;
+                }
                 if kind == Kind::Array && key.is(bytes, "tool_calls") {
                     calls = !is_empty(value.of(bytes));
                     self.empty_calls |= !calls;
@@ -114,7 +121,9 @@ impl Messages {
                 }
             }
         }
-        if rich || self.cache_marked {
+        if short_id && !rich && !has_parts && role.is_some_and(|role| role.is(bytes, "tool")) {
+            self.plain_results.push(start);
+        } else if rich || short_id || self.cache_marked {
             self.rich.push(start);
         }
         self.cache_marked |= marked_before;

@@ -3,7 +3,7 @@
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
 use super::router::LONGEST_NAME;
-use crate::model::{limits::PORTABLE_NAME, paid::ServerTool};
+use crate::model::paid::ServerTool;
 
 /// Facts of the tools.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +17,10 @@ pub(super) struct Tools {
     pub(super) of_server: Vec<ServerTool>,
     /// Bytes of the longest name.
     pub(super) longest_name: usize,
+    /// Whether a tool is of type `custom`.
+    pub(super) has_custom: bool,
+    /// Whether a tool has the field `cache_control`.
+    pub(super) cache_marked: bool,
 }
 
 impl Tools {
@@ -43,15 +47,18 @@ impl Tools {
         while let Some(key) = cursor.next_key(&mut object)? {
             let kind = cursor.kind()?;
             if kind != Kind::String || !key.is(bytes, "type") {
-                let value = cursor.skip()?;
-                if kind == Kind::Object && value.len() > PORTABLE_NAME {
-                    self.longest_name = self.longest_name.max(name_length(&mut Cursor::resume(bytes, value.start))?);
+                self.cache_marked |= key.is(bytes, "cache_control");
+                if kind == Kind::Object {
+                    self.read_definition(cursor)?;
+                } else {
+                    cursor.skip()?;
                 }
                 continue;
             }
             let word = cursor.string()?;
             if word.inner.of(bytes) != b"function" {
                 let word = word.decode(bytes);
+                self.has_custom |= word == "custom";
                 if self.of_router.is_none() && word.starts_with(ROUTER) {
                     self.of_router = Some(word.chars().take(LONGEST_NAME).collect());
                 }
@@ -60,18 +67,19 @@ impl Tools {
         }
         Ok(())
     }
-}
 
-/// The length of `name` in the object at the cursor. It is nearly always the first field, so the schema is not read again.
-fn name_length(cursor: &mut Cursor<'_>) -> Result<usize, ScanError> {
-    let mut object = cursor.enter_object()?;
-    while let Some(key) = cursor.next_key(&mut object)? {
-        if cursor.kind()? == Kind::String && key.is(cursor.bytes(), "name") {
-            return Ok(cursor.string()?.inner.len());
+    /// Consumes an object in a tool, such as `function`.
+    fn read_definition(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ScanError> {
+        let mut object = cursor.enter_object()?;
+        while let Some(key) = cursor.next_key(&mut object)? {
+            if key.is(cursor.bytes(), "name") && cursor.kind()? == Kind::String {
+                self.longest_name = self.longest_name.max(cursor.string()?.inner.len());
+            } else {
+                cursor.skip()?;
+            }
         }
-        cursor.skip()?;
+        Ok(())
     }
-    Ok(0)
 }
 
 /// The beginning of the type of such tools.

@@ -138,7 +138,9 @@ impl Value<'_> {
                     return Err(RequestError::invalid(format!("tools[{index}]"), "a tool must be an object"));
                 }
                 settings.tools_bytes = self.span.len() as u64;
-                settings.custom_tools = custom::names(self)?;
+                if settings.tools.has_custom {
+                    settings.custom_tools = custom::names(self)?;
+                }
                 if !settings.tools.of_server.is_empty() {
                     let tools = std::mem::take(&mut settings.tools.of_server);
                     settings.paid().tools.extend(tools);

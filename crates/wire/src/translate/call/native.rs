@@ -137,9 +137,7 @@ impl NativeCall {
 
     pub(super) fn tools(&self) -> Option<OfferedTools> {
         match &self.form {
-            Form::Scanned { facts, tools, .. } => {
-                Some(OfferedTools { api: facts.api(), json: std::str::from_utf8(tools.as_ref()?).ok()?.into() })
-            }
+            Form::Scanned { facts, tools, .. } => Some(OfferedTools { api: facts.api(), json: tools.as_deref()?.into() }),
             Form::Translated(translation) => OfferedTools::of(&translation.chat),
         }
     }

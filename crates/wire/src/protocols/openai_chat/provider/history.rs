@@ -16,6 +16,7 @@ use crate::model::{
     canonical::Function,
     error::RequestError,
     field::Field,
+    limits::SHORT_CALL_ID,
     quirks::{CallIds, Quirks, ReasoningField, ResultMedia},
     schema::without_choice,
 };
@@ -44,14 +45,14 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
             history.message(message)?;
         }
     } else {
-        for &message in &messages.rich {
+        let edits_results =
+            quirks.call_ids == CallIds::ExactlyNine || ["role", "content", "tool_call_id"].into_iter().any(|name| history.refuses(name));
+        for &message in messages.rich.iter().chain(messages.plain_results.iter().filter(|_| edits_results)) {
             history.message(message)?;
         }
     }
     let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
-    if let Some(tools) = tools.filter(|_| history.refuses(CACHE_MARK))
-        && memchr::memmem::find(tools.value.of(call.outlined()), CACHE_MARK.as_bytes()).is_some()
-    {
+    if let Some(tools) = tools.filter(|_| call.has_cache_marked_tool() && history.refuses(CACHE_MARK)) {
         for tool in call.outlined().objects(tools.value.start)? {
             let members = call.outlined().members(tool)?;
             let removed: Removed = members.iter().map(|member| member.key.is(call.outlined(), CACHE_MARK)).collect();
@@ -320,13 +321,14 @@ impl History<'_> {
     /// Gives a call another id if the vendor does not accept this one. The new id is calculated from the old one, so that a call and its result
     /// get the same.
     fn change_id(&mut self, member: &JsonField) -> Result<(), ScanError> {
-        if member.kind != Kind::String {
+        let is_short = member.kind == Kind::String && member.value.unquoted().len() <= SHORT_CALL_ID;
+        if member.kind != Kind::String || (is_short && self.quirks.call_ids != CallIds::ExactlyNine) {
             return Ok(());
         }
         let id = Cursor::resume(self.body, member.value.start).string()?.decode(self.body);
         let is_taken = match self.quirks.call_ids {
             CallIds::Any => true,
-            CallIds::AtMostForty => id.len() <= 40 || id.chars().count() <= 40,
+            CallIds::AtMostForty => id.chars().count() <= SHORT_CALL_ID,
             // Chat completions always need an id, so it is kept.
             CallIds::None => true,
             CallIds::ExactlyNine => id.len() == 9 && id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
