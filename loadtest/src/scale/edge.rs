@@ -245,7 +245,8 @@ fn warns_of(view: &[u8], endpoint: u64) -> bool {
     };
     let id = endpoint.to_le_bytes();
     let mut cells = memchr::memmem::find_iter(view, &id).filter_map(cell);
-    cells.any(|cell| cell.verdict != 0 || cell.elsewhere.is_some_and(|elsewhere| elsewhere.verdict != 0 || elsewhere.ejected > 0))
+    // Routing goes by the share of successes elsewhere. The number of regions that have ejected an endpoint is no reason to send a cell again.
+    cells.any(|cell| cell.verdict != 0 || cell.elsewhere.is_some_and(|elsewhere| elsewhere.success_permille < 500))
 }
 
 /// The first byte of `ControlMessage.snapshot`, `ControlMessage.health_view` and `HealthView.cells`: the field number, and "has a length".
@@ -256,7 +257,7 @@ const LARGEST_SNAPSHOT_END: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use tidegate_proto::v1::{EndpointSummary, HealthView, Verdict};
+    use tidegate_proto::v1::{Elsewhere, EndpointSummary, HealthView, Verdict};
 
     use super::*;
 
@@ -271,5 +272,12 @@ mod tests {
         assert_eq!(view(Verdict::Ejected)[0], HEALTH_VIEW);
         assert!(warns_of(&view(Verdict::Ejected), 77));
         assert!(!warns_of(&view(Verdict::Healthy), 77));
+
+        let elsewhere = |success_permille| {
+            let elsewhere = Some(Elsewhere { success_permille, confidence: 100, regions: 1, ..Elsewhere::default() });
+            let view = HealthView { cells: vec![ViewCell { endpoint: 77, elsewhere, ..ViewCell::default() }], ..HealthView::default() };
+            ControlMessage { body: Some(Body::HealthView(view)) }.encode_to_vec()
+        };
+        assert!(warns_of(&elsewhere(0), 77) && !warns_of(&elsewhere(1_000), 77));
     }
 }
