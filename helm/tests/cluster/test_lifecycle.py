@@ -27,12 +27,6 @@ def release(new_namespace):
     return release
 
 
-@pytest.fixture
-def writes(request):
-    """Whether an operator writes during an update. Its connections can break when the node's CPU is saturated, so only `--whole` does."""
-    return request.config.getoption("whole")
-
-
 @contextmanager
 def under_load(release, *, writes):
     actions = {
@@ -55,9 +49,9 @@ def test_the_commands_of_the_notes_and_the_manual_work(release):
     assert (release.namespace.folder / "admin/tls.key").stat().st_mode & 0o077 == 0
 
 
-def test_a_rolling_update_fails_no_request_and_no_command(release, writes):
+def test_a_rolling_update_fails_no_request_and_no_command(release):
     before = release.containers("edge") | release.containers("control")
-    with under_load(release, writes=writes):
+    with under_load(release, writes=True):
         release.namespace.kubectl("rollout", "restart", "deployment/tidegate-edge", "statefulset/tidegate-control")
         release.settle()
     after = release.containers("edge") | release.containers("control")
@@ -78,8 +72,8 @@ def scale(release, replicas):
 
 
 @pytest.mark.usefixtures("repeat")
-def test_scaling_from_3_control_nodes_to_1_keeps_the_quorum(release, writes):
-    with under_load(release, writes=writes):
+def test_scaling_from_3_control_nodes_to_1_keeps_the_quorum(release):
+    with under_load(release, writes=True):
         scale(release, 1)
         scale(release, 3)
 
