@@ -9,7 +9,8 @@ const REFRESH_MS = 2000;
  * @param {ParentNode} within
  * @returns {T[]}
  */
-const all = (selector, type, within = document) => [...within.querySelectorAll(selector)].filter((element) => element instanceof type);
+const all = (selector, type, within = document) =>
+  [...within.querySelectorAll(selector)].flatMap((element) => (element instanceof type ? [element] : []));
 
 document.documentElement.classList.add("script");
 
