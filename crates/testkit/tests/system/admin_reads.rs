@@ -81,7 +81,7 @@ async fn rejected_requests_are_listed_with_their_reason() {
     let listed: Vec<Value> = list["requests"].as_array().expect("a list").iter().map(fields).collect();
     assert_eq!(listed, [json!([unknown_key.status, "", ""]), json!([unknown_model.status, "test", "absent"])]);
     let explained = read(&mesh, &format!("requests/{}/explain", list["requests"][1]["id"].as_str().expect("an id"))).await;
-    assert_eq!(explained["text"], unknown_model.json()["error"]["message"]);
+    assert_eq!(explained["text"].as_str().map(str::trim_end), unknown_model.json()["error"]["message"].as_str());
     assert_eq!(read(&mesh, "requests").await["requests"].as_array().map(Vec::len), Some(3));
 }
 
