@@ -1,4 +1,4 @@
-# The catalog that ships with Tidegate: what well-known providers serve, and their list prices.
+# The reviewed part of the catalog that ships with Tidegate. `tidegate catalog list` also shows the generated part.
 #
 # Facts from the public price list of LiteLLM 1.114.2 (MIT licence), taken on 2026-12-26 and written in Tidegate's own form; prices are
 # USD per million tokens, or per use. Vendors change prices without notice: what they bill is what counts. `trains: false` is what a vendor commonly

@@ -2,17 +2,25 @@
 
 /// The country of an author's headquarters, by the part of a model's slug before the `/`.
 pub fn country_of(author: &str) -> Option<&'static str> {
-    COUNTRIES.iter().find(|(_, authors)| authors.contains(&author)).map(|(country, _)| *country)
+    COUNTRIES.iter().find(|(_, authors)| authors.split(' ').any(|known| known == author)).map(|(country, _)| *country)
 }
 
-const COUNTRIES: [(&str, &[&str]); 5] = [
-    ("Canada", &["cohere"]),
-    ("China", &["baidu", "bytedance", "deepseek", "minimax", "moonshotai", "qwen", "tencent", "xiaomi", "z-ai"]),
-    ("France", &["mistralai"]),
-    ("Israel", &["ai21"]),
+/// Individuals, and companies whose seat is not certain, are left out.
+const COUNTRIES: [(&str, &str); 7] = [
+    ("Canada", "cohere"),
+    (
+        "China",
+        "baai baichuan baidu bytedance deepseek inclusionai kwaipilot minimax moonshotai openbmb paddlepaddle qwen skywork stepfun tencent \
+         xiaomi z-ai",
+    ),
+    ("France", "mistralai"),
+    ("Germany", "jinaai"),
+    ("Israel", "ai21"),
+    ("Singapore", "aisingapore"),
     (
         "United States",
-        &["amazon", "anthropic", "google", "ibm-granite", "meta-llama", "microsoft", "nvidia", "openai", "perplexity", "voyageai", "x-ai"],
+        "allenai amazon anthropic arize-ai google ibm-granite inception meta meta-llama microsoft nousresearch nvidia openai perplexity \
+         reflection thinkingmachines voyageai writer x-ai",
     ),
 ];
 
@@ -21,12 +29,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_author_of_the_shipped_catalog_has_a_country() {
-        let models = crate::SHIPPED.lines().skip_while(|line| *line != "models:").skip(1).take_while(|line| line.starts_with("  "));
-        let authors: Vec<&str> = models.filter_map(|line| Some(line.trim().split_once('/')?.0)).collect();
-        assert!(authors.len() > 50);
-        for author in authors {
-            assert!(country_of(author).is_some(), "{author}");
+    fn every_author_of_a_reviewed_model_has_a_country() {
+        assert_eq!(crate::reviewed().count(), crate::REVIEWED.matches("- provider:").count());
+        for (_, model) in crate::reviewed() {
+            assert!(country_of(model.split('/').next().unwrap()).is_some(), "{model}");
         }
     }
 }

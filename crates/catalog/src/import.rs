@@ -106,12 +106,12 @@ pub enum ImportError {
 
 impl Selection {
     /// The provider is wanted, by either of its names.
-    pub(crate) fn wants_provider(&self, ours: &str, theirs: &str) -> bool {
+    pub fn wants_provider(&self, ours: &str, theirs: &str) -> bool {
         self.providers.is_empty() || self.providers.iter().any(|wanted| wanted == ours || wanted == theirs)
     }
 
     /// The model is wanted.
-    pub(crate) fn wants_model(&self, slug: &str) -> bool {
+    pub fn wants_model(&self, slug: &str) -> bool {
         self.models.as_deref().is_none_or(|pattern| glob::matches(pattern, slug))
     }
 }

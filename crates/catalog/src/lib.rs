@@ -1,15 +1,29 @@
 //! The models, endpoints and list prices that ship with this version, and importers for public price lists.
 //!
-//! Both are YAML in the ordinary configuration format, so an entry can be copied into a configuration and changed. This crate does not parse that
-//! format; `tidegate-config` does. Nothing is fetched at run time.
+//! The catalog has two parts. [`REVIEWED`] is written by hand in the configuration's format, which `tidegate-config` parses. [`Listings::shipped`] is
+//! generated from LiteLLM's price list by `rules.toml`. Nothing is fetched at run time.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod account;
 mod authors;
 mod glob;
 pub mod import;
+mod listing;
+mod rules;
+pub mod update;
 
+pub use account::{Account, Deployment};
 pub use authors::country_of;
+pub use listing::{Header, Listing, Listings};
 
-/// The shipped catalog. Its providers are in `tidegate_wire::ProviderCatalog::shipped()`.
-pub const SHIPPED: &str = include_str!("../catalog.yaml");
+/// The endpoints whose capabilities and prices were reviewed by hand. Each replaces the listing of its provider and model.
+pub const REVIEWED: &str = include_str!("../catalog.yaml");
+
+/// The provider and the model of each endpoint of [`REVIEWED`].
+pub fn reviewed() -> impl Iterator<Item = (&'static str, &'static str)> {
+    REVIEWED.split("\n  - provider: ").skip(1).filter_map(|endpoint| {
+        let mut lines = endpoint.lines();
+        Some((lines.next()?, lines.next()?.strip_prefix("    model: ")?))
+    })
+}

@@ -1,14 +1,21 @@
-//! The shipped catalog, parsed and validated by the same rules as any configuration file.
+//! The part of the shipped catalog that a configuration uses, as entries of `models` and `endpoints`.
 
-use std::sync::LazyLock;
+mod reviewed;
+#[cfg(test)]
+mod tests;
 
-use tidegate_catalog::SHIPPED;
+use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+use tidegate_catalog::{Account, Deployment, Listing, Listings};
 use tidegate_edge::config::{EndpointConfig, ModelConfig};
+use tidegate_runtime::text_file;
 
-use tidegate_ledger::PriceTable;
-
+use crate::file::File;
 use crate::lower;
 use crate::problem::Severity;
+use reviewed::{OPENROUTER, Reviewed};
 
 /// Models and the endpoints that serve them.
 #[derive(Debug, Clone, Default)]
@@ -17,97 +24,109 @@ pub struct Catalog {
     pub endpoints: Vec<EndpointConfig>,
 }
 
-/// The catalog that ships with this version. Providers are in `tidegate_wire::ProviderCatalog::shipped()`.
-pub fn shipped() -> &'static Catalog {
-    static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {
-        let mut catalog = lower::catalog("catalog.yaml", SHIPPED).expect("the file is part of the build and a test reads it");
-        catalog.add_openrouter();
-        catalog
-    });
-    &CATALOG
-}
-
 /// Validates a document of models and endpoints. Returns the message of the first error.
 pub fn validate(yaml: &str) -> Result<(), String> {
-    let Err(report) = lower::catalog("the entry", yaml) else { return Ok(()) };
+    let Err(report) = lower::catalog("the entry", yaml, &[]) else { return Ok(()) };
     report.problems.into_iter().find(|problem| problem.severity == Severity::Error).map_or(Ok(()), |problem| Err(problem.message))
 }
 
-impl Catalog {
-    /// OpenRouter uses the catalog's names of models and passes list prices on. So each model that answers with text gets an endpoint there, at the
-    /// model's lowest list price. A request is charged the cost that OpenRouter reports.
-    fn add_openrouter(&mut self) {
-        let price = |endpoint: &&EndpointConfig| endpoint.prices.prompt.picodollars() + endpoint.prices.completion.picodollars();
-        let cheapest = |model: &ModelConfig| self.endpoints.iter().filter(|one| one.model == model.slug).min_by_key(price);
-        let through = |endpoint: &EndpointConfig| EndpointConfig {
-            name: format!("{}@{OPENROUTER}", endpoint.model),
-            provider: OPENROUTER.to_owned(),
-            tag: OPENROUTER.to_owned(),
-            upstream_model: endpoint.model.clone(),
-            prices: PriceTable { is_list_price: true, ..endpoint.prices.clone() },
-            ..endpoint.clone()
-        };
-        let converses = |model: &&ModelConfig| model.output_modalities.iter().any(|output| output == "text");
-        let endpoints: Vec<EndpointConfig> = self.models.iter().filter(converses).filter_map(cheapest).map(through).collect();
-        self.endpoints.extend(endpoints);
+/// The providers that a key in the environment switches on. An upgrade must not send prompts to a company that nobody chose, so this never grows.
+pub(crate) fn providers_by_environment() -> impl Iterator<Item = &'static str> {
+    let slugs = "openai anthropic google-ai-studio xai mistral deepseek groq cerebras sambanova together fireworks deepinfra nebius moonshot z-ai \
+                 minimax cohere perplexity";
+    slugs.split(' ').chain([OPENROUTER])
+}
+
+/// Reads a file of `tidegate catalog update`. `None` if the shipped listings are newer.
+pub fn read_changes(path: &Path) -> Result<Option<Listings>, String> {
+    let text = text_file::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let changes = Listings::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))?;
+    Ok(Some(changes).filter(|changes| changes.header.updated >= Listings::shipped().header.updated))
+}
+
+/// Entries in the configuration's format.
+#[derive(Debug, Default)]
+pub(crate) struct Selection {
+    pub(crate) models: Map<String, Value>,
+    pub(crate) endpoints: Vec<Value>,
+    /// The day of the prices.
+    pub(crate) updated: String,
+}
+
+impl Selection {
+    /// The endpoints of the providers with these slugs, and their models. `all_models` adds the models that none of them serves.
+    pub(crate) fn of(file: &File, providers: &[&str], changes: Option<&Listings>, all_models: bool) -> Selection {
+        let changed = changes.map(|changes| Listings::shipped().with(changes));
+        let listings = changed.as_ref().unwrap_or(Listings::shipped());
+        let reviewed = Reviewed::read(changes);
+        let own_names = file.models.0.iter().flat_map(|(slug, model)| model.aliases.iter().chain([slug]));
+        let taken: HashSet<String> = own_names.chain(reviewed.models.keys()).map(|name| short_name(name)).collect();
+        // A generated model neither joins a model of the file nor makes its short name ambiguous.
+        let is_free = |model: &str| reviewed.models.contains_key(model) || !taken.contains(&short_name(model));
+
+        let mut served: Vec<(Option<&Listing>, Value)> = Vec::new();
+        for slug in providers {
+            let by_hand = reviewed.endpoints_of(slug);
+            let is_new = |listing: &Listing| is_free(&listing.model) && !by_hand.iter().any(|known| known["model"] == listing.model);
+            let generated: Vec<_> = account(file, slug).endpoints(listings).into_iter().filter(|(listing, _)| is_new(listing)).collect();
+            served.extend(by_hand.into_iter().map(|endpoint| (listings.find((slug, model_of(&endpoint), "")), endpoint)));
+            served.extend(generated.into_iter().map(|(listing, endpoint)| (Some(listing), endpoint)));
+        }
+        let mut offers: BTreeMap<&str, Vec<Option<&Listing>>> = BTreeMap::new();
+        if all_models {
+            let generated = listings.lines.iter().map(|line| line.model.as_str()).filter(|model| is_free(model));
+            offers.extend(reviewed.models.keys().map(String::as_str).chain(generated).map(|model| (model, Vec::new())));
+        }
+        for (listing, endpoint) in &served {
+            offers.entry(model_of(endpoint)).or_default().push(*listing);
+        }
+        let model = |(slug, offers): (&str, Vec<_>)| Some((slug.to_owned(), model_entry(slug, &offers, &reviewed, listings)?));
+        let models = offers.into_iter().filter_map(model).collect();
+        Selection {
+            models,
+            endpoints: served.into_iter().map(|(_, endpoint)| endpoint).collect(),
+            updated: listings.header.updated.clone(),
+        }
+    }
+
+    pub(crate) fn document(self) -> String {
+        json!({ "models": Value::Object(self.models), "endpoints": Value::Array(self.endpoints) }).to_string()
     }
 }
 
-/// Slug of the provider.
-const OPENROUTER: &str = "openrouter";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_shipped_file_obeys_the_rules() {
-        let report = match lower::catalog("catalog.yaml", SHIPPED) {
-            Ok(_) => return,
-            Err(report) => report,
-        };
-        panic!("{}", report.render(false));
+fn account<'a>(file: &'a File, slug: &'a str) -> Account<'a> {
+    let Some((_, raw)) = file.providers.0.iter().find(|(own, _)| own == slug) else {
+        return Account { slug, vendor: slug, ..Account::default() };
+    };
+    let deployments = raw.deployments.0.iter();
+    Account {
+        slug,
+        vendor: raw.inherits.as_deref().unwrap_or(slug),
+        region: raw.region.as_deref(),
+        global_profiles: raw.global_profiles,
+        deployments: deployments
+            .map(|(name, one)| Deployment { name, model: &one.model, data_zone: one.data_zone.as_deref(), provisioned: one.provisioned })
+            .collect(),
     }
+}
 
-    #[test]
-    fn long_prompts_cost_what_the_providers_ask() {
-        for (provider, model, tokens, prompt, completion) in [
-            ("anthropic", "anthropic/claude-haiku-5.5", 100_000, "0.1", "0.5"),
-            ("anthropic", "anthropic/claude-haiku-5.5", 100_001, "0.5", "2.5"),
-            ("minimax", "minimax/minimax-m3", 512_001, "0.6", "2.4"),
-            ("openrouter", "minimax/minimax-m3", 512_001, "0.6", "2.4"),
-        ] {
-            let endpoint = shipped().endpoints.iter().find(|one| one.provider == provider && one.model == model).unwrap();
-            let prices = endpoint.prices.effective(tokens, 0);
-            assert_eq!(
-                (prices.prompt.usd_per_million(), prices.completion.usd_per_million()),
-                (prompt.into(), completion.into()),
-                "{model}"
-            );
-        }
+/// The model retires when the last of its `offers` does.
+fn model_entry(slug: &str, offers: &[Option<&Listing>], reviewed: &Reviewed, listings: &Listings) -> Option<Value> {
+    let all = || listings.lines.iter().filter(|line| line.model == slug);
+    let mut entry = reviewed.models.get(slug).cloned().or_else(|| Some(all().next()?.model_entry()))?;
+    let retires: Option<Vec<&String>> = offers.iter().map(|listing| (*listing)?.retires.as_ref()).collect();
+    let dates = [("created", all().filter_map(|line| line.created.as_ref()).min()), ("retires", retires.into_iter().flatten().max())];
+    for (key, day) in dates.into_iter().filter_map(|(key, day)| Some((key, day?))) {
+        entry[key] = day.as_str().into();
     }
+    Some(entry)
+}
 
-    #[test]
-    fn covers_the_well_known_providers() {
-        let catalog = shipped();
-        assert!(catalog.endpoints.len() >= 40, "{} endpoints", catalog.endpoints.len());
-        for provider in [
-            "openai",
-            "anthropic",
-            "google-ai-studio",
-            "groq",
-            "mistral",
-            "deepseek",
-            "together",
-            "fireworks",
-            "xai",
-            "cerebras",
-            "openrouter",
-        ] {
-            assert!(catalog.endpoints.iter().any(|endpoint| endpoint.provider == provider), "{provider} has no endpoint");
-        }
-        for model in &catalog.models {
-            assert!(catalog.endpoints.iter().any(|endpoint| endpoint.model == model.slug), "{} is not served", model.slug);
-        }
-    }
+pub(crate) fn model_of(endpoint: &Value) -> &str {
+    endpoint["model"].as_str().unwrap_or_default()
+}
+
+/// The name by which a client can ask for a model without its author.
+fn short_name(slug: &str) -> String {
+    slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase().replace('.', "-")
 }

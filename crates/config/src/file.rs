@@ -4,6 +4,7 @@
 //! edge and holds the rules. The JSON Schema and `docs/configuration.md` are made from them, so the doc comments here are read by
 //! operators: they say what a key does, its unit, and what happens without it.
 
+pub(crate) mod cloud;
 pub(crate) mod console;
 mod control;
 pub mod control_node;
@@ -16,6 +17,7 @@ mod preferences;
 mod process;
 mod provider;
 mod quota;
+pub(crate) mod server;
 mod settings;
 
 use schemars::JsonSchema;
@@ -72,9 +74,11 @@ pub struct File {
     pub(crate) quota: Quota,
     /// Generation records and usage totals. Changes require a restart.
     pub(crate) ledger: Ledger,
-    /// Adds the catalog that ships with this version: current models, endpoints and list prices of every provider whose key variable is set. Entries
-    /// of this file win over built-in ones of the same name.
+    /// Adds the catalog that ships with this version: models, endpoints and list prices of the providers in this file, and of the well-known ones
+    /// whose key variable is set. Entries of this file win over built-in ones of the same name.
     pub(crate) catalog: Option<CatalogChoice>,
+    /// Newer prices and models for the catalog, as `tidegate catalog update` writes them.
+    pub(crate) catalog_file: Option<std::path::PathBuf>,
     /// Providers and their credentials, by slug. A built-in slug (`openai`, `anthropic`, `google-ai-studio`, `groq`, …) needs only credentials; any
     /// other needs `base_url`.
     pub(crate) providers: Named<Provider>,
@@ -160,6 +164,8 @@ pub(crate) struct Defaults {
     /// Regions that share `global` limits and credit budgets. With fewer than 2, each region gets the full amount. Add a region before it serves
     /// traffic, and while no edge is partitioned.
     pub(crate) quota_regions: Vec<String>,
+    /// Your own values of `data_region`, each with the regions and built-in jurisdictions within it: `{dach: [eu-central-1, ch]}`.
+    pub(crate) jurisdictions: Named<Vec<String>>,
     /// Serve requests without an API key, for testing. Allowed only if every listener is on a loopback address.
     pub(crate) anonymous: bool,
 }

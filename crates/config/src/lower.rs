@@ -3,6 +3,7 @@
 //! No check stops at the first problem. A value that cannot be used is reported and left out, and what refers to it is not reported
 //! again. When everything holds, the edge itself is asked to build its state, because it has the last word.
 
+pub(crate) mod cloud;
 mod console;
 mod control;
 mod control_node;
@@ -18,11 +19,14 @@ mod process;
 mod provider;
 mod quota;
 mod replicated;
+mod residency;
+mod server;
+mod shipped;
 mod time;
 
 use std::collections::{HashMap, HashSet};
 
-use tidegate_edge::config::{Defaults, EdgeConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
+use tidegate_edge::config::{Defaults, EdgeConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
 use tidegate_routing::{Mode, Settings};
 use tidegate_wire::ProviderCatalog;
 
@@ -91,6 +95,9 @@ fn lower_as(reading: Reading, environment: &Environment, secrets: Secrets, is_pa
     let root = Place::within(&tree, whole.as_ref());
 
     let (process, edge) = lowering.process(&file, root);
+    if file.catalog.is_none() {
+        lowering.without_shipped(&file, root);
+    }
     let mesh = lowering.mesh(&file, endpoints, root, whole.as_ref());
     let Lowering { mut report, .. } = lowering;
     // For a large mesh, these take most of the memory.
@@ -109,8 +116,8 @@ fn lower_as(reading: Reading, environment: &Environment, secrets: Secrets, is_pa
     (config, report)
 }
 
-/// Reads a file of models and endpoints of shipped providers, as the catalog is one.
-pub fn catalog(name: &str, text: impl Into<String>) -> Result<Catalog, Report> {
+/// Reads a file of models and endpoints of built-in providers, or of those in `more`.
+pub fn catalog(name: &str, text: impl Into<String>, more: &[&str]) -> Result<Catalog, Report> {
     let environment = Environment::default();
     let Reading { report, file, mut tree, whole } = super::read::read::<File>(name, text.into(), &environment)?;
     let endpoints = tree.take_items("endpoints");
@@ -118,7 +125,8 @@ pub fn catalog(name: &str, text: impl Into<String>) -> Result<Catalog, Report> {
     let root = Place::within(&tree, whole.as_ref());
     let models = lowering.models(&file.models, root.get("models"));
     let mut names = Names::of(&[], &models);
-    names.providers = ProviderCatalog::shipped().iter().map(|provider| provider.slug.clone()).collect();
+    names.providers =
+        ProviderCatalog::shipped().iter().map(|provider| provider.slug.as_str()).chain(more.iter().copied()).map(str::to_owned).collect();
     let endpoints = lowering.endpoints(endpoints, &names, whole.as_ref());
     lowering.models_are_consistent(&file.models, &names, root.get("models"));
     let mut report = lowering.report;
@@ -151,6 +159,8 @@ struct Names {
     providers: HashSet<String>,
     /// Slugs and aliases of models; the value is the slug.
     models: HashMap<String, String>,
+    /// The providers that discover models.
+    servers: Vec<ProviderConfig>,
 }
 
 impl Lowering<'_> {
@@ -158,17 +168,17 @@ impl Lowering<'_> {
         let says_endpoints = !endpoints.is_empty();
         let mut providers = self.providers(&file.providers, root.get("providers"));
         let mut models = self.models(&file.models, root.get("models"));
-        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(&mut providers, &mut models));
+        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
         let names = Names::of(&providers, &models);
         let mut endpoints = self.endpoints(endpoints, &names, whole);
-        for endpoint in shipped.into_iter().flatten() {
+        if let Some(mut shipped) = shipped {
             // The file's own entries win.
-            if !endpoints.iter().any(|own| own.name == endpoint.name) {
-                endpoints.push(endpoint);
-            }
+            let own: HashSet<&str> = endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
+            shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
+            endpoints.extend(shipped);
         }
         self.models_are_consistent(&file.models, &names, root.get("models"));
-        if endpoints.is_empty() && file.control.is_none() && !self.is_part && !says_endpoints {
+        if endpoints.is_empty() && file.control.is_none() && !self.is_part && !says_endpoints && names.servers.is_empty() {
             let help = match file.catalog {
                 Some(CatalogChoice::Shipped) => {
                     "set the key variable of a provider, such as `OPENAI_API_KEY`, or give it `credentials` under `providers`"
@@ -195,30 +205,6 @@ impl Lowering<'_> {
             models,
             endpoints,
         }
-    }
-
-    /// Adds the shipped catalog's providers and models, and returns its endpoints.
-    fn shipped(&mut self, providers: &mut Vec<ProviderConfig>, models: &mut Vec<ModelConfig>) -> Vec<EndpointConfig> {
-        let catalog = crate::catalog::shipped();
-        let mut endpoints = Vec::new();
-        for endpoint in &catalog.endpoints {
-            if !providers.iter().any(|provider| provider.info.slug == endpoint.provider) {
-                match provider::from_environment(&endpoint.provider, self.environment) {
-                    Some(provider) => providers.push(provider),
-                    None => continue,
-                }
-            }
-            endpoints.push(endpoint.clone());
-        }
-        for model in &catalog.models {
-            let served = self.secrets == Secrets::Optional || endpoints.iter().any(|endpoint| endpoint.model == model.slug);
-            if served && !models.iter().any(|own| own.slug == model.slug) {
-                models.push(model.clone());
-            }
-        }
-        // A file may give a shipped slug as an alias of its own; the catalog's entry gives way.
-        endpoints.retain(|endpoint| models.iter().any(|model| model.slug == endpoint.model));
-        endpoints
     }
 
     fn presets(&mut self, presets: &Named<JsonObject>, place: Place<'_>) -> Vec<PresetConfig> {
@@ -288,6 +274,7 @@ impl Lowering<'_> {
             sticky: raw.sticky.unwrap_or(built_in.sticky),
             sticky_for: raw.sticky_for.map_or(built_in.sticky_for, |span| span.0),
             quota_regions: raw.quota_regions.clone(),
+            jurisdictions: self.jurisdictions(&raw.jurisdictions, place.get("jurisdictions")),
         }
     }
 
@@ -299,9 +286,15 @@ impl Lowering<'_> {
         settings
     }
 
-    /// Reports a slug that is no model.
+    /// Reports a slug that is no model, and that no server can discover.
     fn known_model(&mut self, slug: &str, names: &Names, place: Place<'_>) {
-        if names.models.contains_key(slug) || self.is_dangling("models", slug) {
+        if !names.models.contains_key(slug) && !names.servers.iter().any(|server| server.may_discover(slug)) {
+            self.unknown_model(slug, names, place);
+        }
+    }
+
+    fn unknown_model(&mut self, slug: &str, names: &Names, place: Place<'_>) {
+        if self.is_dangling("models", slug) {
             return;
         }
         let known: Vec<&str> = names.models.keys().map(String::as_str).collect();
@@ -357,7 +350,8 @@ impl Names {
         for model in models {
             by_name.insert(model.slug.clone(), model.slug.clone());
         }
-        Names { providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(), models: by_name }
+        let servers = providers.iter().filter(|provider| provider.server.is_some()).cloned().collect();
+        Names { providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(), models: by_name, servers }
     }
 }
 

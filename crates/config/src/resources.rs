@@ -4,6 +4,7 @@
 //! part of what a model reads), numbers as they were written, references to secrets replaced by `sealed`. So a set difference over bodies
 //! is the difference between what is declared and what is agreed.
 
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -20,7 +21,8 @@ use super::read::{self, Environment};
 use super::scalar::SecretRef;
 use super::text_of;
 use super::tree::{Node, Value};
-use tidegate_catalog::SHIPPED;
+use crate::catalog::{self, Selection};
+use crate::file::File;
 
 /// What a file declares.
 #[derive(Debug, Default)]
@@ -29,6 +31,8 @@ pub struct ResourceFile {
     pub resources: Vec<ResourceEntry>,
     /// Secrets that the file refers to.
     pub secrets: Vec<SecretEntry>,
+    /// The day of the catalog's prices, by the slug of each provider that has endpoints from it.
+    catalog_dates: BTreeMap<String, String>,
 }
 
 /// One entry of a section.
@@ -67,11 +71,11 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
         Ok(reading) => reading,
         Err(report) => return (None, report),
     };
-    let tree = reading.tree.clone();
+    let (tree, shipped) = (reading.tree.clone(), selection(&reading.file));
     let (config, mut report) = lower::lower_part(reading, environment);
     for entry in tree.entries() {
         let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);
-        if !declarable && !matches!(&*entry.key, "catalog" | "keys") {
+        if !declarable && !matches!(&*entry.key, "catalog" | "catalog_file" | "keys") {
             let problem =
                 Problem::at(&tree, &entry.node, format!("`{}` is not part of the agreed state and is left out", entry.key)).warning();
             report.problems.push(problem.help("it belongs into the file of each process"));
@@ -95,7 +99,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
                     declared.provider(&entry.key, &entry.node, environment);
                 }
             }
-            Kind::Endpoint => section.items().iter().for_each(|item| declared.endpoint(item)),
+            Kind::Endpoint => section.items().iter().for_each(|item| declared.endpoint(canonical(item))),
             Kind::Preset => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, json(&entry.node, Fractions::Numbers)))
             }
@@ -105,20 +109,24 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
             Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Key | Kind::Override => {}
         }
     }
-    if tree.get("catalog").and_then(Node::text) == Some("shipped") {
-        declared.add_shipped();
+    if let Some(shipped) = shipped {
+        declared.add_shipped(shipped);
     }
     declared.resources.sort_by_key(|resource| resource.kind);
     (Some(declared), report)
 }
 
+/// What `catalog: shipped` adds for the providers that the file declares. Lowering reports a `catalog_file` that cannot be read.
+fn selection(file: &File) -> Option<Selection> {
+    file.catalog?;
+    let changes = file.catalog_file.as_deref().and_then(|path| catalog::read_changes(path).ok()?);
+    let providers: Vec<&str> = file.providers.0.iter().map(|(slug, _)| slug.as_str()).collect();
+    Some(Selection::of(file, &providers, changes.as_ref(), false))
+}
+
 impl ResourceFile {
     fn push(&mut self, kind: Kind, name: &str, body: Json) {
         self.resources.push(ResourceEntry { kind, name: name.to_owned(), body: body.to_string().into(), shipped: false });
-    }
-
-    fn has(&self, kind: Kind, name: &str) -> bool {
-        self.resources.iter().any(|resource| resource.kind == kind && resource.name == name)
     }
 
     fn provider(&mut self, slug: &str, node: &Node, environment: &Environment) {
@@ -153,7 +161,10 @@ impl ResourceFile {
     fn customary(&mut self, slug: &str, node: &Node, environment: &Environment) -> Option<Json> {
         let parent = node.get("inherits").and_then(Node::text).unwrap_or(slug);
         let info = ProviderCatalog::shipped().get(parent)?;
-        if matches!(info.auth, AuthScheme::None) {
+        if matches!(info.auth, AuthScheme::None)
+            || node.get("identity").is_some()
+            || (node.get("server").is_some() && well_known(info, environment).is_none())
+        {
             return None;
         }
         let variable = well_known(info, environment).map(|(name, _)| name).or_else(|| info.key_env.first().cloned())?;
@@ -179,37 +190,48 @@ impl ResourceFile {
         SecretRef::Sealed.to_string()
     }
 
-    fn endpoint(&mut self, node: &Node) {
-        let body = canonical(node);
-        let text = |key: &str| node.get(key).and_then(Node::text);
-        let tag = text("tag").or(text("provider")).unwrap_or_default();
-        let name = text("name").map_or_else(|| format!("{}@{tag}", text("model").unwrap_or_default()), str::to_owned);
-        self.push(Kind::Endpoint, &name, body);
+    fn endpoint(&mut self, body: Json) {
+        self.push(Kind::Endpoint, &endpoint_name(&body), body);
     }
 
-    /// Adds shipped endpoints of declared providers and the models they serve; the file's own entries win.
-    fn add_shipped(&mut self) {
-        let mut problems = Vec::new();
-        let Some(tree) = Node::read(SHIPPED, 0, &mut problems) else { return };
-        let (mut shipped, from_file) = (ResourceFile::default(), self.resources.len());
-        for item in tree.get("endpoints").map(Node::items).unwrap_or_default() {
-            if item.get("provider").and_then(Node::text).is_some_and(|provider| self.has(Kind::Provider, provider)) {
-                shipped.endpoint(item);
-            }
+    /// Adds the catalog's endpoints and the models that they serve; the file's own entries win.
+    fn add_shipped(&mut self, Selection { models, mut endpoints, updated }: Selection) {
+        let from_file = self.resources.len();
+        let names = |kind| self.resources.iter().filter(|own| own.kind == kind).map(|own| own.name.clone()).collect::<HashSet<_>>();
+        let (own_models, own_endpoints) = (names(Kind::Model), names(Kind::Endpoint));
+        endpoints.retain(|endpoint| !own_endpoints.contains(&endpoint_name(endpoint)));
+        let served: HashSet<&str> = endpoints.iter().map(catalog::model_of).collect();
+        for (slug, model) in models.into_iter().filter(|(slug, _)| served.contains(slug.as_str()) && !own_models.contains(slug)) {
+            self.push(Kind::Model, &slug, sorted(model));
         }
-        let own = shipped.resources.iter().filter(|endpoint| !self.has(Kind::Endpoint, &endpoint.name)).cloned().collect::<Vec<_>>();
-        let served: Vec<String> = own
-            .iter()
-            .filter_map(|endpoint| serde_json::from_slice::<Json>(&endpoint.body).ok()?.get("model")?.as_str().map(str::to_owned))
-            .collect();
-        for entry in tree.get("models").map(Node::entries).unwrap_or_default() {
-            if served.iter().any(|slug| **slug == *entry.key) && !self.has(Kind::Model, &entry.key) {
-                self.push(Kind::Model, &entry.key, canonical(&entry.node));
-            }
-        }
-        self.resources.extend(own);
+        self.catalog_dates =
+            endpoints.iter().filter_map(|endpoint| Some((endpoint["provider"].as_str()?.to_owned(), updated.clone()))).collect();
+        endpoints.into_iter().for_each(|endpoint| self.endpoint(sorted(endpoint)));
         self.resources[from_file..].iter_mut().for_each(|resource| resource.shipped = true);
     }
+
+    /// Gives each provider with endpoints from the catalog its `prices_updated`. That setting needs feature level 3.
+    pub fn date_prices(&mut self) {
+        for provider in self.resources.iter_mut().filter(|resource| resource.kind == Kind::Provider) {
+            let (Some(day), Ok(mut body)) = (self.catalog_dates.get(&provider.name), serde_json::from_slice::<Json>(&provider.body)) else {
+                continue;
+            };
+            if body["prices_updated"].is_null() {
+                body["prices_updated"] = day.as_str().into();
+                provider.body = sorted(body).to_string().into();
+            }
+        }
+    }
+}
+
+fn endpoint_name(body: &Json) -> String {
+    // A plain scalar such as `7` is a number here, and a name in the file.
+    let text = |key: &str| {
+        body.get(key).filter(|value| !value.is_null()).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    };
+    text("name").unwrap_or_else(|| {
+        format!("{}@{}", text("model").unwrap_or_default(), text("tag").or_else(|| text("provider")).unwrap_or_default())
+    })
 }
 
 fn reference_of(text: &str) -> Option<SecretRef> {
@@ -217,7 +239,7 @@ fn reference_of(text: &str) -> Option<SecretRef> {
 }
 
 /// A value as JSON with sorted keys.
-fn canonical(node: &Node) -> Json {
+pub(crate) fn canonical(node: &Node) -> Json {
     sorted(json(node, Fractions::Exact))
 }
 

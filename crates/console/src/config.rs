@@ -10,7 +10,7 @@ use http::Uri;
 pub use jsonwebtoken::Algorithm as SigningAlgorithm;
 use secrecy::SecretString;
 use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
-use tidegate_runtime::tls::{TlsError, TrustedRoots};
+use tidegate_runtime::tls::TlsError;
 
 use crate::access::Binding;
 
@@ -146,7 +146,7 @@ impl PublicUrl {
 
     /// A client for servers with this scheme.
     pub(crate) fn client(&self, ca: Option<&Path>, timeout: Duration) -> Result<HttpClient, TlsError> {
-        let transport = if self.https { Transport::tls(TrustedRoots::SystemAndExtra, ca)? } else { Transport::Plain };
+        let transport = if self.https { Transport::external(ca)? } else { Transport::Plain };
         Ok(HttpClient::new(transport, Limits { timeout, max_response_bytes: 4 << 20 }))
     }
 }

@@ -3,7 +3,9 @@
 pub mod auth;
 pub(crate) mod ceiling;
 pub(crate) mod cluster_level;
+pub(crate) mod discovery;
 pub(crate) mod hash;
+pub(crate) mod inquiry;
 pub(crate) mod management;
 pub(crate) mod problems;
 mod sample;

@@ -25,5 +25,5 @@ pub use mesh::{Defaults, MeshConfig, PresetConfig};
 pub use model::{EndpointConfig, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use process::{AccessLogConfig, CertificateFiles, EdgeConfig, ListenerConfig, ListenerTls, RuntimeModel, WorkerConfig};
-pub use provider::{CredentialConfig, ProviderConfig, UpstreamHttp};
+pub use provider::{CredentialConfig, ProviderConfig, ProxyChoice, ServerConfig, UpstreamHttp};
 pub use quota::{QuotaConfig, StoreConfig};

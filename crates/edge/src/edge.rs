@@ -22,6 +22,7 @@ use tidegate_quota::{Gate, GateError, GateOptions, Settlement, StoreError, Syste
 use tidegate_runtime::listen::{self, BindError};
 use tidegate_runtime::mesh::Identity;
 use tidegate_runtime::ops::{BuildInfo, Condition, Readiness};
+use tidegate_runtime::proxy::ProxyVariables;
 use tidegate_runtime::telemetry::Telemetry;
 use tidegate_runtime::tls::{CertificateFiles, CertificateStore, Reloader, ServerTlsOptions, TlsError, TlsVersion, Watched, server_config};
 use tidegate_runtime::{Clock, Shutdown, Tasks};
@@ -50,6 +51,7 @@ use crate::metrics::Metrics;
 use crate::net::draining::Draining;
 use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
+use crate::providers::{renewal, servers};
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
@@ -62,6 +64,8 @@ use crate::spend::quota::{self, QuotaMetrics, Quotas, Spent};
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
 use crate::worker::{Threads, Workers};
+
+const DISCOVERED_AT_START: Duration = Duration::from_secs(3);
 
 /// A running edge.
 pub struct Edge {
@@ -341,6 +345,18 @@ impl Edge {
             tracing::info!(
                 "limits are counted in this edge's memory: another edge lets in as much again, unless they share a `quota.redis`"
             );
+        }
+        match ProxyVariables::of_process().proxy() {
+            Ok(Some(proxy)) => tracing::info!(%proxy, "HTTPS goes through the proxy in HTTPS_PROXY, except to the hosts in NO_PROXY"),
+            Ok(None) => {}
+            Err(problem) => tracing::warn!(problem, "HTTPS_PROXY is ignored"),
+        }
+        background.spawn("tokens", renewal::run(Arc::clone(&shared), background.clone()));
+        let (first_discovery, discovered) = tokio::sync::oneshot::channel();
+        background.spawn("servers", servers::run(Arc::clone(&shared), background.clone(), first_discovery));
+        if !shared.state.load().servers.is_empty() {
+            // A server that is away does not hold up the start.
+            let _ = tokio::time::timeout(DISCOVERED_AT_START, discovered).await;
         }
         background.spawn("observers", observing::run(Arc::clone(&shared), background.shutdown().clone()));
         background.spawn("probes", probing::run(Arc::clone(&shared), Arc::clone(&workers), background.shutdown().clone()));

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `api` | routes of callers and operators |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
+//! | `providers` | tokens, discovery and probes, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its answer |
 //! | `records` | what is kept of requests that have ended |
 //! | `spend` | limits, bills, and the ledger |
@@ -37,6 +38,7 @@ mod mesh;
 mod metrics;
 mod net;
 mod pipeline;
+mod providers;
 mod records;
 mod shared;
 #[doc(hidden)]
@@ -51,3 +53,4 @@ pub use api::openapi::document as openapi_document;
 pub use api::operations::EdgeSource;
 pub use edge::{Bound, Edge, Services, StartError, Stopped};
 pub use mesh::control_link;
+pub use providers::probe::probe;

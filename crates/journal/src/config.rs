@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use secrecy::SecretString;
+use tidegate_cloud::IdentityConfig;
 
 /// Segments of the journal.
 #[derive(Debug, Clone)]
@@ -57,16 +58,28 @@ pub struct ObjectsConfig {
     pub endpoint: Option<String>,
     /// A PEM file with authorities that are trusted beside the system's.
     pub extra_roots: Option<PathBuf>,
-    /// The id of the access key.
-    pub access_key_id: SecretString,
-    /// The secret key, which signs requests.
-    pub secret_access_key: SecretString,
-    /// The token that belongs to temporary credentials.
-    pub session_token: Option<SecretString>,
+    /// Who writes the objects.
+    pub credentials: ObjectsCredentials,
     /// An object is finished when it holds this many bytes before compression.
     pub rotate_bytes: u64,
     /// And when it is this old.
     pub rotate_every: Duration,
     /// Finished objects that the store has not taken wait on the disk up to this many bytes; beyond it records wait in the journal.
     pub waiting_bytes: u64,
+}
+
+/// What signs the requests to an object store.
+#[derive(Debug, Clone)]
+pub enum ObjectsCredentials {
+    /// Keys that were read at startup.
+    Keys {
+        /// The id of the access key.
+        access_key_id: SecretString,
+        /// The secret key.
+        secret_access_key: SecretString,
+        /// The token of temporary keys.
+        session_token: Option<SecretString>,
+    },
+    /// An AWS identity, whose keys are renewed.
+    Identity(IdentityConfig),
 }

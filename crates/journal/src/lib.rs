@@ -25,4 +25,4 @@ pub mod segment;
 pub mod tail;
 pub mod usage;
 
-pub use config::{ExportConfig, JournalConfig, ObjectsConfig};
+pub use config::{ExportConfig, JournalConfig, ObjectsConfig, ObjectsCredentials};

@@ -9,6 +9,7 @@
 //! the process. Nothing is ever read, listed or removed in the bucket: the right to put objects is all that the credentials need.
 
 mod connection;
+mod credentials;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,11 +20,9 @@ use std::time::Duration;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::Path as ObjectPath;
 use object_store::{ObjectStoreExt, PutPayload, RetryConfig};
-use secrecy::ExposeSecret;
 use tidegate_ledger::UnixMillis;
 use tidegate_runtime::Clock;
 use tidegate_runtime::http_client::Transport;
-use tidegate_runtime::tls::TrustedRoots;
 use tokio::sync::mpsc::{Receiver, channel};
 
 use self::connection::Connector;
@@ -45,7 +44,7 @@ pub fn start(
     let spool = journal.join(SPOOL);
     // One message is enough to say that there are finished files, however many there are.
     let (finished, news) = channel(1);
-    let store = open(config)?;
+    let store = open(config, clock)?;
     let prefix = config.prefix.clone();
     let export = ExportConfig { directory: spool.clone(), rotate_bytes: config.rotate_bytes, rotate_every: config.rotate_every };
     let purpose = Purpose::objects(config.waiting_bytes, finished);
@@ -58,24 +57,20 @@ pub fn start(
 }
 
 /// The client of a bucket. Connects with the first object.
-fn open(config: &ObjectsConfig) -> io::Result<AmazonS3> {
+fn open(config: &ObjectsConfig, clock: Clock) -> io::Result<AmazonS3> {
     let bad = |error: String| io::Error::new(io::ErrorKind::InvalidInput, format!("object store of the ledger: {error}"));
     let plain = config.endpoint.as_deref().is_some_and(|endpoint| endpoint.starts_with("http://"));
     let transport = match plain {
         true => Transport::Plain,
-        false => Transport::tls(TrustedRoots::SystemAndExtra, config.extra_roots.as_deref()).map_err(|error| bad(error.to_string()))?,
+        false => Transport::external(config.extra_roots.as_deref()).map_err(|error| bad(error.to_string()))?,
     };
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
         .with_region(&config.region)
-        .with_access_key_id(config.access_key_id.expose_secret())
-        .with_secret_access_key(config.secret_access_key.expose_secret())
+        .with_credentials(credentials::provider(&config.credentials, clock))
         // The sender has its own pauses, and keeps trying.
         .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
         .with_http_connector(Connector::new(transport));
-    if let Some(token) = &config.session_token {
-        builder = builder.with_token(token.expose_secret());
-    }
     if let Some(endpoint) = &config.endpoint {
         builder = builder.with_endpoint(endpoint).with_allow_http(plain);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{EndpointId, ModelIndex, ProviderIndex, stable_hash};
-use crate::{ModalitySet, ParameterSet, Price, Provider, Quantization};
+use crate::{ModalitySet, ParameterSet, Price, Provider, Quantization, residency};
 
 /// What configuration says about an endpoint. The fields lie in memory in this order: first those that every request reads of every endpoint
 /// of its model. Strings can be shared, because there are tens of thousands of endpoints and few providers.
@@ -38,8 +38,8 @@ pub struct EndpointSpec {
     pub drained: bool,
     /// Whether an operator keeps it in use: no breaker and no verdict takes it out or lowers its weight. Rate limits still hold.
     pub pinned: bool,
-    /// Announced to go away: used only when nothing else is left.
-    pub deprecated: bool,
+    /// Capacity that is already paid for: used before the other endpoints of its model.
+    pub provisioned: bool,
     /// What it charges.
     pub price: Price,
     /// How long the provider keeps a prompt cache. Zero: unknown.
@@ -48,6 +48,8 @@ pub struct EndpointSpec {
     pub tag: Arc<str>,
     /// Where the data is processed, such as `eu` or `us-east-1`.
     pub region: Option<Arc<str>>,
+    /// The operator's own jurisdictions that its region is in.
+    pub jurisdictions: Vec<Arc<str>>,
     /// Unique and stable: when the snapshot changes, health is carried over by this name.
     pub name: Arc<str>,
     /// Slug of the provider.
@@ -76,7 +78,8 @@ impl EndpointSpec {
             tier: Tier::Default,
             drained: false,
             pinned: false,
-            deprecated: false,
+            provisioned: false,
+            jurisdictions: Vec::new(),
             max_concurrency: None,
             cache_lifetime: Duration::ZERO,
             prior_first_token: None,
@@ -155,18 +158,11 @@ impl Endpoint {
         base.eq_ignore_ascii_case(slug) || provider.slug().eq_ignore_ascii_case(slug) || provider.name().eq_ignore_ascii_case(slug)
     }
 
-    /// Whether its data stays in `region`: the region itself or a part of it (`eu` covers `eu-west-1`, and `europe-west4`, as Google spells
-    /// it). An unknown region is never inside.
+    /// Whether its data stays in `region`. An unknown region is never inside.
     pub fn stays_in(&self, region: &str) -> bool {
-        let mut own = self.spec.region.as_deref().unwrap_or_default().split('-');
-        region.split('-').all(|asked| own.next().is_some_and(|own| is_same_place(own, asked)))
+        self.spec.jurisdictions.iter().any(|own| own.eq_ignore_ascii_case(region))
+            || residency::is_within(self.spec.region.as_deref().unwrap_or_default(), region)
     }
-}
-
-/// Compares one word of the names of two regions.
-fn is_same_place(one: &str, other: &str) -> bool {
-    let is_europe = |word: &str| word.eq_ignore_ascii_case("eu") || word.eq_ignore_ascii_case("europe");
-    one.eq_ignore_ascii_case(other) || (is_europe(one) && is_europe(other))
 }
 
 impl std::ops::Deref for Endpoint {

@@ -59,6 +59,7 @@ pub mod preferences;
 mod price;
 mod quantization;
 pub mod record;
+pub mod residency;
 mod settings;
 mod snapshot;
 mod strategy;

@@ -82,7 +82,7 @@ pub enum AttemptEnd {
     ModelNotFound,
     /// The caller's fault, with this status.
     Rejected(u16),
-    /// The caller's own limit for this provider, or for this model, has no room: nothing was sent.
+    /// The caller's own limit for this provider or this model, or the queue of an inference server, has no room: nothing was sent.
     OverLimit,
     /// The answer broke off after it had been relayed in part.
     Cut,

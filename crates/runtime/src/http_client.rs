@@ -1,7 +1,7 @@
-//! The HTTP client for everything off the request path: CLI commands, the object store and demo traffic.
+//! The HTTP client for everything off the request path: CLI commands, token services, the object store and demo traffic.
 //!
-//! It is hyper-util's client over our own connections, so the process has one TLS stack. It follows no redirects, reads no proxy variables and
-//! retries nothing. Each request opens its own connection, because callers send few requests with long pauses between them. Requests to model
+//! It is hyper-util's client over our own connections, so the process has one TLS stack. It follows no redirects and retries nothing.
+//! Each request opens its own connection, because callers send few requests with long pauses between them. Requests to model
 //! providers use the edge's connection pools instead.
 
 mod connector;

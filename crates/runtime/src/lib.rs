@@ -19,6 +19,7 @@ pub mod memory;
 pub mod mesh;
 pub mod ops;
 pub mod paths;
+pub mod proxy;
 pub mod sealing;
 pub mod signals;
 pub mod tasks;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidegate_edge::config::{
     AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls,
-    MeshConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig, QuotaConfig, RuntimeModel, UpstreamHttp, WorkerConfig,
-    WorkspaceConfig,
+    MeshConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel, UpstreamHttp,
+    WorkerConfig, WorkspaceConfig,
 };
 use tidegate_edge::{Edge, Services, StartError};
 use tidegate_ledger::{PriceTable, Rate};
@@ -368,6 +368,7 @@ fn model(slug: &str) -> ModelConfig {
         output_modalities: vec!["text".to_owned()],
         tokenizer: None,
         successor: None,
+        retires: None,
     }
 }
 
@@ -409,6 +410,10 @@ fn provider_config(draft: &ProviderDraft, address: SocketAddr) -> ProviderConfig
             ..ProviderInfo::new(draft.slug.as_str(), draft.slug.to_uppercase(), base_url, draft.dialect)
         },
         credentials: vec![CredentialConfig { name: "main".to_owned(), weight: 1, secret: Some("upstream-secret".into()), own_key: false }],
+        identity: None,
+        proxy: ProxyChoice::Direct,
+        prices_updated: None,
+        server: None,
         extra_roots: Vec::new(),
         only_extra_roots: false,
         allow_plain_http: true,
@@ -441,6 +446,7 @@ fn endpoint_config(draft: &ProviderDraft, model: &str) -> EndpointConfig {
         tier: Tier::Default,
         drained: false,
         pinned: false,
+        provisioned: false,
         max_concurrency: None,
         cache_lifetime: Duration::from_secs(300),
         implicit_caching: true,

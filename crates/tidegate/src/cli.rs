@@ -101,7 +101,7 @@ Example:
         #[arg(value_enum, default_value = "config")]
         of: SchemaOf,
     },
-    /// Show the built-in model catalog, or import a public price list.
+    /// List the built-in model catalog, update its prices, or import a public price list.
     #[command(subcommand)]
     Catalog(CatalogCommand),
     /// Explain the routing decision for a request.
@@ -177,11 +177,12 @@ pub(crate) struct EdgeArgs {
 /// `tidegate check`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 valid, 2 invalid. Missing secrets and certificates are warnings, because files are usually checked on another machine.
+Exit codes: 0 valid, 1 a probe failed, 2 invalid. Missing secrets and certificates are warnings, because files are usually checked on another machine.
 `--strict` makes them errors, as `tidegate edge` does.
 
 Examples:
   tidegate check tidegate.yaml
+  tidegate check tidegate.yaml --probe
   tidegate check tidegate.yaml --json | jq '.problems[].path'")]
 pub(crate) struct CheckArgs {
     /// Configuration file.
@@ -193,6 +194,9 @@ pub(crate) struct CheckArgs {
     /// Treat missing secrets and files as errors, as an edge does.
     #[arg(long)]
     pub(crate) strict: bool,
+    /// Ask each provider for its models, which is free, and report DNS, proxy, TLS, credential and model name problems. Implies `--strict`.
+    #[arg(long)]
+    pub(crate) probe: bool,
 }
 
 /// `tidegate catalog …`.
@@ -200,8 +204,58 @@ pub(crate) struct CheckArgs {
 pub(crate) enum CatalogCommand {
     /// Convert a public price list into models and endpoints for review.
     Import(ImportArgs),
-    /// Print the catalog that ships with this version.
+    /// List the catalog's models with their providers and prices.
+    List(CatalogListArgs),
+    /// Print the reviewed part of the catalog as configuration, to copy entries from.
     Show,
+    /// Update the catalog from a newer LiteLLM price list, without a new binary.
+    Update(CatalogUpdateArgs),
+}
+
+/// `tidegate catalog list`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Prices are USD per million tokens. The scope is the region, inference profile or data zone in which a cloud charges them.
+
+Example:
+  tidegate catalog list --models '*/claude-sonnet-*' --providers amazon-bedrock,google-vertex")]
+pub(crate) struct CatalogListArgs {
+    /// Only these providers, separated by commas.
+    #[arg(long, value_delimiter = ',', value_name = "A,B")]
+    pub(crate) providers: Vec<String>,
+    /// Only models whose slug matches, with `*` for anything.
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) models: Option<String>,
+    /// Include the changes in this file of `catalog update`.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(crate) file: Option<PathBuf>,
+}
+
+/// `tidegate catalog update`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Prints the plan and writes the differences from the built-in catalog to a file. Name that file as `catalog_file` in the configuration.
+Prices of 0, and prices that more than double or halve, are held back until you accept them.
+
+Examples:
+  tidegate catalog update model_prices_and_context_window.json --file catalog.jsonl --dry-run
+  tidegate catalog update https://example.com/prices.json --file catalog.jsonl --accept 'openai/gpt-6-sol@*'")]
+pub(crate) struct CatalogUpdateArgs {
+    /// File or URL of LiteLLM's `model_prices_and_context_window.json`.
+    #[arg(value_name = "LIST")]
+    pub(crate) list: String,
+    /// The file to create or update.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(crate) file: PathBuf,
+    /// Take the prices that would be held back for `MODEL@PROVIDER`, with `*` for anything. Can be repeated.
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) accept: Vec<String>,
+    /// Print the plan and write nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// The file is a whole catalog, as in the source tree, and not the differences from the built-in one.
+    #[arg(long)]
+    pub(crate) whole: bool,
 }
 
 /// `tidegate catalog import`.

@@ -54,6 +54,8 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Check(args) => check::run(&args, output),
         Command::Schema { of } => schema::run(of, output),
         Command::Catalog(CatalogCommand::Import(args)) => catalog::import(&args, output),
+        Command::Catalog(CatalogCommand::List(args)) => catalog::list(&args, output),
+        Command::Catalog(CatalogCommand::Update(args)) => catalog::update(&args, output),
         Command::Catalog(CatalogCommand::Show) => Ok(catalog::show(output)),
         Command::Ask(args) => ask::run(&args, output),
         Command::Kubernetes(command) => kubernetes::run(&command, output),

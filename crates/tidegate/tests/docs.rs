@@ -92,17 +92,18 @@ fn the_list_of_providers_is_up_to_date() {
 }
 
 fn provider_table() -> String {
-    let catalog = String::from_utf8(tidegate().args(["catalog", "show"]).output().unwrap().stdout).unwrap();
     let mut providers: Vec<_> = ProviderCatalog::shipped().iter().collect();
     providers.sort_by_key(|provider| provider.name.to_lowercase());
-    let mut table = "| Provider | Slug | API key variable | Catalog endpoints | Base URL |\n|---|---|---|---|---|\n".to_owned();
+    let mut table = "| Provider | Slug | API key variable | Catalog models | Base URL |\n|---|---|---|---|---|\n".to_owned();
     for provider in providers {
         let (name, slug, url) = (&provider.name, &provider.slug, &provider.base_url);
         let variables: Vec<String> = provider.key_env.iter().map(|variable| format!("`{variable}`")).collect();
         let variables = if variables.is_empty() { "none".to_owned() } else { variables.join(", ") };
-        let listed = catalog.lines().filter(|line| line.ends_with(&format!("provider: {slug}"))).count();
+        let generated = tidegate_catalog::Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
+        let all = generated.chain(tidegate_catalog::reviewed().collect::<Vec<_>>());
+        let listed = all.filter(|(provider, _)| provider == slug).collect::<std::collections::BTreeSet<_>>().len();
         // OpenRouter's endpoints are derived from the others when the catalog is loaded.
-        let endpoints = if slug == "openrouter" { "all text models".to_owned() } else { listed.to_string() };
+        let endpoints = if slug == "openrouter" { "the reviewed text models".to_owned() } else { listed.to_string() };
         writeln!(table, "| {name} | `{slug}` | {variables} | {endpoints} | `{url}` |").unwrap();
     }
     table

@@ -19,6 +19,7 @@ pub use model::{
     api::{Api, Framing, InPath, Task},
     call::{ChatCall, Inputs, ReadLimits, RequestFacts, ResponseFormat},
     change::Change,
+    cloud::{Cloud, CloudApi},
     completion::Completion,
     dialect::Dialect,
     error::{Availability, ErrorBody, ErrorType, PreviousError, RequestError},
@@ -39,8 +40,9 @@ pub use model::{
     visit::{ReplaceError, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use prefetch::prefetch;
+pub use protocols::openai_chat::provider::text_completion::to_text_completion;
 pub use protocols::{
     openai_chat::client::write_echo,
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
 };
-pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, encode, read_completion};
+pub use translate::{Call, NativeCall, OfferedTools, Progress, StreamReader, adapt_to_cloud, encode, read_completion};

@@ -8,6 +8,7 @@ pub(crate) mod call;
 pub(crate) mod canonical;
 pub(crate) mod change;
 pub(crate) mod choice;
+pub(crate) mod cloud;
 pub(crate) mod completion;
 pub(crate) mod content;
 pub(crate) mod context;

@@ -7,6 +7,7 @@
 //! - `provider` calls providers that use it. It has `encode` for requests, `read_completion` for a non-streamed response, and a `StreamDecoder`,
 //!   which owns the framing of the stream and turns its bytes into deltas.
 pub(crate) mod anthropic;
+pub(crate) mod bedrock;
 pub(crate) mod gemini;
 pub(crate) mod openai_chat;
 pub(crate) mod openai_responses;

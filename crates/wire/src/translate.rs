@@ -14,6 +14,6 @@ mod visit;
 
 pub use self::{
     call::{Call, NativeCall, OfferedTools},
-    dialect::{encode, read_completion},
+    dialect::{adapt_to_cloud, encode, read_completion},
     stream::{Progress, StreamReader},
 };

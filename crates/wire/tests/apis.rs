@@ -537,7 +537,7 @@ proptest! {
             let pieces: String = events.iter().filter_map(|event| event["delta"]["partial_json"].as_str()).collect();
             prop_assert_eq!(serde_json::from_str::<Value>(&pieces).unwrap(), json!({ "input": text }));
 
-            let form = ResponseForm { dialect, fits: false };
+            let form = ResponseForm { fits: false, ..dialect.into() };
             let (mut reader, mut out) = (StreamReader::answering(&for_chat, form, stamp()), BytesMut::new());
             for chunk in stream.as_bytes().chunks(cut) {
                 reader.push(Bytes::copy_from_slice(chunk), &mut out).unwrap();

@@ -98,7 +98,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Answers of {{ $labels.model }} in {{ $labels.region }} begin after {{ $value | humanizeDuration }}, three times as late as usual."
+          summary: "Responses of {{ $labels.model }} in {{ $labels.region }} have a time to first token of {{ $value | humanizeDuration }}, 3 times the usual."
           runbook_url: docs/alerts.md#tidegatefirsttokenslow
       - alert: TidegateRegionSilent
         expr: |-
@@ -107,7 +107,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No edge of {{ $labels.region }} shows metrics any more: {{ $value }} did within the last six hours."
+          summary: "No edge of {{ $labels.region }} reports metrics any more: {{ $value }} did within the last 6 hours."
           runbook_url: docs/alerts.md#tidegateregionsilent
   - name: tidegate-providers
     interval: 15s
@@ -121,7 +121,7 @@ groups:
         for: 15s
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.provider }} does not work as it should in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none."
+          summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none."
           runbook_url: docs/alerts.md#tidegateproviderunwell
       - alert: TidegateDrainForgotten
         expr: |-
@@ -130,7 +130,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.provider }}{{ with $labels.endpoint }} ({{ . }}){{ end }} has been drained{{ with $labels.region }} in {{ . }}{{ end }} for {{ $value | humanizeDuration }}, without an end."
+          summary: "{{ $labels.provider }}{{ with $labels.endpoint }} ({{ . }}){{ end }} has been drained{{ with $labels.region }} in {{ . }}{{ end }} for {{ $value | humanizeDuration }}, with no expiry."
           runbook_url: docs/alerts.md#tidegatedrainforgotten
       - alert: TidegateCredentialRefused
         expr: |-
@@ -138,8 +138,25 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.provider }} refuses the credential {{ $labels.credential }}: {{ $labels.reason }}."
+          summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}."
           runbook_url: docs/alerts.md#tidegatecredentialrefused
+      - alert: TidegatePricesOld
+        expr: |-
+          max by (region) (tidegate_edge_prices_age_seconds) > 90 * 86400
+        for: 5m
+        labels: { severity: info }
+        annotations:
+          summary: "Prices in {{ $labels.region }} have not been updated for more than 90 days."
+          runbook_url: docs/alerts.md#tidegatepricesold
+      - alert: TidegateModelRetiring
+        expr: |-
+          min by (region, model) (tidegate_edge_model_remaining_seconds) < 30 * 86400
+            and sum by (region, model) (increase(tidegate_edge_first_token_seconds_count[1d])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.model }} is in use in {{ $labels.region }} and retires within 30 days."
+          runbook_url: docs/alerts.md#tidegatemodelretiring
       - alert: TidegateUnpricedUsage
         expr: |-
           sum by (region, provider, model) (increase(tidegate_edge_unpriced_responses_total[1h]) > 0 or (last_over_time(tidegate_edge_unpriced_responses_total[5m]) unless last_over_time(tidegate_edge_unpriced_responses_total[5m] offset 1h))) > 0
@@ -165,7 +182,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: nothing can be changed."
+          summary: "The control nodes of {{ $labels.region }} have had no leader for {{ $value | humanizeDuration }}: the configuration cannot be changed."
           runbook_url: docs/alerts.md#tidegatenoleader
       - alert: TidegateEdgeAlone
         expr: |-
@@ -174,7 +191,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The edge {{ $labels.instance }} in {{ $labels.region }} follows no control node."
+          summary: "The edge {{ $labels.instance }} in {{ $labels.region }} is not connected to a control node."
           runbook_url: docs/alerts.md#tidegateedgealone
       - alert: TidegateStateOld
         expr: |-
@@ -182,7 +199,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "An edge in {{ $labels.region }} works with a state ({{ $labels.kind }}) that is {{ $value | humanizeDuration }} old."
+          summary: "An edge in {{ $labels.region }} uses stale state ({{ $labels.kind }}) that is {{ $value | humanizeDuration }} old."
           runbook_url: docs/alerts.md#tidegatestateold
       - alert: TidegateChangeRefused
         expr: |-
@@ -191,7 +208,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Edges in {{ $labels.region }} refuse the newest configuration and go on with the one before."
+          summary: "Edges in {{ $labels.region }} rejected the latest configuration and still use the previous one."
           runbook_url: docs/alerts.md#tidegatechangerefused
       - alert: TidegateEdgeSuspect
         expr: |-
@@ -207,7 +224,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+          summary: "The certificate {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: docs/alerts.md#tidegatecertificateends
   - name: tidegate-alerts-stores
     interval: 15s
@@ -218,7 +235,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} edges in {{ $labels.region }} do not reach the Redis that counts limits."
+          summary: "{{ $value }} edges in {{ $labels.region }} cannot reach the Redis quota store."
           runbook_url: docs/alerts.md#tidegatelimitstoredown
       - alert: TidegateRecordsWait
         expr: |-
@@ -226,7 +243,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Records of what was used do not reach their store ({{ $labels.destination }}) in {{ $labels.region }}."
+          summary: "Usage records are not reaching their destination ({{ $labels.destination }}) in {{ $labels.region }}."
           runbook_url: docs/alerts.md#tidegaterecordswait
       - alert: TidegateRecordsLost
         expr: |-
@@ -235,7 +252,7 @@ groups:
         for: 0s
         labels: { severity: critical }
         annotations:
-          summary: "Records of what was used are lost in {{ $labels.region }}: bills will be too low."
+          summary: "Usage records are being lost in {{ $labels.region }}: bills will be too low."
           runbook_url: docs/alerts.md#tidegaterecordslost
       - alert: TidegateDiskFull
         expr: |-

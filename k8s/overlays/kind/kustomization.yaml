@@ -6,16 +6,31 @@ resources:
 - configmap-tidegate-declare.yaml
 - deployment-tidegate-declare.yaml
 - deployment-tidegate-demo.yaml
+- job-tidegate-secrets-b2b5ae8b.yaml
 - role-tidegate-declare.yaml
 - rolebinding-tidegate-declare.yaml
+- service-tidegate-console.yaml
 - service-tidegate-declare.yaml
 - service-tidegate-demo.yaml
 - serviceaccount-tidegate-declare.yaml
 patches:
+- path: remove-job-tidegate-secrets-b794b896.yaml
+- path: replace-configmap-tidegate-control.yaml
+  target:
+    kind: ConfigMap
+    name: tidegate-control
+- path: replace-cronjob-tidegate-secrets.yaml
+  target:
+    kind: CronJob
+    name: tidegate-secrets
 - path: replace-deployment-tidegate-edge.yaml
   target:
     kind: Deployment
     name: tidegate-edge
+- path: replace-role-tidegate-secrets.yaml
+  target:
+    kind: Role
+    name: tidegate-secrets
 - path: replace-statefulset-tidegate-control.yaml
   target:
     kind: StatefulSet

@@ -33,7 +33,7 @@
           app.kubernetes.io/version: 0.2.0
           app.kubernetes.io/part-of: tidegate
         annotations:
-          checksum/config: 9d63cbc27667fb9cf31afe0469c13a602be284e1b2acf9bfd15cb068161509e4
+          checksum/config: 4a88feb34ab2ed124d535ac50b6beadd16267876127729ea45d640a39854a603
       spec:
         affinity:
           podAntiAffinity:
@@ -65,6 +65,8 @@
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7201
           - name: TIDEGATE__SYNC__ADVERTISE
             value: $(POD_NAME).tidegate-control-peers.tidegate.svc.cluster.local:7202
+          - name: TIDEGATE_CONTROL_CONFIG
+            value: /etc/tidegate/config/control.yaml
           image: tidegate:0.2.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -87,6 +89,8 @@
             name: admin
           - containerPort: 9090
             name: operations
+          - containerPort: 7204
+            name: console
           readinessProbe:
             failureThreshold: 2
             httpGet:
@@ -124,6 +128,9 @@
             readOnly: true
           - mountPath: /var/lib/tidegate
             name: data
+          - mountPath: /etc/tidegate/console
+            name: console
+            readOnly: true
         enableServiceLinks: false
         securityContext:
           fsGroup: 65532
@@ -159,3 +166,7 @@
             - key: kek.pub
               path: kek.pub
             secretName: tidegate-sealing
+        - name: console
+          secret:
+            defaultMode: 288
+            secretName: tidegate-console

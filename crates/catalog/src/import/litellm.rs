@@ -1,16 +1,20 @@
 //! LiteLLM's `model_prices_and_context_window.json`: a flat mapping from ids to facts, prices in USD per token.
 
+mod listings;
 mod options;
+mod spelling;
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tidegate_ledger::Rate;
 
-use super::{ImportError, Imported, Number, Offer, Prices, Selection, Skipped, Unit, Validate, names, without};
+use super::{ImportError, Imported, Number, Offer, Override, Prices, Selection, Skipped, Unit, Validate, names, without};
+pub use listings::listings;
 
 /// One entry, as far as we use it. Everything is optional in the list.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct Entry {
     litellm_provider: Option<String>,
@@ -29,7 +33,12 @@ struct Entry {
     input_cost_per_audio_token: Option<Number>,
     input_cost_per_image: Option<Number>,
     input_cost_per_request: Option<Number>,
+    input_cost_per_query: Option<Number>,
+    regional_endpoint_uplift_multiplier: Option<Number>,
+    supported_regions: Option<Vec<String>>,
     tiered_pricing: Option<Box<RawValue>>,
+    /// Of a tier: the prompt lengths for which it holds.
+    range: Vec<Number>,
     off_peak_pricing: Option<Box<RawValue>>,
     supports_function_calling: bool,
     supports_tool_choice: bool,
@@ -45,8 +54,7 @@ struct Entry {
 
 /// Reads the list.
 pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imported, ImportError> {
-    let json = |source| ImportError::Json { source_name: "LiteLLM's price list", source };
-    let entries: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).map_err(json)?;
+    let entries = entries(text)?;
     let mut imported = Imported::default();
     for (id, raw) in entries.iter().filter(|(id, _)| *id != "sample_spec") {
         let entry: Entry = match serde_json::from_str(raw.get()) {
@@ -90,33 +98,9 @@ fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &E
         return Err("a price of one region; give the endpoint a `region` and its price by hand".to_owned());
     }
     let model = slug.ok_or("the author of the model cannot be told from its name")?;
-    if entry.input_cost_per_token.is_none() || entry.output_cost_per_token.is_none() {
-        return Err("no token price".to_owned());
-    }
-    if entry.tiered_pricing.is_some() {
-        return Err("tiered prices of a form that cannot be expressed".to_owned());
-    }
-    let context = entry.max_input_tokens.as_ref().or(entry.max_tokens.as_ref()).and_then(Number::whole);
-    let context_length = context.filter(|tokens| *tokens > 0).ok_or("no context length")?;
-
-    let (mut prices, mut remarks) = (Prices::default(), Vec::new());
-    prices.add("prompt", entry.input_cost_per_token.as_ref(), Unit::One)?;
-    prices.add("completion", entry.output_cost_per_token.as_ref(), Unit::One)?;
-    for (name, value) in [
-        ("cache_read", &entry.cache_read_input_token_cost),
-        ("cache_write", &entry.cache_creation_input_token_cost),
-        ("cache_write_1h", &entry.cache_creation_input_token_cost_above_1hr),
-    ] {
-        prices.add_or_remark(name, value.as_ref(), Unit::One, &mut remarks);
-    }
-    prices.add("reasoning", entry.output_cost_per_reasoning_token.as_ref(), Unit::One)?;
-    prices.add("audio", entry.input_cost_per_audio_token.as_ref(), Unit::One)?;
-    prices.add("image", entry.input_cost_per_image.as_ref(), Unit::One)?;
-    prices.add("request", entry.input_cost_per_request.as_ref(), Unit::One)?;
-    prices.drop_if_equal("reasoning", "completion");
-    prices.drop_if_equal("audio", "prompt");
-    let overrides = options::read(raw, provider, &mut prices, &mut remarks)?;
-
+    let mut remarks = Vec::new();
+    let (prices, overrides) = rates(entry, raw, provider, &mut remarks)?;
+    let context_length = entry.context_length().ok_or("no context length")?;
     if let Some(date) = &entry.deprecation_date {
         remarks.push(format!("the provider announced its end for {date}"));
     }
@@ -137,6 +121,62 @@ fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &E
         remarks,
         ..Offer::default()
     })
+}
+
+fn entries(text: &str) -> Result<BTreeMap<String, Box<RawValue>>, ImportError> {
+    serde_json::from_str(text).map_err(|source| ImportError::Json { source_name: "LiteLLM's price list", source })
+}
+
+impl Entry {
+    fn context_length(&self) -> Option<u32> {
+        self.max_input_tokens.as_ref().or(self.max_tokens.as_ref()).and_then(Number::whole).filter(|tokens| *tokens > 0)
+    }
+}
+
+fn rates(entry: &Entry, raw: &RawValue, provider: &str, remarks: &mut Vec<String>) -> Result<(Prices, Vec<Override>), String> {
+    if let Some(tiers) = &entry.tiered_pricing {
+        return tiered(tiers, provider, remarks);
+    }
+    let is_retrieval = matches!(entry.mode.as_deref(), Some("embedding" | "rerank"));
+    if entry.input_cost_per_token.is_none() || (entry.output_cost_per_token.is_none() && !is_retrieval) {
+        return Err("no token price".to_owned());
+    }
+    let mut prices = Prices::default();
+    prices.add("prompt", entry.input_cost_per_token.as_ref(), Unit::One)?;
+    if is_retrieval {
+        prices.0.push(("completion", Rate::from_picodollars(0)));
+        prices.add("request", entry.input_cost_per_query.as_ref().filter(|_| entry.mode.as_deref() == Some("rerank")), Unit::One)?;
+        return Ok((prices, Vec::new()));
+    }
+    prices.add("completion", entry.output_cost_per_token.as_ref(), Unit::One)?;
+    for (name, value) in [
+        ("cache_read", &entry.cache_read_input_token_cost),
+        ("cache_write", &entry.cache_creation_input_token_cost),
+        ("cache_write_1h", &entry.cache_creation_input_token_cost_above_1hr),
+    ] {
+        prices.add_or_remark(name, value.as_ref(), Unit::One, remarks);
+    }
+    prices.add("reasoning", entry.output_cost_per_reasoning_token.as_ref(), Unit::One)?;
+    prices.add("audio", entry.input_cost_per_audio_token.as_ref(), Unit::One)?;
+    prices.add("image", entry.input_cost_per_image.as_ref(), Unit::One)?;
+    prices.add("request", entry.input_cost_per_request.as_ref(), Unit::One)?;
+    prices.drop_if_equal("reasoning", "completion");
+    prices.drop_if_equal("audio", "prompt");
+    let overrides = options::read(raw, provider, &mut prices, remarks)?;
+    Ok((prices, overrides))
+}
+
+/// Alibaba's prices by the length of the prompt. A tier has the fields of an entry, and holds for the whole request.
+fn tiered(tiers: &RawValue, provider: &str, remarks: &mut Vec<String>) -> Result<(Prices, Vec<Override>), String> {
+    let unknown = || "tiered prices of a form that cannot be expressed".to_owned();
+    let tiers: Vec<&RawValue> = serde_json::from_str(tiers.get()).ok().filter(|_| provider == "alibaba").ok_or_else(unknown)?;
+    let mut steps = tiers.into_iter().map(|raw| {
+        let tier = serde_json::from_str::<Entry>(raw.get()).ok().filter(|tier| tier.tiered_pricing.is_none()).ok_or_else(unknown)?;
+        let start = tier.range.first().and_then(Number::whole).ok_or_else(unknown)?;
+        Ok(Override { min_prompt_tokens: Some(start.into()), prices: rates(&tier, raw, provider, remarks)?.0, ..Override::default() })
+    });
+    let first: Override = steps.next().unwrap_or_else(|| Err(unknown()))?;
+    Ok((first.prices, steps.collect::<Result<_, String>>()?))
 }
 
 /// The list puts regions and data zones where other names have the author: `eu-west-1/…`, `us/…`, `global/…`.

@@ -2,6 +2,8 @@
 
 use tidegate_wire::ProviderCatalog;
 
+use crate::rules::RULES;
+
 /// Names that lists use for providers that we know under another slug.
 const PROVIDERS: [(&str, &str); 18] = [
     ("google", "google-ai-studio"),
@@ -24,53 +26,6 @@ const PROVIDERS: [(&str, &str); 18] = [
     ("mistralai", "mistral"),
 ];
 
-/// Authors under other names than the ones most lists agree on.
-const AUTHORS: [(&str, &str); 13] = [
-    ("deepseek-ai", "deepseek"),
-    ("zai-org", "z-ai"),
-    ("zai", "z-ai"),
-    ("thudm", "z-ai"),
-    ("minimaxai", "minimax"),
-    ("meta", "meta-llama"),
-    ("mistral", "mistralai"),
-    ("xai", "x-ai"),
-    ("moonshot", "moonshotai"),
-    ("gemini", "google"),
-    ("qwen3", "qwen"),
-    ("alibaba", "qwen"),
-    ("coherelabs", "cohere"),
-];
-
-/// Families whose names tell the author.
-const FAMILIES: [(&str, &str); 26] = [
-    ("gpt", "openai"),
-    ("chatgpt", "openai"),
-    ("o1", "openai"),
-    ("o3", "openai"),
-    ("o4", "openai"),
-    ("claude", "anthropic"),
-    ("gemini", "google"),
-    ("gemma", "google"),
-    ("llama", "meta-llama"),
-    ("mistral", "mistralai"),
-    ("ministral", "mistralai"),
-    ("magistral", "mistralai"),
-    ("devstral", "mistralai"),
-    ("codestral", "mistralai"),
-    ("mixtral", "mistralai"),
-    ("pixtral", "mistralai"),
-    ("deepseek", "deepseek"),
-    ("qwen", "qwen"),
-    ("qwq", "qwen"),
-    ("grok", "x-ai"),
-    ("kimi", "moonshotai"),
-    ("glm", "z-ai"),
-    ("minimax", "minimax"),
-    ("command", "cohere"),
-    ("nemotron", "nvidia"),
-    ("sonar", "perplexity"),
-];
-
 /// Our slug of a provider that ships with Tidegate; `None` for one that does not.
 pub(crate) fn provider(theirs: &str) -> Option<&'static str> {
     let theirs = theirs.to_lowercase();
@@ -83,11 +38,7 @@ pub(crate) fn model(upstream: &str) -> Option<String> {
     let lower = upstream.to_lowercase();
     let mut segments = lower.rsplit('/');
     let name = segments.next().filter(|name| !name.is_empty())?;
-    let author = segments.next().filter(|author| !matches!(*author, "models" | "routers" | "instant"));
-    let author = match author {
-        Some(author) => AUTHORS.iter().find(|(other, _)| *other == author).map_or(author, |(_, ours)| ours),
-        None => FAMILIES.iter().find(|(family, _)| name.starts_with(family)).map(|(_, author)| *author)?,
-    };
+    let author = RULES.author(segments.next(), name)?;
     Some(format!("{author}/{name}"))
 }
 

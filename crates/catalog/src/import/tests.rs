@@ -79,7 +79,7 @@ fn accepted(imported: &Imported) -> (String, Catalog) {
             "# Models and endpoints imported from a list.\n# File: list.json. Imported: 2026-11-23. Licence of the list: MIT.\n"
         )
     );
-    match lower::catalog("imported.yaml", &text) {
+    match lower::catalog("imported.yaml", &text, &[]) {
         Ok(catalog) => {
             assert_eq!(catalog.endpoints.len(), imported.offers.len(), "{text}");
             (text, catalog)

@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use serde_json::{Value, json};
+use tidegate_ledger::{Metered, Rate};
+
 use super::{Imported, Offer, Override, Prices};
 
 /// Where a list came from.
@@ -156,14 +159,46 @@ fn conditions(entry: &Override) -> String {
 fn price_fields(prices: &Prices) -> Vec<String> {
     let (mut fields, mut units) = (Vec::new(), Vec::new());
     for (name, rate) in &prices.0 {
-        let (list, name, is_per_use) = match name.strip_prefix("units.") {
-            Some(unit) => (&mut units, unit, !tidegate_ledger::Metered::counts_tokens(unit)),
-            None => (&mut fields, *name, matches!(*name, "request" | "image")),
+        let (list, short) = match name.strip_prefix("units.") {
+            Some(unit) => (&mut units, unit),
+            None => (&mut fields, *name),
         };
-        list.push(format!("{name}: \"{}\"", if is_per_use { rate.usd_per_unit() } else { rate.usd_per_million() }));
+        list.push(format!("{short}: \"{}\"", amount(name, *rate)));
     }
     fields.extend((!units.is_empty()).then(|| format!("units: {{{}}}", units.join(", "))));
     fields
+}
+
+/// The `prices` of an endpoint. Conditions on the time of day are not written.
+pub(super) fn prices_json(prices: &Prices, overrides: &[Override]) -> Value {
+    let add = |mut object: Value, prices: &Prices| {
+        for (name, rate) in &prices.0 {
+            *name.split('.').fold(&mut object, |object, key| &mut object[key]) = amount(name, *rate).into();
+        }
+        object
+    };
+    let entry = |entry: &Override| {
+        let conditions = [
+            entry.min_prompt_tokens.map(|tokens| ("min_prompt_tokens", json!(tokens))),
+            entry.when.map(|(option, value)| ("when", json!({ option: value }))),
+            entry.multiplier.as_ref().map(|factor| ("multiplier", json!(factor))),
+        ];
+        add(conditions.into_iter().flatten().collect(), &entry.prices)
+    };
+    let mut object = add(json!({}), prices);
+    if !overrides.is_empty() {
+        object["overrides"] = overrides.iter().map(entry).collect();
+    }
+    object
+}
+
+/// Whether the price with this name is per use, and not per million tokens.
+pub(super) fn is_per_use(name: &str) -> bool {
+    name.strip_prefix("units.").map_or(matches!(name, "request" | "image"), |unit| !Metered::counts_tokens(unit))
+}
+
+fn amount(name: &str, rate: Rate) -> String {
+    if is_per_use(name) { rate.usd_per_unit() } else { rate.usd_per_million() }
 }
 
 /// A YAML scalar that reads back as this text.
@@ -176,7 +211,7 @@ fn scalar(text: &str) -> String {
         return text.to_owned();
     }
     // A JSON string is a YAML string too, except for a few characters that YAML wants escaped.
-    let json = serde_json::Value::from(text).to_string();
+    let json = Value::from(text).to_string();
     json.chars().map(|c| if is_readable(c) { c.to_string() } else { format!("\\u{:04x}", u32::from(c)) }).collect()
 }
 

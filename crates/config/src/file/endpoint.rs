@@ -17,6 +17,8 @@ pub(crate) struct Model {
     pub(crate) description: String,
     /// Release date, such as `2026-11-23`, or an RFC 3339 timestamp.
     pub(crate) created: Option<String>,
+    /// Day on which its providers stop serving it. From then on it is not listed, and a 404 from them names this date.
+    pub(crate) retires: Option<String>,
     /// The author permits training on the output.
     pub(crate) distillable: bool,
     /// Output modalities. An `embeddings` or `rerank` model serves nothing else. Default: text.
@@ -67,6 +69,9 @@ pub(crate) struct Endpoint {
     /// Drains the endpoint: it gets no new requests, and in-flight requests finish.
     #[serde(default)]
     pub(crate) drained: bool,
+    /// Capacity that you have already paid for. It is used before the model's other endpoints, which get what it rejects.
+    #[serde(default)]
+    pub(crate) provisioned: bool,
     /// Maximum concurrent requests per edge. Default: adaptive.
     pub(crate) max_concurrency: Option<u32>,
     /// How long the provider's prompt cache lives after its last use. Default: `5m`.

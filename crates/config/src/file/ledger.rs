@@ -100,12 +100,14 @@ pub(crate) struct Objects {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ca: Option<PathBuf>,
     /// Access key ID: `env:NAME` or `file:/path`.
-    pub(crate) access_key_id: SecretRef,
+    pub(crate) access_key_id: Option<SecretRef>,
     /// Secret access key: `env:NAME` or `file:/path`.
-    pub(crate) secret_access_key: SecretRef,
+    pub(crate) secret_access_key: Option<SecretRef>,
     /// Session token of temporary credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) session_token: Option<SecretRef>,
+    /// An AWS identity to use instead of keys: `aws-web-identity` or `aws-pod-identity`.
+    pub(crate) identity: Option<super::cloud::Identity>,
     /// Uncompressed size at which an object is finished. Default: `64MiB`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rotate_bytes: Option<Size>,

@@ -8,6 +8,8 @@ use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor, value::MapAccessDeserializer};
 use tidegate_wire::Corrections;
 
+use super::cloud::{Deployment, Identity};
+use super::server::Server;
 use crate::scalar::{Named, SecretRef, Span};
 
 /// A provider and its connection settings.
@@ -23,6 +25,26 @@ pub(crate) struct Provider {
     pub(crate) dialect: Option<DialectName>,
     /// Address up to and including the version, such as `https://api.example.com/v1`.
     pub(crate) base_url: Option<String>,
+    /// For Amazon Bedrock and Vertex AI: the region or location. It completes `base_url`, and selects each model's API and the catalog's prices.
+    pub(crate) region: Option<String>,
+    /// For Vertex AI: the id of the project.
+    pub(crate) project: Option<String>,
+    /// For Azure OpenAI and Foundry: the name of the resource.
+    pub(crate) resource: Option<String>,
+    /// For Azure OpenAI and Foundry: your deployments by name. Each becomes an endpoint with the catalog's price.
+    pub(crate) deployments: Named<Deployment>,
+    /// For Amazon Bedrock: also use the catalog's `global.` inference profiles. They cost less, and process data in any region.
+    pub(crate) global_profiles: bool,
+    /// Makes it an inference server of your own, whose models and replicas are discovered. This implies `allow_private_addresses` and
+    /// `allow_plain_http`, and makes credentials optional.
+    pub(crate) server: Option<Server>,
+    /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.
+    pub(crate) prices_updated: Option<String>,
+    /// A cloud identity to use instead of an API key.
+    pub(crate) identity: Option<Identity>,
+    /// The forward proxy: `environment` for `HTTPS_PROXY` and `NO_PROXY`, `none`, or `http://host:port`. Default: `environment`, or `none` with
+    /// `allow_private_addresses`.
+    pub(crate) proxy: Option<String>,
     /// How credentials are sent: `bearer`, `header:NAME`, `query:NAME` or `none`. Default: the inherited way, else `bearer`.
     pub(crate) auth: Option<Auth>,
     /// Credentials of your accounts. Multiple credentials share traffic by weight and fail over to each other. Use `none` for a provider that needs

@@ -20,8 +20,19 @@ pub struct ControlFiles {
 }
 
 /// Sections that come from the control plane instead of the file.
-const FROM_CONTROL: [&str; 10] =
-    ["catalog", "providers", "models", "endpoints", "keys", "presets", "defaults", "routing", "organisations", "workspaces"];
+const FROM_CONTROL: [&str; 11] = [
+    "catalog",
+    "catalog_file",
+    "providers",
+    "models",
+    "endpoints",
+    "keys",
+    "presets",
+    "defaults",
+    "routing",
+    "organisations",
+    "workspaces",
+];
 
 impl Lowering<'_> {
     pub(super) fn control(&mut self, file: &File, root: Place<'_>) -> (Option<ControlLinkConfig>, Option<ControlFiles>) {

@@ -27,6 +27,9 @@ impl Lowering<'_> {
                     own_key: false,
                 }]);
             }
+            if raw.server.is_some() && well_known(info, self.environment).is_none() {
+                return Some(vec![CredentialConfig { name: "none".to_owned(), weight: 1, secret: None, own_key: false }]);
+            }
             return self.well_known_credential(info, place);
         }
         let place = place.get("credentials");
@@ -39,7 +42,7 @@ impl Lowering<'_> {
                 self.error(place, format!("a second credential named `{name}`"), "give one of them a `name`");
                 continue;
             }
-            configs.push(self.credential(&info.slug, name, credential, place));
+            configs.push(self.credential(&info.slug, name, credential, raw.identity.is_none(), place));
         }
         if configs.iter().all(|credential| credential.weight == 0) {
             self.error(place, "no credential has a weight", "give one a `weight` of at least 1, or set `drained` on the endpoints");
@@ -47,13 +50,13 @@ impl Lowering<'_> {
         Some(configs)
     }
 
-    fn credential(&mut self, provider: &str, name: String, raw: &Credential, place: Place<'_>) -> CredentialConfig {
+    fn credential(&mut self, provider: &str, name: String, raw: &Credential, is_sent: bool, place: Place<'_>) -> CredentialConfig {
         let place = if place.has("secret") { place.get("secret") } else { place };
         let secret = match raw.secret {
             SecretRef::Sealed => Some(self.sealed(provider, &name, place)),
             SecretRef::Env(_) | SecretRef::File(_) | SecretRef::None => self.secret(&raw.secret, place),
         };
-        if let Some(secret) = &secret
+        if let Some(secret) = secret.as_ref().filter(|_| is_sent)
             && http::HeaderValue::try_from(secrecy::ExposeSecret::expose_secret(secret)).is_err()
         {
             self.error(place, "the secret holds characters that no key has", "check for line breaks or quotes around it");
@@ -199,4 +202,8 @@ pub(crate) fn default_name(reference: &SecretRef) -> String {
         SecretRef::Sealed => "sealed".to_owned(),
         SecretRef::None => "none".to_owned(),
     }
+}
+
+pub(super) fn is_placeholder(secret: &SecretString) -> bool {
+    secrecy::ExposeSecret::expose_secret(secret) == secrecy::ExposeSecret::expose_secret(&placeholder())
 }

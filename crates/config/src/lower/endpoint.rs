@@ -37,25 +37,29 @@ impl Lowering<'_> {
                 self.error(place.get("aliases").item(index), format!("`{alias}` cannot be an alias"), "leave out spaces and `@`");
             }
         }
-        let mut created = 0;
-        if let Some(text) = &raw.created {
-            match unix_seconds(text) {
-                Some(seconds) => created = seconds,
-                None => self.error(place.get("created"), format!("`{text}` is not a date"), "write `2026-11-23`"),
-            }
-        }
+        let created = self.date(raw.created.as_deref(), place.get("created"));
+        let retires = self.date(raw.retires.as_deref(), place.get("retires"));
         let outputs = raw.output_modalities.clone().unwrap_or_else(|| vec![OutputModality::Text]);
         ModelConfig {
             slug: slug.to_owned(),
             name: raw.name.clone().unwrap_or_else(|| slug.to_owned()),
             aliases: raw.aliases.clone(),
             description: raw.description.clone(),
-            created,
+            created: created.unwrap_or_default(),
+            retires,
             distillable: raw.distillable,
             output_modalities: outputs.into_iter().map(|modality| modality.as_str().to_owned()).collect(),
             tokenizer: raw.tokenizer.clone(),
             successor: raw.successor.clone(),
         }
+    }
+
+    pub(super) fn date(&mut self, text: Option<&str>, place: Place<'_>) -> Option<u64> {
+        let (text, seconds) = text.map(|text| (text, unix_seconds(text)))?;
+        if seconds.is_none() {
+            self.error(place, format!("`{text}` is not a date"), "write `2026-11-23`");
+        }
+        seconds
     }
 
     /// Checks that are possible only when all models are known.
@@ -136,6 +140,9 @@ impl Lowering<'_> {
             (None, Some((_, name))) => name.to_owned(),
             (None, None) => model.clone(),
         };
+        if let Some(region) = &raw.region {
+            self.endpoint_region(region, &upstream_model, place.get("region"));
+        }
         Some(EndpointConfig {
             name: raw.name.clone().unwrap_or_else(|| format!("{model}@{tag}")),
             provider,
@@ -158,6 +165,7 @@ impl Lowering<'_> {
             },
             drained: raw.drained,
             pinned: false,
+            provisioned: raw.provisioned,
             max_concurrency: raw.max_concurrency,
             cache_lifetime: raw.cache_lifetime.map_or(CACHE_LIFETIME, |span| span.0),
             implicit_caching: raw.implicit_caching,
@@ -196,7 +204,7 @@ impl Lowering<'_> {
                 None
             }
             None => {
-                self.known_model(&raw.model, names, place);
+                self.unknown_model(&raw.model, names, place);
                 None
             }
         }
@@ -252,7 +260,7 @@ impl Modality {
 }
 
 /// Whether a text is `author/name`, without characters that have a meaning of their own in the API. `:free` and the like are part of a slug.
-fn is_model_slug(slug: &str) -> bool {
+pub(super) fn is_model_slug(slug: &str) -> bool {
     let Some((author, name)) = slug.split_once('/') else { return false };
     let plain = |part: &str| !part.is_empty() && !part.contains(['@', ' ', '"', '\n']);
     plain(author) && plain(name) && !author.contains(':')

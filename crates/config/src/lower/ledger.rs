@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use tidegate_edge::config::{ContentConfig, LedgerConfig};
-use tidegate_journal::{ExportConfig, JournalConfig, ObjectsConfig};
+use tidegate_journal::{ExportConfig, JournalConfig, ObjectsConfig, ObjectsCredentials};
 use tidegate_ledger::Retention;
 
+use super::cloud::Audience;
 use super::{Lowering, Place};
 use crate::file::{Ledger, Objects};
 use crate::scalar::Span;
@@ -106,26 +107,37 @@ impl Lowering<'_> {
         if raw.rotate_bytes.is_some_and(|size| size.0 == 0) || raw.rotate_every.is_some_and(|span| span.0.is_zero()) {
             self.error(place, "an object for each record would be made", "leave `rotate_bytes` and `rotate_every` out for the defaults");
         }
-        let access_key_id = self.secret(&raw.access_key_id, place.get("access_key_id"));
-        let secret_access_key = self.secret(&raw.secret_access_key, place.get("secret_access_key"));
-        let session_token = raw.session_token.as_ref().and_then(|token| self.secret(token, place.get("session_token")));
-        let (Some(access_key_id), Some(secret_access_key)) = (access_key_id, secret_access_key) else {
-            self.error(place, "an object store needs `access_key_id` and `secret_access_key`", "write `env:NAME` or `file:/path`");
-            return None;
-        };
+        let region = raw.region.clone().unwrap_or_else(|| DEFAULT_OBJECTS_REGION.to_owned());
+        let credentials = self.objects_credentials(raw, &region, place)?;
         Some(ObjectsConfig {
             bucket: raw.bucket.clone(),
             prefix: prefix.to_owned(),
-            region: raw.region.clone().unwrap_or_else(|| DEFAULT_OBJECTS_REGION.to_owned()),
+            region,
             endpoint: raw.endpoint.as_deref().map(|endpoint| endpoint.trim_end_matches('/').to_owned()),
             extra_roots: raw.ca.clone(),
-            access_key_id,
-            secret_access_key,
-            session_token,
+            credentials,
             rotate_bytes: raw.rotate_bytes.map_or(EXPORT_BYTES, |size| size.0),
             rotate_every: raw.rotate_every.map_or(OBJECTS_EVERY, |span| span.0),
             waiting_bytes: raw.waiting_bytes.map_or(OBJECTS_WAITING, |size| size.0),
         })
+    }
+
+    fn objects_credentials(&mut self, raw: &Objects, region: &str, place: Place<'_>) -> Option<ObjectsCredentials> {
+        let keys =
+            [("access_key_id", &raw.access_key_id), ("secret_access_key", &raw.secret_access_key), ("session_token", &raw.session_token)];
+        match (&raw.identity, keys.map(|(name, secret)| self.secret(secret.as_ref()?, place.get(name)))) {
+            (None, [Some(access_key_id), Some(secret_access_key), session_token]) => {
+                Some(ObjectsCredentials::Keys { access_key_id, secret_access_key, session_token })
+            }
+            (Some(identity), [None, None, None]) => self
+                .identity(identity, Audience::Aws { service: "s3", region }, None, place.get("identity"))
+                .map(ObjectsCredentials::Identity),
+            _ => {
+                let help = "write both as `env:NAME` or `file:/path`, or only `identity: {type: aws-web-identity}`";
+                self.error(place, "an object store needs `access_key_id` and `secret_access_key`, or an `identity`", help);
+                None
+            }
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::scalar::{Decimal, Named};
 
 /// The amount that a price is for.
 #[derive(Clone, Copy)]
-enum Unit {
+pub(super) enum Unit {
     MillionTokens,
     One,
 }
@@ -121,7 +121,7 @@ impl Lowering<'_> {
         ppm
     }
 
-    fn rate(&mut self, value: Option<&Decimal>, place: Place<'_>, unit: Unit) -> Option<Rate> {
+    pub(super) fn rate(&mut self, value: Option<&Decimal>, place: Place<'_>, unit: Unit) -> Option<Rate> {
         let Decimal(text) = value?;
         let result = match unit {
             Unit::MillionTokens => Rate::per_million_usd(text),

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use tidegate_edge::config::{CredentialConfig, ProviderConfig, UpstreamHttp};
+use tidegate_edge::config::{CredentialConfig, ProviderConfig, ProxyChoice, UpstreamHttp};
 use tidegate_wire::{
     AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo, RateLimitScheme,
 };
@@ -34,6 +34,10 @@ fn config_of(info: ProviderInfo, credentials: Vec<CredentialConfig>) -> Provider
     ProviderConfig {
         info,
         credentials,
+        identity: None,
+        proxy: ProxyChoice::Environment,
+        prices_updated: None,
+        server: None,
         extra_roots: Vec::new(),
         only_extra_roots: false,
         allow_plain_http: false,
@@ -64,6 +68,8 @@ impl Lowering<'_> {
     }
 
     fn provider(&mut self, slug: &str, raw: &Provider, place: Place<'_>) -> Option<ProviderConfig> {
+        let own = raw.server.as_ref().map(|_| Provider { allow_private_addresses: true, allow_plain_http: true, ..raw.clone() });
+        let raw = own.as_ref().unwrap_or(raw);
         let shipped = self.inherited(slug, raw, place)?;
         let mut info = shipped.cloned().unwrap_or_else(|| unknown_vendor(slug));
         slug.clone_into(&mut info.slug);
@@ -78,10 +84,10 @@ impl Lowering<'_> {
             self.report.problems.push(problem.maybe_help(near).help("add `base_url: https://…/v1`, or `inherits: SLUG`"));
             return None;
         };
-        // Google's host names begin with the region, except the host for all regions, whose name has no region.
-        info.base_url = base_url.trim_end_matches('/').replace("://global-aiplatform.", "://aiplatform.");
+        info.base_url = base_url.trim_end_matches('/').to_owned();
+        self.cloud(raw, &mut info, place);
         // llama.cpp has an API of its own at the root, which answers `/embeddings` with 200 in another format.
-        if info.inherits.as_deref() == Some("llama.cpp") && info.base_url.matches('/').count() == 2 {
+        if (info.inherits.as_deref() == Some("llama.cpp") || raw.server.is_some()) && info.base_url.matches('/').count() == 2 {
             info.base_url.push_str("/v1");
         }
         let host = self.base_url(raw, &info.base_url, place)?;
@@ -97,7 +103,12 @@ impl Lowering<'_> {
         }
         self.headers(raw, &mut info, place.get("headers"));
 
-        let credentials = self.credentials(raw, &info, place)?;
+        let (identity, credentials) = match &raw.identity {
+            Some(identity) => {
+                self.provider_identity((raw, identity), &info, place).map(|(config, credential)| (Some(config), vec![credential]))?
+            }
+            None => (None, self.credentials(raw, &info, place)?),
+        };
         for (index, path) in raw.tls.extra_roots.iter().enumerate() {
             self.file_exists(path, place.get("tls").get("extra_roots").item(index));
         }
@@ -105,6 +116,10 @@ impl Lowering<'_> {
             self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
         }
         Some(ProviderConfig {
+            identity,
+            server: self.server(raw, &info, place.get("server")),
+            prices_updated: self.date(raw.prices_updated.as_deref(), place.get("prices_updated")),
+            proxy: self.proxy(raw, &info.base_url, place.get("proxy")),
             extra_roots: raw.tls.extra_roots.clone(),
             only_extra_roots: raw.tls.only_extra_roots,
             allow_plain_http: raw.allow_plain_http || loopback,
@@ -154,7 +169,12 @@ impl Lowering<'_> {
         if let Some(start) = url.find('{') {
             let end = url[start..].find('}').map_or(url.len(), |end| start + end + 1);
             let message = format!("the address has a placeholder: `{}`", &url[start..end]);
-            self.error(place, message, format!("give the whole address: `base_url: {url}` with your own value in it"));
+            let setting = match url[start..end].trim_matches(['{', '}']) {
+                "region" | "location" => "set `region`, or ".to_owned(),
+                key @ ("project" | "resource") => format!("set `{key}`, or "),
+                _ => String::new(),
+            };
+            self.error(place, message, format!("{setting}give the whole address: `base_url: {url}` with your own value in it"));
             return None;
         }
         let example = "write `https://api.example.com/v1`";

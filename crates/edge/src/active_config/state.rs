@@ -4,6 +4,7 @@
 //! wrong is found here, all at once, and nothing is half applied. Health, breakers and connections live on over a reload, found again
 //! by the names of endpoints, credentials and origins.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -12,16 +13,18 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Uri};
 use secrecy::{ExposeSecret, SecretString};
+use tidegate_cloud::Identity;
 use tidegate_ledger::{PriceOption, PriceOptions, PriceTable};
 use tidegate_quota::ForModel;
 use tidegate_routing::{
     BlockReason, CredentialIndex, CredentialSpec, Endpoint, EndpointId, EndpointIndex, EndpointSpec, Health, ModelIndex, ModelSpec,
-    ParameterSet, Price, ProviderSpec, Snapshot, SnapshotSpec, Tier, Timestamp,
+    ParameterSet, Price, ProviderSpec, Snapshot, SnapshotSpec, Tier, Timestamp, residency,
 };
 use tidegate_wire::{AuthScheme, Call, Dialect, Failure, ModelName, ProviderInfo, Quirks, Task};
 
 use crate::active_config::auth::{Account, Owners};
 use crate::active_config::ceiling::Ceiling;
+use crate::active_config::discovery::Server;
 use crate::active_config::sample::Sample;
 use crate::active_config::silence::Pulse;
 use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
@@ -36,6 +39,12 @@ pub(crate) struct RoutingState {
     pub(crate) health: Health,
     /// Whom keys belong to.
     pub(crate) owners: Arc<Owners>,
+    /// The cloud identities, by the slug of their provider. Their tokens outlast a reload.
+    pub(crate) identities: HashMap<String, Arc<Identity>>,
+    /// The providers that are inference servers, by slug.
+    pub(crate) servers: HashMap<String, Arc<Provider>>,
+    /// If there are any: the whole configuration without what was discovered.
+    pub(crate) declared: Option<Box<MeshConfig>>,
     targets: Vec<Arc<Target>>,
     credentials: Vec<Credential>,
     models: Vec<ModelFacts>,
@@ -79,6 +88,8 @@ pub(crate) struct Provider {
     pub(crate) info: ProviderInfo,
     pub(crate) name: Arc<str>,
     pub(crate) origin: Arc<Origin>,
+    pub(crate) identity: Option<Arc<Identity>>,
+    pub(crate) server: Option<Box<Server>>,
     pub(crate) propagate_trace: bool,
     /// Headers that every request to this provider carries.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
@@ -86,6 +97,7 @@ pub(crate) struct Provider {
     pub(crate) price_region: Option<Box<str>>,
     /// The base URL lacks the API's version, and the provider was seen to need it.
     pub(crate) needs_version: AtomicBool,
+    pub(crate) logged_connect_error: AtomicBool,
 }
 
 impl Target {
@@ -112,11 +124,11 @@ fn price_region(provider: &ProviderInfo) -> Option<&str> {
 }
 
 /// One account: the header that authenticates us. Never printed.
-struct Credential {
+pub(super) struct Credential {
     name: Arc<str>,
-    header: Option<(HeaderName, HeaderValue)>,
+    pub(super) header: Option<(HeaderName, HeaderValue)>,
     /// `name=value`, for the few providers that want the key in the address.
-    query: Option<SecretString>,
+    pub(super) query: Option<SecretString>,
     /// The account is the callers' own: its provider bills them.
     own_key: bool,
     /// The bare secret, to be recognised when a provider repeats it.
@@ -175,7 +187,7 @@ impl fmt::Display for StateProblem {
 /// # Errors
 /// Everything that is wrong with the configuration.
 pub fn check(config: &MeshConfig) -> Result<(), Vec<StateProblem>> {
-    Compiled::of(config, None).map(drop)
+    Compiled::of(&mut Cow::Borrowed(config), None).map(drop)
 }
 
 /// What routing knows of a configuration, without connections and credentials. `None` if the configuration fails [`check`].
@@ -196,7 +208,8 @@ struct Compiled {
 }
 
 impl Compiled {
-    fn of(config: &MeshConfig, previous: Option<&RoutingState>) -> Result<Self, Vec<StateProblem>> {
+    /// Adds the models and endpoints that the servers of `previous` have discovered to `config`.
+    fn of(config: &mut Cow<'_, MeshConfig>, previous: Option<&RoutingState>) -> Result<Self, Vec<StateProblem>> {
         let mut problems = Vec::new();
         let mut origins = HashMap::new();
         let mut providers = HashMap::new();
@@ -209,13 +222,18 @@ impl Compiled {
                     Err(message) => problems.push(StateProblem { section: "providers", entry: slug.clone(), message }),
                 }
             }
-            match Provider::of(provider, previous.and_then(|previous| previous.origins.get(&slug))) {
+            match Provider::of(provider, previous) {
                 Ok(compiled) => {
                     origins.insert(slug.clone(), Arc::clone(&compiled.origin));
                     providers.insert(slug, Arc::new(compiled));
                 }
                 Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
             }
+        }
+        let mut servers: Vec<_> = providers.iter().filter_map(|(slug, provider)| Some((slug, provider.server.as_ref()?))).collect();
+        servers.sort_by_key(|(slug, _)| *slug);
+        for (slug, server) in servers {
+            server.add_to(config.to_mut(), slug);
         }
         let quirks = quirks_of(config);
         let snapshot = Snapshot::build(spec_of(config, &quirks)).map_err(|errors| {
@@ -253,11 +271,14 @@ impl Compiled {
 
 impl RoutingState {
     /// Compiles a configuration. `previous` lends its health and its connections.
-    pub(crate) fn build(mut config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
-        let Compiled { origins, providers, credentials, snapshot, quirks, owners } = Compiled::of(&config, previous)?;
-        let declared = std::mem::take(&mut config.models);
+    pub(crate) fn build(config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
+        let declared = config.providers.iter().any(|provider| provider.server.is_some()).then(|| Box::new(config.clone()));
+        let (declared_models, mut config) = (config.models.len(), Cow::Owned(config));
+        let Compiled { origins, providers, credentials, snapshot, quirks, owners } = Compiled::of(&mut config, previous)?;
+        let mut config = config.into_owned();
+        let models = std::mem::take(&mut config.models);
         let ceilings = ceilings(&config);
-        let models: Vec<ModelFacts> = declared
+        let models: Vec<ModelFacts> = models
             .into_iter()
             .map(|model| ModelFacts {
                 slug: model.slug.as_str().into(),
@@ -281,11 +302,28 @@ impl RoutingState {
         let mut bare_names = HashMap::with_capacity(models.len());
         for (position, model) in (0u32..).zip(&models) {
             let found = bare_names.entry(bare(&model.slug)).or_insert(Some(ModelIndex::new(position)));
-            if *found != Some(ModelIndex::new(position)) {
+            // A discovered model takes no short name away.
+            if *found != Some(ModelIndex::new(position)) && ModelIndex::new(position).get() < declared_models {
                 *found = None;
             }
         }
-        Ok(Self { config, snapshot, health, owners, targets, credentials, models, origins, presets, bare_names })
+        let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
+        let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
+        Ok(Self {
+            config,
+            snapshot,
+            health,
+            owners,
+            identities,
+            servers,
+            declared,
+            targets,
+            credentials,
+            models,
+            origins,
+            presets,
+            bare_names,
+        })
     }
 
     /// Sets the region in which this edge shares limits with others. To be called before anybody else sees this state; later states inherit it.
@@ -351,11 +389,12 @@ impl RoutingState {
     }
 
     /// Removes our credential from what a provider said: some repeat a key that they refuse.
-    pub(crate) fn redact(&self, credential: CredentialIndex, failure: &mut Failure) {
-        let Some(secret) = self.credentials[credential.get()].secret.as_ref().map(ExposeSecret::expose_secret) else { return };
-        if secret.is_empty() {
+    pub(crate) fn redact(&self, endpoint: EndpointIndex, credential: CredentialIndex, failure: &mut Failure) {
+        let token = self.target(endpoint).provider.identity.as_ref().and_then(|identity| identity.latest());
+        let configured = self.credentials[credential.get()].secret.as_ref().map(ExposeSecret::expose_secret);
+        let Some(secret) = token.as_ref().and_then(|token| token.sent_secret()).or(configured).filter(|secret| !secret.is_empty()) else {
             return;
-        }
+        };
         let said = [Some(&mut failure.message), failure.provider_code.as_mut(), failure.raw.as_mut()];
         for text in said.into_iter().flatten().filter(|text| text.contains(secret)) {
             *text = text.replace(secret, "[redacted]");
@@ -413,8 +452,16 @@ fn is_day(text: &str) -> bool {
 }
 
 impl Provider {
-    fn of(config: &ProviderConfig, previous: Option<&Arc<Origin>>) -> Result<Self, String> {
-        let origin = Origin::of(config, previous).map_err(|error| error.to_string())?;
+    pub(crate) fn of(config: &ProviderConfig, previous: Option<&RoutingState>) -> Result<Self, String> {
+        let slug = &config.info.slug;
+        let origin = Origin::of(config, previous.and_then(|previous| previous.origins.get(slug))).map_err(|error| error.to_string())?;
+        let identity = config.identity.as_ref().map(|wanted| {
+            let unchanged = previous.and_then(|previous| previous.identities.get(slug)).filter(|known| known.config() == wanted);
+            unchanged.cloned().unwrap_or_else(|| Arc::new(Identity::new(slug, wanted.clone())))
+        });
+        let same_address = previous.and_then(|previous| previous.servers.get(slug)).filter(|known| Arc::ptr_eq(&known.origin, &origin));
+        let found = same_address.and_then(|known| known.server.as_ref()).map(|known| &known.found);
+        let server = config.server.as_ref().map(|server| Box::new(Server::new(server, found)));
         let mut headers = Vec::new();
         for (name, value) in &config.info.extra_headers {
             let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("`{name}` is not a header name"))?;
@@ -426,16 +473,19 @@ impl Provider {
             name: config.info.name.as_str().into(),
             info: config.info.clone(),
             origin,
+            identity,
+            server,
             propagate_trace: config.propagate_trace,
             price_region: price_region(&config.info).map(Into::into),
             needs_version: AtomicBool::new(false),
+            logged_connect_error: AtomicBool::new(false),
             headers,
         })
     }
 }
 
 impl Credential {
-    fn of(config: &CredentialConfig, provider: &ProviderInfo) -> Result<Self, String> {
+    pub(super) fn of(config: &CredentialConfig, provider: &ProviderInfo) -> Result<Self, String> {
         let (name, own_key) = (config.name.as_str().into(), config.own_key);
         let Some(secret) = config.secret.as_ref().map(ExposeSecret::expose_secret) else {
             return Ok(Self { name, header: None, query: None, own_key, secret: None });
@@ -557,6 +607,8 @@ fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSpec {
         tier: endpoint.tier,
         drained: endpoint.drained,
         pinned: endpoint.pinned,
+        provisioned: endpoint.provisioned,
+        jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,
         cache_lifetime: endpoint.cache_lifetime,
         prior_first_token: endpoint.prior_first_token,
@@ -570,6 +622,13 @@ fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSpec {
         endpoints: endpoints.collect(),
         settings: config.settings.clone(),
     }
+}
+
+/// The operator's own jurisdictions that an endpoint is in.
+fn jurisdictions_of<'a>(config: &'a MeshConfig, endpoint: &'a EndpointConfig) -> impl Iterator<Item = &'a str> {
+    let has_it =
+        |parts: &[String]| endpoint.region.as_ref().is_some_and(|region| parts.iter().any(|part| residency::is_within(region, part)));
+    config.defaults.jurisdictions.iter().filter(move |(_, parts)| has_it(parts)).map(|(name, _)| name.as_str())
 }
 
 /// Texts that many endpoints have in common, each kept once.

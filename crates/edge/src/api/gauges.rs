@@ -45,7 +45,7 @@ impl Collector for ScrapedGauges {
 }
 
 /// What is open, refused and old.
-fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 5] {
+fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 10] {
     let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
     let mut state_age = Series::of(&STATE_AGE);
     let ages = [("keys", shared.contact.age(now.0)), ("snapshot", shared.routed.age(now.0)), ("health", shared.region_health.age(now))];
@@ -58,6 +58,31 @@ fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 5] {
     for out in state.credentials_out(now) {
         credentials_out.add([out.credential, out.provider, out.reason.as_str()], 1.0);
     }
+    let mut token_seconds = Series::of(&TOKEN_SECONDS);
+    for (provider, identity) in &state.identities {
+        let expires_at = identity.latest().map_or(0, |token| token.expires_at);
+        if expires_at != u64::MAX {
+            token_seconds.add([provider.as_str()], expires_at.saturating_sub(shared.clock.unix_seconds()) as f64);
+        }
+    }
+    let today = shared.clock.unix_seconds() as f64;
+    let [mut prices_age, mut retires_in] = [&PRICES_AGE, &RETIRES_IN].map(Series::of);
+    for (provider, updated) in state.config.providers.iter().filter_map(|provider| Some((provider, provider.prices_updated?))) {
+        prices_age.add([provider.info.slug.as_str()], today - updated as f64);
+    }
+    for (model, retires) in state.models().iter().filter_map(|model| Some((model, model.config.retires?))) {
+        retires_in.add([model.slug.as_ref()], retires as f64 - today);
+    }
+    let [mut replicas, mut queued] = [&REPLICAS, &QUEUED].map(Series::of);
+    for (slug, server) in
+        state.servers.iter().filter_map(|(slug, provider)| Some((slug.as_str(), &provider.server.as_ref()?.found.replicas)))
+    {
+        let all = server.all.load();
+        let down = all.iter().filter(|replica| replica.is_down.load(Ordering::Relaxed)).count();
+        replicas.add([slug, "up"], (all.len() - down) as f64);
+        replicas.add([slug, "down"], down as f64);
+        queued.add([slug], f64::from(server.queued()));
+    }
     let alone = |family, count: usize| {
         let mut series = Series::of(family);
         series.add([], count as f64);
@@ -66,6 +91,11 @@ fn of_the_edge(shared: &Shared, workers: Option<&Workers>) -> [Series; 5] {
     [
         state_age,
         credentials_out,
+        token_seconds,
+        prices_age,
+        retires_in,
+        replicas,
+        queued,
         alone(&REQUESTS_ACTIVE, shared.in_flight.load(Ordering::Relaxed)),
         alone(&CONNECTIONS, shared.connections.open()),
         alone(&IDLE_UPSTREAMS, workers.map_or(0, Workers::idle_upstreams)),
@@ -184,11 +214,17 @@ const CREDENTIAL_OUT: Family = gauge(
     &["credential", "provider", "reason"],
     "1 while a provider refuses the credential for this reason; absent while it works.",
 );
+const PRICES_AGE: Family = gauge("tidegate_edge_prices_age_seconds", &["provider"], "Time since the provider's prices were last checked.");
+const RETIRES_IN: Family = gauge("tidegate_edge_model_remaining_seconds", &["model"], "Time until the model retires; negative afterwards.");
+const REPLICAS: Family = gauge("tidegate_edge_server_replicas", &["provider", "state"], "Replicas of an inference server: up or down.");
+const QUEUED: Family = gauge("tidegate_edge_server_queued_requests", &["provider"], "Requests that wait for a replica.");
+const TOKEN_SECONDS: Family =
+    gauge("tidegate_edge_token_remaining_seconds", &["provider"], "Time until the token of a cloud identity expires; 0 without one.");
 const REQUESTS_ACTIVE: Family = gauge("tidegate_edge_requests_active", &[], "Requests being served.");
 const CONNECTIONS: Family = gauge("tidegate_edge_connections", &[], "Open downstream connections.");
 const IDLE_UPSTREAMS: Family = gauge("tidegate_edge_upstream_connections_idle", &[], "Idle kept-alive connections to providers.");
 
-const FAMILIES: [&Family; 16] = [
+const FAMILIES: [&Family; 21] = [
     &BREAKER,
     &IN_FLIGHT,
     &LIMIT,
@@ -202,6 +238,11 @@ const FAMILIES: [&Family; 16] = [
     &DISAGREEMENT,
     &STATE_AGE,
     &CREDENTIAL_OUT,
+    &TOKEN_SECONDS,
+    &REPLICAS,
+    &QUEUED,
+    &PRICES_AGE,
+    &RETIRES_IN,
     &REQUESTS_ACTIVE,
     &CONNECTIONS,
     &IDLE_UPSTREAMS,

@@ -79,6 +79,8 @@ pub struct Defaults {
     pub sticky_for: Duration,
     /// The regions that share limits declared `global`; fewer than two share nothing. Of use only where a control plane is followed.
     pub quota_regions: Vec<String>,
+    /// The operator's own values of `data_region`, each with the regions and jurisdictions within it.
+    pub jurisdictions: Vec<(String, Vec<String>)>,
 }
 
 impl Default for Defaults {
@@ -96,6 +98,7 @@ impl Default for Defaults {
             // OpenRouter's documented time; shorter would give up caches that still live.
             sticky_for: Duration::from_secs(600),
             quota_regions: Vec::new(),
+            jurisdictions: Vec::new(),
         }
     }
 }

@@ -18,6 +18,8 @@ pub struct ModelConfig {
     pub description: String,
     /// Unix time of its release, seconds.
     pub created: u64,
+    /// Unix seconds from which its providers have announced not to serve it.
+    pub retires: Option<u64>,
     /// The author permits distillation.
     pub distillable: bool,
     /// Kinds of output, such as `text`.
@@ -65,6 +67,8 @@ pub struct EndpointConfig {
     pub drained: bool,
     /// Kept in by the operator: neither a breaker nor a verdict takes it out.
     pub pinned: bool,
+    /// Capacity that is already paid for: used before the other endpoints of its model.
+    pub provisioned: bool,
     /// Hard limit of parallel requests of this edge.
     pub max_concurrency: Option<u32>,
     /// How long the upstream's prompt cache lives after its last use.

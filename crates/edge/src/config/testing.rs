@@ -6,7 +6,7 @@ use tidegate_ledger::{PriceTable, Rate};
 use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Settings, Tier};
 use tidegate_wire::{Dialect, ProviderInfo};
 
-use super::{CredentialConfig, Defaults, EndpointConfig, MeshConfig, ModelConfig, ProviderConfig, UpstreamHttp};
+use super::{CredentialConfig, Defaults, EndpointConfig, MeshConfig, ModelConfig, ProviderConfig, ProxyChoice, UpstreamHttp};
 
 /// One model, served by `endpoint-0` at `provider-0` and so on, at one price. Nothing listens at the addresses.
 pub(crate) fn mesh(providers: usize, model: &str) -> MeshConfig {
@@ -24,6 +24,7 @@ pub(crate) fn mesh(providers: usize, model: &str) -> MeshConfig {
             output_modalities: vec!["text".to_owned()],
             tokenizer: None,
             successor: None,
+            retires: None,
         }],
         endpoints: (0..providers).map(|number| endpoint(number, model)).collect(),
         organisations: Vec::new(),
@@ -41,6 +42,10 @@ fn provider(number: usize) -> ProviderConfig {
     ProviderConfig {
         info: ProviderInfo::new(slug.clone(), slug, "http://127.0.0.1:9/v1", Dialect::OpenaiChat),
         credentials: vec![CredentialConfig { name: "main".to_owned(), weight: 1, own_key: false, secret: None }],
+        identity: None,
+        proxy: ProxyChoice::Direct,
+        prices_updated: None,
+        server: None,
         extra_roots: Vec::new(),
         only_extra_roots: false,
         allow_plain_http: true,
@@ -73,6 +78,7 @@ fn endpoint(number: usize, model: &str) -> EndpointConfig {
         tier: Tier::Default,
         drained: false,
         pinned: false,
+        provisioned: false,
         max_concurrency: None,
         cache_lifetime: Duration::from_secs(300),
         implicit_caching: true,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidegate_ledger::UnixMillis;
 use tidegate_routing::{AttemptEnd, BlockReason, ModelIndex, Next, Reason, Timestamp};
 use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
 
@@ -20,10 +21,14 @@ pub(crate) struct FailedAttempts {
     /// Time until the first blocked account can be used again.
     unblocked_in: Option<Duration>,
     models: Vec<String>,
+    /// The day on which the first of them retires, in Unix seconds.
+    pub(crate) retires: Option<u64>,
     /// The stream had begun.
     midstream: bool,
     /// The refusal by a caller's limit for a provider or a model; of several, the one whose limit has room again first.
     refused: Option<Box<Refused>>,
+    /// The last failure allows no further attempt.
+    pub(crate) is_final: bool,
 }
 
 #[derive(Debug)]
@@ -38,7 +43,17 @@ struct Tried {
 
 impl FailedAttempts {
     pub(crate) fn new() -> Self {
-        Self { tried: Vec::new(), why: None, blocked_by: None, unblocked_in: None, models: Vec::new(), midstream: false, refused: None }
+        Self {
+            tried: Vec::new(),
+            why: None,
+            blocked_by: None,
+            unblocked_in: None,
+            models: Vec::new(),
+            retires: None,
+            midstream: false,
+            refused: None,
+            is_final: false,
+        }
     }
 
     /// A stream that failed after its first byte.
@@ -84,7 +99,7 @@ impl FailedAttempts {
         let Some(last) = self.tried.last() else { return self.nothing_tried() };
         // If a provider of this model refused the request itself, the caller learns that, whatever another provider answered.
         let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());
-        let last = refused.unwrap_or(last);
+        let last = refused.filter(|_| !self.is_final).unwrap_or(last);
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();
         let retry_after = self.tried.iter().filter_map(|tried| tried.failure.retry_after).min();
         let all = |is: fn(AttemptEnd) -> bool| self.tried.iter().all(|tried| is(tried.end));
@@ -93,10 +108,11 @@ impl FailedAttempts {
         } else if self.midstream {
             // What an upstream says about its internals is not for callers.
             Fault::of(broken_type(&last.failure), last.failure.public_message())
-        } else if all(|end| end == AttemptEnd::RateLimited) {
+        } else if all(|end| matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)) {
             self.rate_limited(retry_after)
         } else if all(|end| end == AttemptEnd::ModelNotFound) {
-            Fault::of(ErrorType::NotFound, "No provider of this model serves it at the moment.")
+            let date = self.retires.map(|day| format!(" Its retirement date is {}.", UnixMillis(day.saturating_mul(1_000)).date()));
+            Fault::of(ErrorType::NotFound, format!("No provider of this model serves it at the moment.{}", date.unwrap_or_default()))
                 .available("model_unavailable_upstream", self.models.clone())
         } else if all(is_outage) {
             Fault {

@@ -12,11 +12,14 @@ mod http2;
 mod origin;
 mod outgoing;
 mod pool;
+mod replicas;
 mod segments;
 
 pub(crate) use body::ResponseBody;
+pub(crate) use connect::resolve;
 pub(crate) use http1::Broken;
 pub(crate) use origin::Origin;
 pub(crate) use outgoing::Outgoing;
 pub(crate) use pool::{Pool, SendError};
+pub(crate) use replicas::{Replica, Replicas};
 pub(crate) use segments::SegmentBody;

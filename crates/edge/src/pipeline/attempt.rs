@@ -2,7 +2,9 @@
 //!
 //! No retry here: the plan decides whether there is a next attempt and where.
 
+mod balanced;
 mod resend;
+mod signed;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,8 +19,8 @@ use smallvec::SmallVec;
 use tidegate_http::{Fields, ResponseHead};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Endpoint, ParameterSet, RateHint, Timestamp};
 use tidegate_wire::{
-    Call, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, ResponseForm, Stamp, StreamReader, UpstreamRequest,
-    classify, encode, prefetch, rate_limits, read_completion,
+    Api, Call, CloudApi, Completion, Dialect, ErrorType, Failure, FailureKind, Quirks, RequestError, ResponseForm, Stamp, StreamReader,
+    UpstreamRequest, adapt_to_cloud, classify, encode, prefetch, rate_limits, read_completion, to_text_completion,
 };
 use tokio::time::Instant;
 
@@ -91,6 +93,7 @@ pub(crate) struct Prepared {
     stamp: Stamp,
     outgoing: Outgoing,
     attempt: AttemptPlan,
+    conversation: Option<u64>,
 }
 
 impl Prepared {
@@ -167,7 +170,8 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     let mut failed = *failed;
     let context = Arc::clone(&generation.context);
     let state = &context.state;
-    state.redact(attempt.credential, &mut failed.failure);
+    state.redact(attempt.endpoint, attempt.credential, &mut failed.failure);
+    failures.is_final |= is_final(state.target(attempt.endpoint), &failed);
     let known = state.health.trouble(attempt.credential);
     let details = AttemptDetails {
         status: failed.details.status,
@@ -182,6 +186,11 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
         tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider refuses a credential: correct or replace it");
     }
     failures.push(&provider.name, attempt.model, failed);
+}
+
+/// Whether no other provider may respond after this failure: that would bypass the operator's own content filter.
+pub(crate) fn is_final(target: &Target, failed: &AttemptFailure) -> bool {
+    target.quirks.final_filter && failed.failure.is_by_customer_filter()
 }
 
 /// Encodes the attempt that `generation` has just taken up, and notes that it is on its way.
@@ -202,7 +211,7 @@ pub(crate) fn prepare(
         encoded.path.insert_str(0, resend::version(dialect));
     }
     let changes = encoded.changes();
-    let form = ResponseForm { dialect, fits: encoded.answer_fits };
+    let form = ResponseForm { dialect, fits: encoded.answer_fits, cloud_api: quirks.cloud_api };
     let outgoing = Outgoing {
         method: Method::POST,
         uri: uri_of(target, &encoded.path, state.credential_query(attempt.credential)).map_err(not_encodable)?,
@@ -214,7 +223,7 @@ pub(crate) fn prepare(
         generation.echo(outgoing.body.contiguous());
     }
     generation.sent(changes);
-    Ok(Prepared { form, stamp, context: Arc::clone(&generation.context), outgoing, attempt })
+    Ok(Prepared { form, stamp, context: Arc::clone(&generation.context), outgoing, attempt, conversation: generation.conversation() })
 }
 
 /// The first token took longer than this attempt is given.
@@ -230,16 +239,10 @@ pub(crate) async fn exchange(worker: &Worker, ask: &AttemptInput, prepared: &Pre
     let target = prepared.target();
     let origin = &target.provider.origin;
     next_stage_with(ask.call.as_sent().len()).await;
-    let (head, body) = match pool.send(origin, outgoing).await {
-        Ok(answer) => answer,
-        Err(SendError::Connect(error)) => {
-            tracing::debug!(%error, endpoint = %target.name, "cannot connect");
-            return Err(failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider cannot be reached")));
-        }
-        Err(SendError::Broken(error)) => {
-            tracing::debug!(%error, endpoint = %target.name, "the connection broke");
-            return Err(failed(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection broke before an answer came")));
-        }
+    let (head, body) = match (&target.provider.identity, &target.provider.server) {
+        (None, None) => pool.send(origin, outgoing).await.map_err(|error| not_sent(&error, target))?,
+        (Some(identity), _) => Box::pin(signed::send(worker, prepared, identity)).await?,
+        (None, Some(server)) => Box::pin(balanced::send(worker, prepared, server)).await?,
     };
     let now = shared.clock.unix_seconds();
     let rate = rate_limits(&*head.fields, target.provider.info.rate_limits, now)
@@ -259,6 +262,25 @@ pub(crate) async fn exchange(worker: &Worker, ask: &AttemptInput, prepared: &Pre
         return Err(with_details(failure, end, rate));
     }
     open_stream(shared, ask, body, prepared, attempt, rate).await
+}
+
+#[cold]
+fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
+    match error {
+        SendError::Connect(error) => {
+            // The client's error has no detail, so the operator gets the first cause in the log.
+            if target.provider.logged_connect_error.swap(true, Ordering::Relaxed) {
+                tracing::debug!(%error, endpoint = %target.name, "cannot connect");
+            } else {
+                tracing::warn!(%error, endpoint = %target.name, "cannot connect; further failures of this provider are logged at debug level");
+            }
+            failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider cannot be reached"))
+        }
+        SendError::Broken(error) => {
+            tracing::debug!(%error, endpoint = %target.name, "the connection broke");
+            failed(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection broke before an answer came"))
+        }
+    }
 }
 
 async fn open_stream(
@@ -387,20 +409,28 @@ fn encode_for(
         Some(parameter) => parameters.contains(parameter) || quirks.accepts_without_reasoning.iter().any(|known| known == name),
         None => !(without_reasoning && name == "reasoning_details"),
     };
-    encode(
-        &ask.call,
-        &tidegate_wire::Target {
-            dialect,
-            model: &target.upstream_model,
-            provider: &target.provider.info,
-            quirks,
-            supports: &supports,
-            context_length: Some(endpoint.context_length),
-            max_output: output_limit(&ask.call, endpoint, dialect, adaptation),
-            user: ask.user.as_deref(),
-            stream: ask.call.stream(),
-        },
-    )
+    let completes = target.provider.server.as_ref().is_some_and(|server| server.config.completions && ask.call.api() == Api::Completions);
+    let target = tidegate_wire::Target {
+        dialect,
+        model: &target.upstream_model,
+        provider: &target.provider.info,
+        quirks,
+        supports: &supports,
+        context_length: Some(endpoint.context_length),
+        max_output: output_limit(&ask.call, endpoint, dialect, adaptation),
+        user: ask.user.as_deref(),
+        stream: ask.call.stream(),
+    };
+    let mut request = encode(&ask.call, &target);
+    if quirks.cloud_api != CloudApi::None
+        && let Ok(request) = &mut request
+    {
+        adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref())?;
+    }
+    if completes && let Ok(request) = &mut request {
+        to_text_completion(request)?;
+    }
+    request
 }
 
 /// The most tokens that a response of `endpoint` to `call` may have.
@@ -421,7 +451,12 @@ fn headers_of(
     encoded: SmallVec<[(HeaderName, HeaderValue); 4]>,
     credential: Option<(HeaderName, HeaderValue)>,
 ) -> Vec<(HeaderName, HeaderValue)> {
-    let accept = if ask.call.stream() { "text/event-stream" } else { "application/json" };
+    let cloud_api = target.quirks.cloud_api;
+    let accept = match ask.call.stream() {
+        true if matches!(cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse) => "application/vnd.amazon.eventstream",
+        true => "text/event-stream",
+        false => "application/json",
+    };
     let mut headers = Vec::with_capacity(USUAL_HEADERS);
     headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
     headers.push((ACCEPT, HeaderValue::from_static(accept)));
@@ -431,6 +466,7 @@ fn headers_of(
     headers.extend(credential);
     if let Some(beta) = &ask.anthropic_beta
         && dialect == Dialect::AnthropicMessages
+        && cloud_api == CloudApi::None
     {
         headers.push((HeaderName::from_static("anthropic-beta"), beta.clone()));
     }

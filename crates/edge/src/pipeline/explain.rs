@@ -12,7 +12,7 @@ use crate::pipeline::generation::Generation;
 /// A stream that failed after its first byte.
 pub(crate) fn midstream(generation: &Generation, mut failure: Failure) -> EdgeError {
     if let Some(last) = generation.attempts().last() {
-        generation.context.state.redact(last.plan.credential, &mut failure);
+        generation.context.state.redact(last.plan.endpoint, last.plan.credential, &mut failure);
     }
     let provider = generation.target().map_or("", |target| target.provider.name.as_ref()).to_owned();
     EdgeError::Attempts(Box::new(FailedAttempts::midstream(end_of(&failure), provider, failure)))

@@ -104,6 +104,10 @@ impl Generation {
         self.admission.deadline
     }
 
+    pub(crate) fn conversation(&self) -> Option<u64> {
+        self.admission.conversation
+    }
+
     pub(crate) fn trace(&self) -> &RequestTrace {
         &self.admission.trace
     }

@@ -14,7 +14,7 @@ use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure};
 use crate::net::deadline::{Before, before};
 use crate::pipeline::attempt::{
-    Adaptation, AttemptInput, Failed, Found, UpstreamResponse, exchange, note, prepare, reserve, settle, timed_out,
+    Adaptation, AttemptInput, Failed, Found, UpstreamResponse, exchange, is_final, note, prepare, reserve, settle, timed_out,
 };
 use crate::pipeline::generation::Generation;
 
@@ -63,6 +63,11 @@ where
             generation.make_current(other.number);
             generation.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
             settle(generation, ended, Ok(found))
+        }
+        Err(failed) if is_final(generation.context.state.target(ended.endpoint), &failed) => {
+            generation.make_current(other.number);
+            generation.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
+            settle(generation, ended, Err(failed))
         }
         Err(failed) => {
             generation.make_current(ended.number);

@@ -119,6 +119,27 @@ pub(super) const ROUTING: Section = Section {
             "1 while a provider refuses a credential. See [health.md](health.md#credentials).",
         ),
         gauge(
+            "tidegate_edge_prices_age_seconds",
+            &["provider"],
+            "Time since the provider's [prices](catalog.md#update-prices) were last checked.",
+        ),
+        gauge(
+            "tidegate_edge_model_remaining_seconds",
+            &["model"],
+            "Time until the model retires; negative afterwards. Absent without a date.",
+        ),
+        gauge(
+            "tidegate_edge_server_replicas",
+            &["provider", "state"],
+            "Replicas of an [inference server](own-servers.md): `up` or `down`.",
+        ),
+        gauge("tidegate_edge_server_queued_requests", &["provider"], "Requests that wait for a replica of an inference server."),
+        gauge(
+            "tidegate_edge_token_remaining_seconds",
+            &["provider"],
+            "Time until the token of a [cloud identity](clouds.md#identities) expires; 0 without one. Absent for static keys.",
+        ),
+        gauge(
             "tidegate_edge_learnt_refusals",
             ENDPOINT,
             "Request fields that an endpoint was seen to reject; they are left out for a day, or such requests go elsewhere.",

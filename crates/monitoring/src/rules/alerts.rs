@@ -100,6 +100,23 @@ max by (region, provider, endpoint) (time() - tidegate_drain_started_timestamp_s
             summary: "{{ $labels.provider }} rejects the credential {{ $labels.credential }}: {{ $labels.reason }}.",
         },
         Alert {
+            name: "TidegatePricesOld",
+            severity: Severity::Info,
+            expression: "max by (region) (tidegate_edge_prices_age_seconds) > 90 * 86400".to_owned(),
+            hold: "5m",
+            summary: "Prices in {{ $labels.region }} have not been updated for more than 90 days.",
+        },
+        Alert {
+            name: "TidegateModelRetiring",
+            severity: Severity::Warning,
+            expression: "\
+min by (region, model) (tidegate_edge_model_remaining_seconds) < 30 * 86400
+  and sum by (region, model) (increase(tidegate_edge_first_token_seconds_count[1d])) > 0"
+                .to_owned(),
+            hold: "5m",
+            summary: "{{ $labels.model }} is in use in {{ $labels.region }} and retires within 30 days.",
+        },
+        Alert {
             name: "TidegateUnpricedUsage",
             severity: Severity::Warning,
             expression: grew("tidegate_edge_unpriced_responses_total"),

@@ -58,6 +58,27 @@ tests:
           - exp_labels: { severity: warning, provider: p, credential: main, reason: credit_exhausted, region: eu }
             exp_annotations: { summary: "p rejects the credential main: credit_exhausted.", runbook_url: docs/alerts.md#tidegatecredentialrefused }
 
+  - name: prices grow old, and one of two retiring models is in use
+    interval: 1m
+    input_series:
+      - { series: 'tidegate_edge_prices_age_seconds{provider="p", region="eu"}', values: 7775400+60x30 }
+      - { series: 'tidegate_edge_model_remaining_seconds{model="m", region="eu"}', values: 2592600-60x30 }
+      - { series: 'tidegate_edge_model_remaining_seconds{model="unused", region="eu"}', values: 60x30 }
+      - { series: 'tidegate_edge_first_token_seconds_count{model="m", region="eu"}', values: 0+1x30 }
+    alert_rule_test:
+      - { alertname: TidegatePricesOld, eval_time: 9m, exp_alerts: [] }
+      - { alertname: TidegateModelRetiring, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidegatePricesOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: info, region: eu }
+            exp_annotations: { summary: Prices in eu have not been updated for more than 90 days., runbook_url: docs/alerts.md#tidegatepricesold }
+      - alertname: TidegateModelRetiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, model: m, region: eu }
+            exp_annotations: { summary: m is in use in eu and retires within 30 days., runbook_url: docs/alerts.md#tidegatemodelretiring }
+
   - name: one response has no price, and one reports another cost
     interval: 1m
     input_series:

@@ -34,6 +34,7 @@ pub(super) struct Rank {
     tier: u8,
     /// Whether some of the request would be left out or replaced.
     nearly: bool,
+    provisioned: bool,
 }
 
 impl Candidate {
@@ -78,19 +79,19 @@ impl Rank {
         };
         let missing = intent.needs.parameters.required().missing_from(endpoint.parameters);
         let nearly = !missing.is_empty() || intent.only_nearly.contains(&index);
-        Rank { model: if is_unpartitioned(intent) { 0 } else { model }, listed, tier, nearly }
+        Rank { model: if is_unpartitioned(intent) { 0 } else { model }, listed, tier, nearly, provisioned: endpoint.provisioned }
     }
 
     /// The rank as one number; lower numbers go first. An endpoint that was pushed to the end comes after those of all other models, unless the
     /// caller gave an explicit order.
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {
         let model = u32::from(self.model) << 20;
-        let tier = u32::from(self.tier) << 1;
-        let nearly = u32::from(self.nearly) << 2;
-        let end = u32::from(pushed_to_the_end);
+        let tier = u32::from(self.tier) << 2;
+        let nearly = u32::from(self.nearly) << 3;
+        let (end, on_demand) = (u32::from(pushed_to_the_end), u32::from(!self.provisioned));
         match self.listed {
-            Some(listed) => model | u32::from(listed) << 3 | nearly | tier | end,
-            None => end << 28 | model | nearly | tier,
+            Some(listed) => model | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
+            None => end << 28 | model | nearly | tier | on_demand,
         }
     }
 }

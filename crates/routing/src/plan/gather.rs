@@ -83,7 +83,7 @@ impl Plan {
                 entry.gate = Gate::Crowded;
             }
         }
-        entry.rank = candidate.rank.value(reading.misses_bounds || endpoint.deprecated);
+        entry.rank = candidate.rank.value(reading.misses_bounds);
         entry
     }
 

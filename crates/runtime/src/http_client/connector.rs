@@ -16,6 +16,7 @@ use rustls_pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
 use crate::mesh::{self, BoxFuture, Dial, DialError, Expect, Io};
+use crate::proxy::ProxyVariables;
 use crate::tls::{ALPN_HTTP1, ClientTlsOptions, SystemRoots, TlsError, TrustedRoots, client_config};
 
 /// How the client connects.
@@ -25,6 +26,8 @@ pub enum Transport {
     Plain,
     /// TLS; the server's certificate must match the host of the URI.
     Tls(Arc<rustls::ClientConfig>),
+    /// For services outside of the mesh: like `Tls`, through the proxy of `HTTPS_PROXY`. An `http` URI gets plain TCP without a proxy.
+    External(Arc<rustls::ClientConfig>),
     /// A dialer of the mesh, which checks the server's role instead of its host name and has its own connect timeout.
     Mesh(Arc<dyn Dial>, Expect),
 }
@@ -32,25 +35,42 @@ pub enum Transport {
 impl Transport {
     /// TLS that trusts the CAs in the PEM file `ca`, and the system's if `trusted` says so.
     pub fn tls(trusted: TrustedRoots, ca: Option<&Path>) -> Result<Self, TlsError> {
+        Self::tls_config(trusted, ca).map(Self::Tls)
+    }
+
+    /// [`Transport::External`] that trusts the system's CAs and those in `ca`.
+    pub fn external(ca: Option<&Path>) -> Result<Self, TlsError> {
+        Self::tls_config(TrustedRoots::SystemAndExtra, ca).map(Self::External)
+    }
+
+    fn tls_config(trusted: TrustedRoots, ca: Option<&Path>) -> Result<Arc<rustls::ClientConfig>, TlsError> {
         let system = match trusted {
             TrustedRoots::SystemAndExtra => SystemRoots::load(),
             TrustedRoots::OnlyExtra => SystemRoots::none(),
         };
         let extra_roots = ca.map(Path::to_owned).into_iter().collect();
-        client_config(&ClientTlsOptions { extra_roots, trusted, identity: None, alpn: vec![ALPN_HTTP1.to_vec()] }, &system).map(Self::Tls)
+        client_config(&ClientTlsOptions { extra_roots, trusted, identity: None, alpn: vec![ALPN_HTTP1.to_vec()] }, &system)
     }
 
     async fn connect(self, uri: Uri) -> Result<Io, DialError> {
         let address = address(&uri);
         let tls_failed = |reason: String| DialError::Tls { address: address.clone(), reason };
         let timed_out = |_| DialError::Timeout { address: address.clone(), after: CONNECT_TIMEOUT };
+        let proxy = matches!(self, Self::External(_)).then(|| ProxyVariables::of_process().proxy_for(&uri)).flatten();
         let tls = match self {
             Self::Mesh(dialer, expect) => return dialer.dial(&address, expect).await,
             Self::Plain if is_https(&uri) => return Err(tls_failed("this client is not set up for TLS".to_owned())),
             Self::Plain => None,
-            Self::Tls(config) => Some(TlsConnector::from(config)),
+            Self::External(_) if !is_https(&uri) => None,
+            Self::Tls(config) | Self::External(config) => Some(TlsConnector::from(config)),
         };
-        let socket = tokio::time::timeout(CONNECT_TIMEOUT, mesh::connect_tcp(&address)).await.map_err(timed_out)??;
+        let connect = async {
+            match proxy {
+                Some(proxy) => proxy.connect(&address).await.map_err(|source| DialError::Connect { address: address.clone(), source }),
+                None => mesh::connect_tcp(&address).await,
+            }
+        };
+        let socket = tokio::time::timeout(CONNECT_TIMEOUT, connect).await.map_err(timed_out)??;
         let Some(tls) = tls else { return Ok(Box::new(socket)) };
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(|_| tls_failed(format!("`{host}` is not a valid server name")))?;
@@ -66,6 +86,7 @@ impl fmt::Debug for Transport {
         f.write_str(match self {
             Self::Plain => "Plain",
             Self::Tls(_) => "Tls",
+            Self::External(_) => "External",
             Self::Mesh(..) => "Mesh",
         })
     }

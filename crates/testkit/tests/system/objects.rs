@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tidegate_edge::config::LedgerConfig;
-use tidegate_journal::ObjectsConfig;
+use tidegate_journal::{ObjectsConfig, ObjectsCredentials};
 use tidegate_testkit::{Mesh, Topology, chat, key};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -164,9 +164,7 @@ fn config(directory: &Path, store: &Store, rotate_bytes: u64, waiting_bytes: u64
             region: "eu-test-1".to_owned(),
             endpoint: Some(format!("http://{}", store.address)),
             extra_roots: None,
-            access_key_id: ID.into(),
-            secret_access_key: SECRET.into(),
-            session_token: None,
+            credentials: ObjectsCredentials::Keys { access_key_id: ID.into(), secret_access_key: SECRET.into(), session_token: None },
             rotate_bytes,
             rotate_every: Duration::from_secs(3600),
             waiting_bytes,

@@ -1,29 +1,38 @@
 //! `tidegate check`: every problem of a configuration, or what it says.
 
+mod probe;
+
 use std::process::ExitCode;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 use tidegate_config::problem::Finding;
 use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::EndpointConfig;
+use tidegate_ledger::UnixMillis;
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
 use crate::cli::CheckArgs;
 use crate::output::Output;
+use probe::Probe;
 
 pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let secrets = if args.strict { Secrets::Required } else { Secrets::Optional };
+    let secrets = if args.strict || args.probe { Secrets::Required } else { Secrets::Optional };
     if tidegate_config::is_control(&args.file) {
+        anyhow::ensure!(!args.probe, "a control node has no providers: probe the file that you give to `tidegate apply`");
         return control(args, secrets, output);
     }
     let (config, report) = tidegate_config::load(&args.file, &Environment::of_process(), secrets);
+    let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
     if args.json {
-        output.line(serde_json::to_string_pretty(&CheckResult::of(config.as_ref(), &report))?);
+        let result = CheckResult { probes: &probes, ..CheckResult::of(config.as_ref(), &report) };
+        output.line(serde_json::to_string_pretty(&result)?);
     } else {
         show_problems(&report, output);
         if let Some(config) = &config {
             output.good(args.file.display(), Counts::of(config));
+            outdated(config).iter().for_each(|warning| output.line(format_args!("warning: {warning}")));
             let unknown = not_looked_up(config);
             if !unknown.is_empty() {
                 let more = if unknown.len() > SHOWN { ", …" } else { "" };
@@ -34,6 +43,16 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
                 ));
             }
         }
+        for Probe { provider, credential, good, message } in &probes {
+            if *good {
+                output.good(format_args!("{provider} ({credential})"), message);
+            } else {
+                output.bad("failed", format_args!("{provider} ({credential}): {message}"));
+            }
+        }
+    }
+    if probes.iter().any(|probe| !probe.good) {
+        return Ok(ExitCode::FAILURE);
     }
     Ok(if config.is_some() { ExitCode::SUCCESS } else { ExitCode::from(BAD_CONFIG) })
 }
@@ -66,6 +85,11 @@ struct CheckResult<'a> {
     /// Endpoints for which nobody has looked up what the provider refuses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_looked_up: Vec<&'a str>,
+    /// Old prices, and models that retire soon.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    outdated: Vec<String>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    probes: &'a [Probe<'a>],
     problems: Vec<Finding<'a>>,
 }
 
@@ -80,6 +104,19 @@ fn not_looked_up(config: &Config) -> Vec<&str> {
         provider.is_some_and(|provider| !provider.info.knows(model))
     };
     config.mesh.endpoints.iter().filter(is_unknown).map(|endpoint| endpoint.name.as_str()).collect()
+}
+
+/// Warnings about prices older than 90 days and models that retire within 30, as the alerts have them.
+fn outdated(config: &Config) -> Vec<String> {
+    const DAY: u64 = 86_400;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let date = |seconds: u64| UnixMillis(seconds.saturating_mul(1_000)).date();
+    let oldest =
+        config.mesh.providers.iter().filter_map(|provider| provider.prices_updated).min().filter(|updated| updated + 90 * DAY < now);
+    let prices = oldest.map(|updated| format!("prices date from {}; run `tidegate catalog update`", date(updated)));
+    let retiring =
+        config.mesh.models.iter().filter_map(|model| Some((&model.slug, model.retires.filter(|day| (now..now + 30 * DAY).contains(day))?)));
+    prices.into_iter().chain(retiring.map(|(slug, day)| format!("{slug} retires on {}", date(day)))).collect()
 }
 
 /// How much there is of everything.
@@ -100,6 +137,8 @@ impl<'a> CheckResult<'a> {
             errors: report.errors(),
             warnings: report.warnings(),
             not_looked_up: config.map(not_looked_up).unwrap_or_default(),
+            outdated: config.map(outdated).unwrap_or_default(),
+            probes: &[],
             counts: config.map(Counts::of),
             problems: report.findings().collect(),
         }

@@ -140,11 +140,14 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
     let demo_key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
     let simulated = fleet::start(args.reliable, LOCAL).context("start the simulated providers")?;
     let fleet::FleetMesh { mut providers, mut models, mut endpoints } = fleet::mesh(&simulated);
-    let real = if args.no_real_providers { real::RealProviders::default() } else { real::from_environment() };
-    let announced = real.announced();
-    providers.extend(real.providers);
-    models.extend(real.models);
-    endpoints.extend(real.endpoints);
+    let mut announced = Vec::new();
+    if !args.no_real_providers {
+        let real = real::from_environment()?;
+        announced.extend(real.providers.iter().filter_map(|real| Some((real.info.slug.clone(), real.credentials.first()?.name.clone()))));
+        providers.extend(real.providers);
+        models.extend(real.models);
+        endpoints.extend(real.endpoints);
+    }
     let (organisations, workspaces) = tenants::owners();
     let tenant_keys = TENANTS.iter().map(|_| Ok(key::generate(KeyEnv::Test)?.expose().to_owned())).collect::<anyhow::Result<Vec<_>>>()?;
     let plain_key = |name: &str, secret: &str| KeyConfig::new(name, tidegate_edge::auth::digest(secret, None));

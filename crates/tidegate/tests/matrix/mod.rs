@@ -5,7 +5,6 @@
 mod prompt_cache;
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use serde_json::json;
 use tidegate_testkit::Caller;
@@ -23,15 +22,21 @@ struct Stage {
 
 impl Stage {
     fn set() -> Self {
-        let shown = Command::new(env!("CARGO_BIN_EXE_tidegate")).args(["catalog", "show"]).output().unwrap();
-        let catalog = String::from_utf8(shown.stdout).unwrap();
-        let providers = catalog.lines().filter_map(|line| line.trim_start_matches([' ', '-']).strip_prefix("provider: "));
+        let providers = tidegate_catalog::reviewed().map(|(provider, _)| provider);
         let fleet = Fleet::start(providers.chain(["openrouter"]).map(str::to_owned).collect::<BTreeSet<String>>());
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tidegate.yaml");
         std::fs::write(&path, fleet.configuration(KEY_VARIABLE)).unwrap();
         let edge = Edge::start(&path);
         Self { caller: Caller::new(edge.listener), _directory: directory, _edge: edge, fleet }
+    }
+
+    /// The reviewed endpoints: the simulator has no rates and restrictions for the generated ones.
+    async fn served(&self, output: &str) -> Vec<CatalogEndpoint> {
+        let mut served = self.fleet.served(&self.caller, output).await;
+        served
+            .retain(|one| one.provider == "openrouter" || tidegate_catalog::reviewed().any(|known| known == (&*one.provider, &*one.model)));
+        served
     }
 
     async fn cell(&self, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Cell {
@@ -118,7 +123,7 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
         ),
         ("rerank", "/v1/rerank", json!({ "query": "ships", "documents": ["ships", { "text": "tides" }], "top_n": 1, "user": "x" })),
     ] {
-        let served = stage.fleet.served(&stage.caller, output).await;
+        let served = stage.served(output).await;
         assert!(served.len() > 5, "{served:?}");
         for served in served {
             let (CatalogEndpoint { provider, model }, mut request) = (&served, request.clone());
@@ -140,7 +145,7 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
 async fn whole() {
     let only = std::env::var("MATRIX_ONLY").unwrap_or_default();
     let stage = Stage::set();
-    let (served, asks) = (stage.fleet.served(&stage.caller, "text").await, asks());
+    let (served, asks) = (stage.served("text").await, asks());
     let (mut table, count) = (Table::default(), served.len());
     for (number, served) in served.iter().enumerate() {
         eprintln!("{:>3} % {} {}", number * 100 / count, served.provider, served.model);

@@ -117,6 +117,12 @@ impl Failure {
         }
     }
 
+    /// Whether a filter that the provider's customer configures has refused the request, and not the model or its vendor.
+    pub fn is_by_customer_filter(&self) -> bool {
+        self.kind == FailureKind::ContentPolicy
+            && matches!(self.provider_code.as_deref(), Some("content_filter" | "ResponsibleAIPolicyViolation"))
+    }
+
     /// A failure that we detected ourselves, and that the upstream did not report.
     pub(crate) fn seen(kind: FailureKind, message: impl Into<String>) -> Self {
         Self {

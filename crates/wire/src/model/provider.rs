@@ -5,6 +5,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    num::NonZeroUsize,
     sync::LazyLock,
 };
 
@@ -12,6 +13,7 @@ use http::{HeaderName, HeaderValue};
 use serde::Deserialize;
 
 use crate::model::{
+    cloud::{Cloud, CloudApi},
     dialect::Dialect,
     quirks::{self, Corrections, ModelName, NamePattern, Quirks},
     rate_limit::RateLimitScheme,
@@ -57,6 +59,9 @@ pub struct ProviderInfo {
     /// Slug of the shipped entry that this one is based on, if it is another one.
     #[serde(skip)]
     pub inherits: Option<String>,
+    /// Set if the operator has named a region there. Each model then gets the cloud's API for it.
+    #[serde(skip)]
+    pub cloud: Option<Cloud>,
     /// The operator's own corrections.
     #[serde(skip)]
     pub corrections: OwnCorrections,
@@ -121,6 +126,7 @@ impl ProviderInfo {
             rerank_path: None,
             quirks: Quirks::default(),
             inherits: None,
+            cloud: None,
             corrections: OwnCorrections::default(),
             extra_headers: HashMap::new(),
             privacy_policy_url: None,
@@ -134,9 +140,21 @@ impl ProviderInfo {
     /// The quirks of one of its models: first those of the provider, then those of the model, then the operator's corrections. This is calculated
     /// once for each endpoint, not for each request.
     pub fn quirks_of(&self, model: ModelName<'_>) -> Quirks {
-        let vendor = self.vendor();
-        let mut quirks = self.quirks.clone();
-        for entry in quirks::shipped().iter().filter(|entry| entry.is_of(vendor, self.dialect, model)) {
+        let (vendor, cloud_api) = (self.vendor(), self.cloud_api(model));
+        // The provider's own quirks describe the API at its base URL.
+        let mut quirks = Quirks { cloud_api, ..if cloud_api.dialect().is_some() { Quirks::default() } else { self.quirks.clone() } };
+        match cloud_api {
+            CloudApi::BedrockConverse => (quirks.strict_history, quirks.cache_breakpoints) = (true, false),
+            CloudApi::BedrockTitanEmbeddings => quirks.max_embedding_batch = NonZeroUsize::new(1),
+            CloudApi::BedrockCohereEmbeddings => quirks.max_embedding_batch = NonZeroUsize::new(96),
+            // Gemini's embedding models take one text.
+            CloudApi::VertexEmbeddings => {
+                quirks.max_embedding_batch = NonZeroUsize::new(if model.upstream.contains("gemini") { 1 } else { 250 })
+            }
+            _ => {}
+        }
+        let dialect = cloud_api.dialect().unwrap_or(self.dialect);
+        for entry in quirks::shipped().iter().filter(|entry| entry.is_of(vendor, dialect, model)) {
             quirks.correct(&entry.quirks);
         }
         quirks.correct(&self.corrections.provider);
@@ -144,6 +162,11 @@ impl ProviderInfo {
             quirks.correct(corrections);
         }
         quirks
+    }
+
+    fn cloud_api(&self, model: ModelName<'_>) -> CloudApi {
+        let of_model = self.corrections.models.iter().rev().filter(|(names, _)| model.is(names)).find_map(|(_, own)| own.cloud_api);
+        of_model.or(self.corrections.provider.cloud_api).or(self.cloud.map(|cloud| cloud.api_of(model))).unwrap_or_default()
     }
 
     /// The slug of the shipped provider that the table of models uses for this one.
@@ -155,9 +178,9 @@ impl ProviderInfo {
     /// Whether the quirks of this model are known, from the shipped table or from an operator. They are not needed for a router, which adapts
     /// requests by itself.
     pub fn knows(&self, model: ModelName<'_>) -> bool {
-        let vendor = self.vendor();
+        let (vendor, dialect) = (self.vendor(), self.cloud_api(model).dialect().unwrap_or(self.dialect));
         self.quirks.aggregator
-            || quirks::shipped().iter().any(|entry| entry.is_of(vendor, self.dialect, model))
+            || quirks::shipped().iter().any(|entry| entry.is_of(vendor, dialect, model))
             || self.corrections.models.iter().any(|(names, _)| model.is(names))
     }
 

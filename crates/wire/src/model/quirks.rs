@@ -17,6 +17,7 @@ pub(crate) use table::{CUSTOM, shipped};
 use crate::model::{
     api::Api,
     call::RequestFacts,
+    cloud::CloudApi,
     dialect::Dialect,
     field::Field,
     reasoning::{Effort, Thinking},
@@ -95,6 +96,8 @@ quirks! {
     call_ids: CallIds = CallIds::Any,
     /// It serves OpenAI's Responses API beside chat completions.
     responses_api: bool = false,
+    /// The model has no chat completions, so every request goes to the Responses API. Needs `responses_api`.
+    responses_only: bool = false,
     /// Whether chat completions take function tools while the model reasons.
     chat_tools: ChatTools = ChatTools::Always,
     /// It takes tools of type `custom`, whose input is a text, and tools in namespaces; others get functions in their place. For both APIs
@@ -122,7 +125,7 @@ quirks! {
     authoritative_cost: bool = false,
     /// How the model is told to think, by APIs that know budgets and efforts: `anthropic-messages` and `gemini`.
     thinking: ThinkingStyle = ThinkingStyle::Budget,
-    /// Fewest and most tokens of a budget. Without it: what the dialect's first models take.
+    /// Fewest and most tokens of a budget. Default: what the dialect's first models take.
     thinking_budget: Option<TokenRange> = None,
     /// How the model is told not to think.
     thinking_off: ThinkingOff = ThinkingOff::Disabled,
@@ -165,6 +168,10 @@ quirks! {
     input_type: bool = false,
     /// How it wants the length of vectors to be called.
     dimensions_field: DimensionsField = DimensionsField::Dimensions,
+    /// The cloud's API that serves the model. Set it for a name that does not show the model, such as an ARN. Default: chosen by the name.
+    cloud_api: CloudApi = CloudApi::None,
+    /// A refusal by the content filter that you configured at the provider ends the request. `false` lets another provider respond.
+    final_filter: bool = false,
 }
 
 /// The name of the output limit.
@@ -385,6 +392,7 @@ impl Quirks {
 
     /// Whether a provider of the dialect `own` does exactly what was asked, and not only something similar.
     pub fn serves(&self, required: RequiredFeatures, own: Dialect) -> bool {
+        let own = self.cloud_api.dialect().unwrap_or(own);
         let takes = |effort| self.efforts.is_empty() || self.efforts.contains(&effort);
         let thinks = match required.thinking {
             Thinking::Unset | Thinking::Budget(_) => true,
@@ -408,8 +416,8 @@ impl Quirks {
     pub fn dialect_for(&self, own: Dialect, call: &RequestFacts) -> Dialect {
         let shows = || self.result_media == ResultMedia::None && call.prompt().media_in_results;
         let searches = || !self.chat_search && call.paid_options().is_some() && call.raw(Field::WebSearchOptions).is_some();
-        match own {
-            Dialect::OpenaiChat if self.responses_api && call.api() == Api::Responses => Dialect::OpenaiResponses,
+        match self.cloud_api.dialect().unwrap_or(own) {
+            Dialect::OpenaiChat if self.responses_api && (self.responses_only || call.api() == Api::Responses) => Dialect::OpenaiResponses,
             Dialect::OpenaiChat if self.responses_api && (shows() || searches() || self.chat_refuses_tools(call)) => {
                 Dialect::OpenaiResponses
             }

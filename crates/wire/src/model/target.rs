@@ -4,7 +4,13 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue};
 use smallvec::SmallVec;
 
-use crate::model::{change::Change, dialect::Dialect, provider::ProviderInfo, quirks::Quirks};
+use crate::model::{
+    change::Change,
+    cloud::{CloudApi, push_segment},
+    dialect::Dialect,
+    provider::ProviderInfo,
+    quirks::Quirks,
+};
 
 /// One upstream endpoint as the encoder needs to know it.
 pub struct Target<'a> {
@@ -70,12 +76,14 @@ pub struct ResponseForm {
     pub dialect: Dialect,
     /// See [`UpstreamRequest::answer_fits`].
     pub fits: bool,
+    /// The cloud's API that carries the dialect.
+    pub cloud_api: CloudApi,
 }
 
 impl From<Dialect> for ResponseForm {
     /// For an upstream that accepts everything in its API.
     fn from(dialect: Dialect) -> Self {
-        Self { dialect, fits: true }
+        Self { dialect, fits: true, cloud_api: CloudApi::None }
     }
 }
 
@@ -112,13 +120,7 @@ impl UpstreamRequest {
 pub(crate) fn google_path(model: &str, method: &str) -> String {
     let mut path = String::with_capacity(model.len() + 48);
     path.push_str(if model.contains('/') { "/" } else { "/models/" });
-    for byte in model.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~' | b'/' | b'@') {
-            path.push(char::from(byte));
-        } else {
-            path.push_str(&format!("%{byte:02X}"));
-        }
-    }
+    push_segment(&mut path, model, b"/@");
     path.push(':');
     path.push_str(method);
     path

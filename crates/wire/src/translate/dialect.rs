@@ -1,6 +1,7 @@
 //! Selects the code of a provider dialect: the encoder of requests and the reader of non-streamed responses.
 
 use bytes::Bytes;
+use http::HeaderValue;
 
 use super::Call;
 use crate::{
@@ -8,6 +9,7 @@ use crate::{
         api::Api,
         call::{ChatCall, Untranslatable},
         change::Change,
+        cloud::{CloudApi, vertex_path},
         completion::Completion,
         custom::GRAMMAR_IN_WORDS,
         dialect::Dialect,
@@ -19,7 +21,7 @@ use crate::{
         target::{ResponseForm, Target, UpstreamRequest},
     },
     protocols::{
-        anthropic, gemini, openai_chat, openai_responses,
+        anthropic, bedrock, gemini, openai_chat, openai_responses,
         retrieval::{embeddings, rerank},
     },
 };
@@ -35,6 +37,25 @@ pub fn encode(call: &Call, target: &Target<'_>) -> Result<UpstreamRequest, Reque
         Call::Embeddings(call) => embeddings::encode(call, target),
         Call::Rerank(call) => rerank::encode(call, target),
     }
+}
+
+/// Adapts what [`encode`] wrote to the cloud's API of `target`. `beta_flags` is the client's `anthropic-beta`, which must not be sent in addition.
+pub fn adapt_to_cloud(
+    request: &mut UpstreamRequest,
+    call: &Call,
+    target: &Target<'_>,
+    beta_flags: Option<&HeaderValue>,
+) -> Result<(), RequestError> {
+    match target.quirks.cloud_api {
+        _ if matches!(call, Call::Embeddings(_) | Call::Rerank(_)) => {}
+        CloudApi::BedrockInvoke | CloudApi::MantleMessages | CloudApi::VertexClaude => {
+            anthropic::provider::cloud::adapt(request, target, beta_flags);
+        }
+        CloudApi::BedrockConverse => return bedrock::to_converse(request, target, call.max_output().is_some()),
+        CloudApi::VertexOpenModels => request.path = vertex_path(&target.provider.base_url, "endpoints/openapi/chat/completions"),
+        CloudApi::None | CloudApi::BedrockTitanEmbeddings | CloudApi::BedrockCohereEmbeddings | CloudApi::VertexEmbeddings => {}
+    }
+    Ok(())
 }
 
 /// Writes a chat request for any dialect. If it is a translation, `lost` is what the original has in addition.
@@ -91,6 +112,7 @@ pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<
         Some(Call::Chat(_) | Call::Native(_)) | None => {}
     }
     let form = form.into();
+    let body = if form.cloud_api == CloudApi::BedrockConverse { bedrock::to_message(&body)? } else { body };
     let wanted = call.map(|call| ResponseOptions::by(call, form)).unwrap_or_default();
     match form.dialect {
         Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),

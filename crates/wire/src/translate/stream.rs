@@ -6,6 +6,7 @@ use tidegate_ledger::Usage;
 use super::{Call, stream_writer::StreamWriter};
 use crate::{
     model::{
+        cloud::CloudApi,
         delta::{DeltaWriter, End, Position},
         dialect::Dialect,
         error::ErrorBody,
@@ -18,7 +19,7 @@ use crate::{
         usage::RawUsage,
     },
     prefetch::prefetch,
-    protocols::{anthropic, gemini, openai_chat, openai_responses},
+    protocols::{anthropic, bedrock, gemini, openai_chat, openai_responses},
 };
 
 /// Reads the stream of an upstream with any dialect, and rewrites it as the caller's.
@@ -49,23 +50,26 @@ enum Decoder {
     OpenaiResponses(Box<openai_responses::provider::StreamDecoder>),
     AnthropicMessages(Box<anthropic::provider::StreamDecoder>),
     Gemini(Box<gemini::provider::StreamDecoder>),
+    /// Bedrock's binary frames become events of the Messages API first.
+    Bedrock(Box<(bedrock::EventConverter, anthropic::provider::StreamDecoder)>),
 }
 
 impl StreamReader {
     /// For a caller of chat completions who asked for nothing special. `expect_usage` says whether the upstream was asked to report usage.
     pub fn new(dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
-        Self::wanted(&ResponseOptions::default(), dialect, stamp, expect_usage)
+        Self::wanted(&ResponseOptions::default(), dialect.into(), stamp, expect_usage)
     }
 
     /// For the answer to `call`, by an upstream that was asked to report usage.
     pub fn answering(call: &Call, form: impl Into<ResponseForm>, stamp: Stamp) -> Self {
         let form = form.into();
         let several_choices = call.field("n").is_some_and(|number| number != "1");
-        Self { several_choices, ..Self::wanted(&ResponseOptions::by(call, form), form.dialect, stamp, true) }
+        Self { several_choices, ..Self::wanted(&ResponseOptions::by(call, form), form, stamp, true) }
     }
 
-    fn wanted(wanted: &ResponseOptions, dialect: Dialect, stamp: Stamp, expect_usage: bool) -> Self {
+    fn wanted(wanted: &ResponseOptions, ResponseForm { dialect, cloud_api, .. }: ResponseForm, stamp: Stamp, expect_usage: bool) -> Self {
         let decoder = match dialect {
+            _ if matches!(cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse) => Decoder::Bedrock(Box::default()),
             Dialect::OpenaiChat => Decoder::OpenaiChat(Box::default()),
             Dialect::OpenaiResponses => Decoder::OpenaiResponses(Box::default()),
             Dialect::AnthropicMessages => Decoder::AnthropicMessages(Box::default()),
@@ -102,6 +106,7 @@ impl StreamReader {
             Decoder::OpenaiResponses(decoder) => prefetch(&**decoder),
             Decoder::AnthropicMessages(decoder) => prefetch(&**decoder),
             Decoder::Gemini(decoder) => prefetch(&**decoder),
+            Decoder::Bedrock(decoder) => prefetch(&**decoder),
         }
     }
 
@@ -190,6 +195,11 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.push(chunk, at),
             Self::AnthropicMessages(decoder) => decoder.push(chunk, at),
             Self::Gemini(decoder) => decoder.push(chunk, at),
+            Self::Bedrock(decoder) => {
+                let mut events = BytesMut::new();
+                let converted = decoder.0.push(chunk, &mut events);
+                decoder.1.push(&events, at).and(converted)
+            }
         }
     }
 
@@ -199,6 +209,7 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.finish(at),
             Self::AnthropicMessages(decoder) => decoder.finish(at),
             Self::Gemini(decoder) => decoder.finish(at),
+            Self::Bedrock(decoder) => decoder.1.finish(at),
         }
     }
 
@@ -208,6 +219,7 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.finished(),
             Self::AnthropicMessages(decoder) => decoder.finished(),
             Self::Gemini(decoder) => decoder.finished(),
+            Self::Bedrock(decoder) => decoder.1.finished(),
         }
     }
 
@@ -215,7 +227,7 @@ impl Decoder {
     fn raw_usage(&self) -> Option<&RawUsage> {
         match self {
             Self::OpenaiChat(decoder) => decoder.raw_usage(),
-            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) => None,
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) => None,
         }
     }
 
@@ -223,7 +235,7 @@ impl Decoder {
     fn created(&self) -> Option<u64> {
         match self {
             Self::OpenaiChat(decoder) => decoder.created(),
-            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) => None,
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) => None,
         }
     }
 }

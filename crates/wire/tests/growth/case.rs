@@ -105,7 +105,7 @@ pub(crate) fn stream(call: &Call, dialect: Dialect, response: &Bytes) -> Result<
 
 /// A response is forwarded as it is, unless the request has custom tools that were sent as functions.
 fn form(call: &Call, dialect: Dialect) -> ResponseForm {
-    ResponseForm { dialect, fits: !call.has_tools() }
+    ResponseForm { fits: !call.has_tools(), ..dialect.into() }
 }
 
 pub(crate) fn stamp() -> Stamp {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use serde_json::{Value, json};
+use tidegate_ledger::UnixMillis;
 use tidegate_routing::{Intent, ModalitySet, ModelIndex, ParameterSet, Plan, Timestamp};
 
 use super::{Query, Reading, value_answer};
@@ -66,7 +67,9 @@ pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a
 
 fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &'a ModelFacts)> {
     let state = reading.state;
-    (0u32..).map(ModelIndex::new).zip(state.models()).filter(|(index, model)| filter.admits(state, *index, model)).collect()
+    let now = reading.shared.clock.unix_seconds();
+    let listed = (0u32..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.config.retires.is_none_or(|day| day > now));
+    listed.filter(|(index, model)| filter.admits(state, *index, model)).collect()
 }
 
 fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {
@@ -125,7 +128,7 @@ pub(super) fn describe(state: &RoutingState, index: ModelIndex, model: &ModelFac
         "supported_parameters": published(parameters),
         "default_parameters": {},
         "hugging_face_id": "",
-        "expiration_date": null,
+        "expiration_date": config.retires.map(|day| UnixMillis(day.saturating_mul(1_000)).date().to_string()),
         "knowledge_cutoff": null,
         "links": { "details": format!("/api/v1/models/{}/endpoints", model.slug) },
     })

@@ -1,16 +1,21 @@
 //! `POST /messages/count_tokens` and `POST /models/{model}:countTokens`: how long a prompt is, before it is sent.
 //!
 //! An estimate from the length of its texts, the same one by which requests are routed and limits are reserved: the tokenizers of most vendors
-//! are not public, and asking the one that would serve costs a call. It counts as one request for the key's limits.
+//! are not public, and asking the one that would serve costs a call. An inference server with `count_tokens` is asked instead.
+//! Either counts as one request for the key's limits.
 
 use std::sync::Arc;
 
-use serde_json::json;
+use bytes::Bytes;
+use serde_json::{Value, json};
 use tidegate_quota::ForModel;
-use tidegate_routing::Timestamp;
+use tidegate_routing::{Intent, Plan, Timestamp};
 use tidegate_wire::Api;
 
 use super::value_answer;
+use crate::active_config::auth::Caller;
+use crate::active_config::inquiry::Inquiry;
+use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::net::coding::Coding;
 use crate::net::reply::Reply;
@@ -19,6 +24,7 @@ use crate::net::request::Request;
 use crate::pipeline::admission::read_body;
 use crate::pipeline::arrive;
 use crate::pipeline::authentication::authenticate_for_models;
+use crate::pipeline::model_name::may_use;
 use crate::worker::Worker;
 
 pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, api: Api, request: Request) -> Result<Reply, EdgeError> {
@@ -31,7 +37,7 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
         Some(coding) => Box::pin(coding.decode(body, limits.body_bytes)).await?,
         None => body,
     };
-    let call = api.read_prompt(body, &limits.read_limits())?;
+    let call = api.read_prompt(body.clone(), &limits.read_limits())?;
     let (state, tokens) = (shared.state.load_full(), call.prompt_tokens_estimate());
     let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
     let model = call
@@ -39,8 +45,26 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
         .and_then(|name| state.named(name))
         .map_or(ForModel { slug: "", is_free: false }, |model| state.model(model).as_limited());
     shared.quotas.count_request(&caller, &account, model, &arrive(shared, api).id).await?;
+    let counted = if api == Api::Messages { by_server(worker, &state, &caller, call.model(), &body).await } else { None };
+    let tokens = counted.unwrap_or(tokens.into());
     Ok(value_answer(&match api {
         Api::Gemini => json!({ "totalTokens": tokens }),
         Api::Chat | Api::Responses | Api::Messages | Api::Completions | Api::Embeddings | Api::Rerank => json!({ "input_tokens": tokens }),
     }))
+}
+
+/// The count of the model's inference server, if the key may send its prompts there and the server responds.
+async fn by_server(worker: &Worker, state: &RoutingState, caller: &Caller, model: Option<&str>, body: &Bytes) -> Option<u64> {
+    let model = state.named(model?).filter(|model| may_use(caller, state, *model))?;
+    // With one endpoint, a plan says that the key's policies admit this very server.
+    let &[endpoint] = state.snapshot.endpoints_of(model) else { return None };
+    let target = state.target(endpoint);
+    target.provider.server.as_ref().filter(|server| server.config.count_tokens)?;
+    Plan::new(&state.snapshot, Intent { preferences: caller.preferences(), ..Intent::new(model, Timestamp(u64::MAX), 0) }).ok()?;
+    let mut request: Value = serde_json::from_slice(body).ok()?;
+    request.as_object_mut()?.insert("model".to_owned(), target.upstream_model.as_ref().into());
+    let (origin, now) = (&target.provider.origin, worker.shared.clock.unix_seconds());
+    let inquiry = Inquiry::of(&worker.pool, &target.provider, &state.config.providers, now)?;
+    let response = inquiry.json(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.to_string().into())).await;
+    response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?["input_tokens"].as_u64()
 }

@@ -156,6 +156,7 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
     }
     let defaults = &config.defaults;
     if let Some(model) = defaults.model.as_deref().map(|model| ModelName::parse(model).slug)
+        && !config.providers.iter().any(|provider| provider.may_discover(model))
         && !config.models.iter().any(|known| known.slug == model || known.aliases.iter().any(|alias| alias == model))
     {
         return refuse(Kind::Defaults, "mesh", format!("the default model `{model}` does not exist"));
@@ -170,7 +171,7 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
 /// free, in one step while edges serve. Organisations and workspaces are not checked: the control plane keeps those that keys belong to, and only
 /// it knows which of them somebody wants to remove.
 fn still_a_mesh(before: &RoutingState, after: &MeshConfig) -> Result<(), Refusal> {
-    if !before.targets().is_empty() && after.endpoints.is_empty() {
+    if !before.targets().is_empty() && after.endpoints.is_empty() && after.providers.iter().all(|provider| provider.server.is_none()) {
         return Err(Refusal::new(Stage::Limits, "it leaves no endpoint at all, while this edge serves with some"));
     }
     let is_free = |prices: &PriceTable| prices.prompt == Rate::ZERO && prices.completion == Rate::ZERO;

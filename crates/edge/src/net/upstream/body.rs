@@ -10,11 +10,12 @@ use hyper::body::Incoming;
 use super::http1::{self, Broken};
 use super::http2;
 use super::pool::PoolReturn;
+use super::replicas::Lease;
 
 /// A response body together with the connection it comes from. Read to its end, it gives the connection back to the pool; dropped
 /// before, it closes the connection, which tells the provider to stop generating.
 #[derive(Debug)]
-pub(crate) struct ResponseBody(Kind);
+pub(crate) struct ResponseBody(Kind, Option<Box<Lease>>);
 
 #[derive(Debug)]
 enum Kind {
@@ -25,11 +26,16 @@ enum Kind {
 
 impl ResponseBody {
     pub(super) fn http1(body: http1::Body, home: PoolReturn) -> Self {
-        Self(Kind::Http1 { body, home })
+        Self(Kind::Http1 { body, home }, None)
     }
 
     pub(super) fn http2(incoming: Incoming, stream: http2::Stream) -> Self {
-        Self(Kind::Http2 { incoming, _stream: stream })
+        Self(Kind::Http2 { incoming, _stream: stream }, None)
+    }
+
+    /// Keeps a replica's slot until the body ends.
+    pub(crate) fn hold(&mut self, lease: Lease) {
+        self.1 = Some(Box::new(lease));
     }
 
     /// A piece may be about to come: see [`tidegate_wire::prefetch`].
@@ -70,6 +76,7 @@ impl ResponseBody {
     }
 
     fn end(&mut self, well: bool) {
+        self.1 = None;
         if let Kind::Http1 { body, home } = std::mem::replace(&mut self.0, Kind::Ended)
             && well
             && let Some(connection) = body.into_connection()

@@ -33,9 +33,21 @@ pub(crate) enum ConnectStage {
     Http,
 }
 
+impl ConnectStage {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Resolve => "DNS",
+            Self::Address => "address",
+            Self::Tcp => "TCP",
+            Self::Tls => "TLS",
+            Self::Http => "HTTP",
+        }
+    }
+}
+
 /// Why no connection could be opened.
 #[derive(Debug, Error)]
-#[error("connect to {host}:{port} ({stage:?}): {reason}")]
+#[error("connect to {host}:{port} ({}): {reason}", .stage.name())]
 pub(crate) struct ConnectError {
     pub(crate) stage: ConnectStage,
     host: String,
@@ -70,8 +82,14 @@ pub(super) async fn connect(origin: &Origin, tasks: &Tasks) -> Result<Connected,
 }
 
 async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {
-    let addresses = allowed(origin, &resolve(origin).await?)?;
-    let stream = first_connected(addresses).await.map_err(|reason| fail(origin, ConnectStage::Tcp, reason))?;
+    let stream = match &origin.proxy {
+        // The proxy resolves the name, so only it can check the address.
+        Some(proxy) => {
+            Box::pin(proxy.connect(&format!("{}:{}", origin.uri_authority.host(), origin.port))).await.map_err(|error| error.to_string())
+        }
+        None => first_connected(allowed(origin, &resolve(origin).await?)?).await,
+    };
+    let stream = stream.map_err(|reason| fail(origin, ConnectStage::Tcp, reason))?;
     // Nagle and delayed acknowledgements together cost 40 ms per small write.
     stream.set_nodelay(true).map_err(|error| fail(origin, ConnectStage::Tcp, error.to_string()))?;
     // A stream may be silent for minutes; TCP keep-alive tells a host that is gone from one that is thinking. If it cannot be set, such a stream
@@ -108,7 +126,7 @@ async fn attempt(address: SocketAddr) -> Result<TcpStream, String> {
 }
 
 /// The addresses of the origin's host. An address literal may end in a dot, as a name may; it is not looked up in the DNS.
-async fn resolve(origin: &Origin) -> Result<Vec<SocketAddr>, ConnectError> {
+pub(crate) async fn resolve(origin: &Origin) -> Result<Vec<SocketAddr>, ConnectError> {
     let literal = origin.host.strip_suffix('.').unwrap_or(&origin.host).parse::<IpAddr>();
     if let Ok(address) = literal {
         return Ok(vec![SocketAddr::new(address, origin.port)]);

@@ -8,11 +8,13 @@ use http::HeaderValue;
 use http::uri::{Authority, Scheme, Uri};
 use rustls_pki_types::ServerName;
 use thiserror::Error;
+use tidegate_runtime::proxy::{Proxy, ProxyVariables};
 use tidegate_runtime::tls::{ClientTlsOptions, SystemRoots, TrustedRoots, client_config};
 
-use crate::config::{ProviderConfig, UpstreamHttp};
+use crate::config::{ProviderConfig, ProxyChoice, UpstreamHttp};
 
 /// One address that connections are pooled for.
+#[derive(Clone)]
 pub(crate) struct Origin {
     /// Key of this origin in every pool; unique in the process.
     pub(crate) id: u32,
@@ -23,6 +25,8 @@ pub(crate) struct Origin {
     pub(crate) port: u16,
     /// `None` speaks plain TCP.
     pub(crate) tls: Option<(Arc<rustls::ClientConfig>, ServerName<'static>)>,
+    /// Only with TLS.
+    pub(crate) proxy: Option<Proxy>,
     /// Value of the `Host` header.
     pub(crate) authority: HeaderValue,
     /// The same as a URI part, for HTTP/2.
@@ -44,6 +48,7 @@ struct Identity {
     base_url: String,
     extra_roots: Vec<(std::path::PathBuf, Option<std::time::SystemTime>)>,
     only_extra_roots: bool,
+    proxy: ProxyChoice,
     http: UpstreamHttp,
     allow_private: bool,
     allow_plain_http: bool,
@@ -112,12 +117,18 @@ impl Origin {
         let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
         let tls = if secure { Some(tls_of(provider, &host)?) } else { None };
         let header = HeaderValue::from_str(authority.as_str()).map_err(|_| bad("the host holds characters that a header cannot"))?;
+        let proxy = match &provider.proxy {
+            ProxyChoice::Environment => ProxyVariables::of_process().proxy_for(&uri).cloned(),
+            ProxyChoice::Through(proxy) if secure => Some(proxy.clone()),
+            ProxyChoice::Through(_) | ProxyChoice::Direct => None,
+        };
         Ok(Arc::new(Origin {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             provider: provider.info.slug.to_string(),
             host,
             port,
             tls,
+            proxy,
             authority: header,
             uri_authority: authority,
             base_path: uri.path().trim_end_matches('/').to_owned(),
@@ -129,6 +140,11 @@ impl Origin {
             identity,
         }))
     }
+
+    /// The same origin with connections of its own, to another address. The `Host` header and the TLS name stay.
+    pub(crate) fn at(&self, host: String, port: u16) -> Arc<Origin> {
+        Arc::new(Origin { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), host, port, ..self.clone() })
+    }
 }
 
 impl Identity {
@@ -139,6 +155,7 @@ impl Identity {
             base_url: provider.info.base_url.to_string(),
             extra_roots: provider.extra_roots.iter().map(|path| (path.clone(), changed_at(path))).collect(),
             only_extra_roots: provider.only_extra_roots,
+            proxy: provider.proxy.clone(),
             http: provider.http,
             allow_private: provider.allow_private_addresses,
             allow_plain_http: provider.allow_plain_http,

@@ -24,7 +24,7 @@ impl SegmentBody {
     }
 
     /// What is to be sent.
-    pub(super) fn segments(&self) -> SmallVec<[Bytes; 4]> {
+    pub(crate) fn segments(&self) -> SmallVec<[Bytes; 4]> {
         self.segments.clone()
     }
 

@@ -23,9 +23,11 @@ pub(crate) fn start(request: ModelRequest<'_>, plan: Box<Plan>) -> Begun {
 pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Box<AttemptInput>) -> Result<Committed, (Box<Generation>, EdgeError)> {
     let mut failures = FailedAttempts::new();
     loop {
-        let plan = match generation.next() {
+        let plan = match if failures.is_final { None } else { generation.next() } {
             Some(Next::Attempt(plan)) => plan,
             exhausted => {
+                let first = generation.decision().and_then(|decision| decision.models.first());
+                failures.retires = first.and_then(|model| generation.context.state.model(*model).config.retires);
                 let error = failures.exhausted(exhausted, requested(&generation), generation.now());
                 return Err((generation, error));
             }

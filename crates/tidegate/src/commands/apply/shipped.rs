@@ -15,7 +15,7 @@ use crate::output::Output;
 
 /// Leaves out the shipped models that need a higher feature level than the cluster has, and says so.
 pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, output: &mut Output) -> anyhow::Result<()> {
-    if !file.resources.iter().any(|resource| resource.shipped && required_level(resource.kind, &resource.body) > FeatureLevel::V1) {
+    if !file.resources.iter().any(|resource| resource.shipped) {
         return Ok(());
     }
     // This read is linearizable, so the status after it is current.
@@ -23,11 +23,11 @@ pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, outp
     let level = client.get("/status")?["feature_level"]["current"].as_u64().and_then(|level| FeatureLevel::new(level.try_into().ok()?));
     // An older node reports no level, and rejects what it does not know.
     let Some(level) = level else { return Ok(()) };
-    if level < FeatureLevel::V3
-        && file.resources.iter_mut().filter(|resource| resource.shipped).filter_map(without_option_prices).count() > 0
-    {
+    if level >= FeatureLevel::V3 {
+        file.date_prices();
+    } else if file.resources.iter_mut().filter(|resource| resource.shipped).filter_map(without_level_3).count() > 0 {
         output.note(format_args!(
-            "the cluster is at feature level {level}, so shipped endpoints get no service tiers and web search, and no prices for them. \
+            "the cluster is at feature level {level}, so shipped endpoints get no service tiers, web search and retirement dates. \
                  Apply again after `tidegate control finalize`"
         ));
     }
@@ -47,13 +47,17 @@ pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, outp
     Ok(())
 }
 
-/// Removes the settings of feature level 3 from an endpoint, and the parameters that they are the prices of. `None` if it has none.
-fn without_option_prices(resource: &mut ResourceEntry) -> Option<()> {
-    if resource.kind != Kind::Endpoint || required_level(resource.kind, &resource.body) < FeatureLevel::V3 {
+/// Removes the settings of feature level 3 from a model or an endpoint, and the parameters that they are the prices of. `None` if it has none.
+fn without_level_3(resource: &mut ResourceEntry) -> Option<()> {
+    if required_level(resource.kind, &resource.body) < FeatureLevel::V3 {
         return None;
     }
     let mut endpoint: Value = serde_json::from_slice(&resource.body).ok()?;
-    endpoint.as_object_mut()?.shift_remove("max_input");
+    endpoint.as_object_mut()?.retain(|name, _| name != "max_input" && name != "retires");
+    if resource.kind == Kind::Model {
+        resource.body = endpoint.to_string().into();
+        return Some(());
+    }
     if let Some(parameters) = endpoint.get_mut("parameters").and_then(Value::as_array_mut) {
         parameters.retain(|name| name != "service_tier" && name != "web_search_options");
     }
@@ -99,8 +103,8 @@ mod tests {
             ["openai", "anthropic", "google-ai-studio", "perplexity", "deepseek"].map(|name| format!("{name}: {{credentials: [none]}}"));
         std::fs::write(&path, format!("catalog: shipped\nproviders: {{{}}}", providers.join(", "))).unwrap();
         let mut file = tidegate_config::resources::load(&path, &tidegate_config::Environment::default()).0.unwrap();
-        assert!(file.resources.iter_mut().filter_map(without_option_prices).count() > 20);
-        for endpoint in file.resources.iter().filter(|resource| resource.kind == Kind::Endpoint) {
+        assert!(file.resources.iter_mut().filter_map(without_level_3).count() > 20);
+        for endpoint in file.resources.iter().filter(|resource| resource.shipped) {
             let body = String::from_utf8_lossy(&endpoint.body);
             assert!(required_level(endpoint.kind, &endpoint.body) <= FeatureLevel::V2, "{body}");
             assert!(!body.contains("service_tier") && !body.contains("web_search"), "{body}");

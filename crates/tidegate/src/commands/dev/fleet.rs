@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, UpstreamHttp};
+use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, ProxyChoice, UpstreamHttp};
 use tidegate_ledger::{PriceTable, Rate};
 use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
 use tidegate_routing::{DataPolicy, ModalitySet, Quantization, Tier};
@@ -204,6 +204,10 @@ impl Vendor {
                 ..ProviderInfo::new(self.slug, self.name, base_url, self.dialect)
             },
             credentials: vec![CredentialConfig { name: "simulated".to_owned(), weight: 1, secret: Some(SIM_KEY.into()), own_key: false }],
+            identity: None,
+            proxy: ProxyChoice::Direct,
+            prices_updated: None,
+            server: None,
             extra_roots: Vec::new(),
             only_extra_roots: false,
             allow_plain_http: true,
@@ -249,6 +253,7 @@ impl Vendor {
             tier: Tier::Default,
             drained: false,
             pinned: false,
+            provisioned: false,
             max_concurrency: None,
             cache_lifetime: Duration::from_secs(300),
             implicit_caching: true,
@@ -270,6 +275,7 @@ impl Model {
             output_modalities: vec![self.gives.to_owned()],
             tokenizer: None,
             successor: None,
+            retires: None,
         }
     }
 }

@@ -7,6 +7,7 @@
 //! interleave without being asked get their thoughts back at the start of the message.
 
 mod breakpoints;
+pub(crate) mod cloud;
 mod content;
 mod ids;
 mod media;

@@ -11,6 +11,7 @@ mod reasoning;
 mod request;
 mod response;
 mod stream;
+pub(crate) mod text_completion;
 mod turns;
 
 pub(crate) use self::{

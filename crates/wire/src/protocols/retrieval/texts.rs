@@ -114,6 +114,8 @@ pub(crate) struct Counted<'a> {
     pub(crate) meta: Option<&'a RawValue>,
     /// `usageMetadata` of Google.
     pub(crate) usage_metadata: Option<&'a RawValue>,
+    /// A count from elsewhere in the response.
+    pub(crate) tokens: Option<f64>,
 }
 
 impl Counted<'_> {
@@ -125,7 +127,7 @@ impl Counted<'_> {
         let billed = meta.billed_units.unwrap_or_default();
         let tokens = usage.prompt_tokens.or(usage.input_tokens).or(usage.total_tokens);
         let tokens = tokens.or(billed.input_tokens).or(billed.total_tokens).or(meta.tokens.unwrap_or_default().input_tokens);
-        let tokens = tokens.or(google.prompt_token_count);
+        let tokens = tokens.or(google.prompt_token_count).or(self.tokens);
         let searches = usage.search_units.or(billed.search_units);
         Facts {
             usage: (tokens.is_some() || searches.is_some()).then(|| Usage {

@@ -21,6 +21,10 @@ fn provider(base_url: &str) -> ProviderConfig {
         idle_connections: 1,
         idle_timeout: Duration::from_secs(1),
         propagate_trace: false,
+        identity: None,
+        proxy: crate::config::ProxyChoice::Direct,
+        prices_updated: None,
+        server: None,
     }
 }
 

@@ -61,6 +61,10 @@ impl Provider {
             idle_connections: 2,
             idle_timeout: Duration::from_secs(90),
             propagate_trace: false,
+            identity: None,
+            proxy: crate::config::ProxyChoice::Direct,
+            prices_updated: None,
+            server: None,
         };
         let (tasks, origin) = (Tasks::new(), Origin::of(&config, None).unwrap());
         let provider = Self { pool: Pool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };

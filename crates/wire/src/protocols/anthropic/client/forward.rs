@@ -70,7 +70,7 @@ pub(crate) fn encode(
         let name = member.key.decode(body);
         let refused = target.quirks.refuses(&name, || call.thinking());
         let is_kept = match (&*name, member.field) {
-            _ if member.kind == Kind::Null => false,
+            _ if member.kind == Kind::Null || quirks.cloud_api.omits(&name) => false,
             ("model" | "messages" | "max_tokens" | "stream" | "cache_control", _) => true,
             (GATEWAY, _) => {
                 // The vendor would choose a model that neither the key's policy nor the price table knows.
@@ -116,7 +116,7 @@ pub(crate) fn encode(
     let mut appended = Vec::new();
     let mut members = Json::continuing(&mut appended);
     // A caller may name several models instead.
-    if !source.has("model") {
+    if !source.has("model") && !quirks.cloud_api.omits("model") {
         members.string_at("model", target.model);
     }
     if !source.has("max_tokens") {

@@ -141,10 +141,13 @@ impl<'r, 'a> Encoder<'r, 'a> {
     /// Writes the body; returns whether it refers to stored files.
     fn write(&mut self, json: &mut Json<'_>) -> Result<bool, RequestError> {
         json.open_object();
-        json.string_at("model", self.target.model);
+        let cloud_api = self.target.quirks.cloud_api;
+        if !cloud_api.omits("model") {
+            json.string_at("model", self.target.model);
+        }
         json.key("max_tokens");
         json.integer(self.plan.max_tokens);
-        if self.target.stream {
+        if self.target.stream && !cloud_api.omits("stream") {
             json.key("stream");
             json.boolean(true);
         }

@@ -35,6 +35,9 @@ struct UpstreamChoice<'a> {
     index: u32,
     #[serde(borrow, default, alias = "delta")]
     message: Option<Message<'a>>,
+    /// In place of a message, from `POST /completions`.
+    #[serde(borrow, default)]
+    text: Option<&'a RawValue>,
     #[serde(borrow, default)]
     logprobs: Option<&'a RawValue>,
     #[serde(borrow, default)]
@@ -144,6 +147,9 @@ pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &Respo
 
 impl<'a> UpstreamChoice<'a> {
     fn for_each(&self, mut write: impl FnMut(&Delta<'_>)) {
+        if let Some(text) = self.completed_text() {
+            write(&Delta::Text(text));
+        }
         if let Some(message) = &self.message {
             for detail in message.details() {
                 write(&Delta::Reasoning(Some(&detail)));
@@ -178,6 +184,7 @@ impl<'a> UpstreamChoice<'a> {
         if let Some((reason, native)) = self.finish() {
             (choice.finish, choice.native_finish) = (Some(reason), Some(native));
         }
+        choice.text.extend(self.completed_text());
         let Some(message) = &self.message else { return choice };
         choice.text.extend(message.content.filter(|text| !text.is_empty()).map(Fragment::Literal));
         choice.refusal = message.refusal.filter(|text| !text.is_empty());
@@ -191,6 +198,10 @@ impl<'a> UpstreamChoice<'a> {
             }
         }
         choice
+    }
+
+    fn completed_text(&self) -> Option<Fragment<'a>> {
+        self.text.filter(|_| self.message.is_none()).and_then(JsonStr::from_raw).filter(|text| !text.is_empty()).map(Fragment::Literal)
     }
 
     fn logprobs(&self) -> Option<BytesMut> {

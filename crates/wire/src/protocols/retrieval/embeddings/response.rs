@@ -35,6 +35,25 @@ struct ProviderResponse<'a> {
     meta: Option<&'a RawValue>,
     #[serde(borrow, default, rename = "usageMetadata")]
     usage_metadata: Option<&'a RawValue>,
+    /// The one vector of Amazon Titan, and its tokens.
+    #[serde(borrow, default)]
+    embedding: Option<&'a RawValue>,
+    #[serde(default, rename = "inputTextTokenCount")]
+    titan_tokens: Option<f64>,
+    /// The vectors of Vertex AI, each with its tokens.
+    #[serde(borrow, default)]
+    predictions: Option<Vec<Prediction<'a>>>,
+}
+
+#[derive(Deserialize)]
+struct Prediction<'a> {
+    #[serde(borrow)]
+    embeddings: Embedding<'a>,
+}
+
+#[derive(Deserialize)]
+struct Statistics {
+    token_count: Option<f64>,
 }
 
 #[derive(Deserialize)]
@@ -43,6 +62,8 @@ struct Embedding<'a> {
     index: Option<usize>,
     #[serde(borrow, alias = "values")]
     embedding: &'a RawValue,
+    #[serde(default)]
+    statistics: Option<Statistics>,
 }
 
 #[derive(Deserialize)]
@@ -54,6 +75,12 @@ struct ByForm<'a> {
 }
 
 impl<'a> ProviderResponse<'a> {
+    /// The tokens that are reported beside the vectors.
+    fn tokens(&self) -> Option<f64> {
+        let of_one = |prediction: &Prediction<'_>| prediction.embeddings.statistics.as_ref()?.token_count;
+        self.titan_tokens.or_else(|| self.predictions.as_ref()?.iter().map(of_one).sum())
+    }
+
     /// The vectors in the order of the request.
     fn vectors(&mut self) -> Option<Vec<Vector<'a>>> {
         let embeddings = match (self.data.take(), self.embeddings) {
@@ -63,7 +90,8 @@ impl<'a> ProviderResponse<'a> {
                 let forms: ByForm<'a> = serde_json::from_str(embeddings.get()).ok()?;
                 return forms.base64.or(forms.float)?.into_iter().map(Vector::of).collect();
             }
-            (None, None) => return None,
+            (None, None) if let Some(only) = self.embedding => return Some(vec![Vector::of(only)?]),
+            (None, None) => self.predictions.take()?.into_iter().map(|prediction| prediction.embeddings).collect(),
         };
         let mut vectors = Vec::with_capacity(embeddings.len());
         for (place, embedding) in embeddings.into_iter().enumerate() {
@@ -81,6 +109,7 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
     if let Some(error) = answer.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
+    let tokens = answer.tokens();
     let vectors = answer.vectors().ok_or_else(|| malformed("it has no vectors"))?;
     let wanted = call.input.count();
     if vectors.len() != wanted {
@@ -94,7 +123,7 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
         return Err(Failure::seen(FailureKind::InvalidRequest, message));
     }
     let format = call.options.format;
-    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata };
+    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata, tokens };
     let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
     // Leaves room for the members that are appended at the end.
     let mut head = Vec::with_capacity(body.len() + 1024);

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     model::{
+        cloud::{CloudApi, bedrock_path},
         dialect::Dialect,
         error::RequestError,
         quirks::{DimensionsField, EmbeddingsApi},
@@ -24,6 +25,9 @@ pub(crate) fn encode(call: &EmbeddingsCall, target: &Target<'_>) -> Result<Upstr
         return Err(RequestError::invalid(DIMENSIONS, "the vectors of this model have one length: leave it out"));
     }
     match (target.dialect, target.quirks.embeddings_api) {
+        _ if target.quirks.cloud_api == CloudApi::BedrockTitanEmbeddings => for_titan(call, target),
+        _ if target.quirks.cloud_api == CloudApi::BedrockCohereEmbeddings => for_cohere(call, target),
+        _ if target.quirks.cloud_api == CloudApi::VertexEmbeddings => for_vertex(call, target),
         (Dialect::Gemini, _) => for_gemini(call, target),
         (Dialect::AnthropicMessages, _) => Err(RequestError::invalid("model", "the API of this provider has no embeddings")),
         (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Cohere) => for_cohere(call, target),
@@ -53,12 +57,7 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
 /// Google's `batchEmbedContents`, for one text as well as for many.
 fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let model = if target.model.contains('/') { target.model.to_owned() } else { format!("models/{}", target.model) };
-    let task = call
-        .options
-        .input_type
-        .as_deref()
-        .and_then(|purpose| Purpose::parse(purpose.trim_matches('"')))
-        .filter(|_| !rejects(target, INPUT_TYPE));
+    let task = google_task(call, target);
     let mut body = BytesMut::with_capacity(capacity(call));
     let mut json = Json::new(&mut body);
     json.open_object();
@@ -85,19 +84,56 @@ fn for_gemini(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     }
     json.close_array();
     json.close_object();
+    Ok(written(call, target, google_path(target.model, "batchEmbedContents"), body, task.is_some()))
+}
+
+/// Vertex AI's `predict`.
+fn for_vertex(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let (task, mut body) = (google_task(call, target), BytesMut::with_capacity(capacity(call)));
+    let mut json = Json::new(&mut body);
+    json.open_object();
+    json.array_at("instances");
+    for text in texts_of(call)? {
+        json.open_object();
+        json.raw_at("content", text.as_bytes());
+        json.optional_string_at("task_type", task.map(Purpose::to_google));
+        json.close_object();
+    }
+    json.close_array();
+    if let Some(dimensions) = call.options.dimensions {
+        json.object_at("parameters");
+        json.integer_at("outputDimensionality", dimensions.into());
+        json.close_object();
+    }
+    json.close_object();
+    Ok(written(call, target, google_path(target.model, "predict"), body, task.is_some()))
+}
+
+fn google_task(call: &EmbeddingsCall, target: &Target<'_>) -> Option<Purpose> {
+    Purpose::parse(call.options.input_type.as_deref()?.trim_matches('"')).filter(|_| !rejects(target, INPUT_TYPE))
+}
+
+/// Amazon Titan, which takes one text.
+fn for_titan(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let [text] = texts_of(call)?[..] else { return Err(RequestError::invalid(INPUT, "this model takes one text per request")) };
+    let mut body = BytesMut::with_capacity(capacity(call));
+    let mut json = Json::new(&mut body);
+    json.open_object();
+    json.raw_at("inputText", text.as_bytes());
+    if let Some(dimensions) = call.options.dimensions {
+        json.integer_at("dimensions", dimensions.into());
+    }
+    json.close_object();
+    Ok(written(call, target, bedrock_path(target.model, "invoke"), body, false))
+}
+
+/// A request with a body in a vendor's own format. `has_purpose` says whether that includes `input_type`.
+fn written(call: &EmbeddingsCall, target: &Target<'_>, path: String, body: BytesMut, has_purpose: bool) -> UpstreamRequest {
     let mut dropped = texts::meaningless(&call.facts, target);
-    if call.options.input_type.is_some() && task.is_none() {
+    if call.options.input_type.is_some() && !has_purpose {
         dropped.push(INPUT_TYPE);
     }
-    let path = google_path(target.model, "batchEmbedContents");
-    Ok(UpstreamRequest {
-        path,
-        body: smallvec![body.freeze()],
-        headers: SmallVec::new(),
-        dropped,
-        changed: SmallVec::new(),
-        answer_fits: true,
-    })
+    UpstreamRequest { path, body: smallvec![body.freeze()], headers: SmallVec::new(), dropped, changed: SmallVec::new(), answer_fits: true }
 }
 
 /// Cohere's own `embed`, because Cohere's copy of OpenAI's API knows neither `dimensions` nor the purpose of a text.
@@ -112,12 +148,15 @@ fn for_cohere(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     let mut body = BytesMut::with_capacity(capacity(call));
     let mut json = Json::new(&mut body);
     json.open_object();
-    json.string_at("model", target.model);
+    let is_at_bedrock = target.quirks.cloud_api == CloudApi::BedrockCohereEmbeddings;
+    if !is_at_bedrock {
+        json.string_at("model", target.model);
+    }
     json.string_at("input_type", purpose.to_cohere());
     json.array_at("embedding_types");
     json.string(match call.options.format {
-        Format::Numbers => "float",
-        Format::Base64 => "base64",
+        Format::Base64 if !is_at_bedrock => "base64",
+        Format::Base64 | Format::Numbers => "float",
     });
     json.close_array();
     if let Some(dimensions) = call.options.dimensions {
@@ -130,15 +169,11 @@ fn for_cohere(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     }
     json.close_array();
     json.close_object();
-    let path = target.provider.embeddings_path.clone().unwrap_or_else(|| "/embed".to_owned());
-    Ok(UpstreamRequest {
-        path,
-        body: smallvec![body.freeze()],
-        headers: SmallVec::new(),
-        dropped: texts::meaningless(&call.facts, target),
-        changed: SmallVec::new(),
-        answer_fits: true,
-    })
+    let path = match is_at_bedrock {
+        true => bedrock_path(target.model, "invoke"),
+        false => target.provider.embeddings_path.clone().unwrap_or_else(|| "/embed".to_owned()),
+    };
+    Ok(written(call, target, path, body, true))
 }
 
 /// Room for the texts of `call`, which for a batch are only a part of its body.

@@ -65,7 +65,7 @@ pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Re
         return Err(malformed(&format!("{} results instead of {}", results.len(), call.top)));
     }
     results.truncate(call.top);
-    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: None };
+    let counted = Counted { usage: answer.usage, meta: answer.meta, ..Counted::default() };
     let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
 
     let mut head = Vec::with_capacity(1024);

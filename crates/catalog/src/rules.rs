@@ -1,0 +1,52 @@
+//! `rules.toml`: which entries of a price list are taken, and what their models are called.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+use crate::glob;
+
+pub(crate) static RULES: LazyLock<Rules> =
+    LazyLock::new(|| toml::from_str(include_str!("../rules.toml")).expect("the file is part of the build and a test reads it"));
+
+/// The file explains its fields.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Rules {
+    skip: Vec<String>,
+    closed: Vec<String>,
+    families: BTreeMap<String, Vec<String>>,
+    authors: BTreeMap<String, String>,
+    pub(crate) names: BTreeMap<String, Vec<String>>,
+    pub(crate) providers: BTreeMap<String, ProviderRules>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct ProviderRules {
+    pub(crate) lists: Vec<String>,
+    pub(crate) trains: Option<bool>,
+    pub(crate) options: bool,
+    closed: bool,
+    only: Vec<String>,
+    skip: Vec<String>,
+}
+
+impl Rules {
+    pub(crate) fn takes(&self, provider: &ProviderRules, id: &str) -> bool {
+        let is_in = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, id));
+        let is_skipped = is_in(&self.skip) || is_in(&provider.skip) || (!provider.closed && is_in(&self.closed));
+        !is_skipped && (provider.only.is_empty() || is_in(&provider.only))
+    }
+
+    /// Our name of a model's author, by the author as a list writes it, or else by the beginning of the model's name.
+    pub(crate) fn author<'a>(&'a self, written: Option<&'a str>, name: &str) -> Option<&'a str> {
+        match written.filter(|author| !matches!(*author, "models" | "routers" | "instant")) {
+            Some(author) => Some(self.authors.get(author).map_or(author, String::as_str)),
+            None => {
+                self.families.iter().find(|(_, starts)| starts.iter().any(|start| name.starts_with(start))).map(|(author, _)| &**author)
+            }
+        }
+    }
+}

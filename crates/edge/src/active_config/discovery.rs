@@ -1,0 +1,116 @@
+//! The operator's inference servers: their models become endpoints of this edge, without a change of the configuration.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
+
+use crate::config::{EndpointConfig, MeshConfig, ModelConfig, ServerConfig};
+use crate::net::upstream::Replicas;
+
+/// A provider with a `server` section.
+pub(crate) struct Server {
+    pub(crate) config: ServerConfig,
+    /// Outlasts a reload that keeps the provider's address.
+    pub(crate) found: Arc<Found>,
+    /// The models that this state has endpoints for.
+    compiled: Arc<Vec<ServedModel>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) replicas: Arc<Replicas>,
+    /// Sorted by name.
+    pub(crate) models: ArcSwap<Vec<ServedModel>>,
+}
+
+/// What a server says of one model.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServedModel {
+    pub(crate) name: String,
+    pub(crate) context_length: Option<u32>,
+    pub(crate) output: Option<&'static str>,
+}
+
+impl Server {
+    pub(super) fn new(config: &ServerConfig, found: Option<&Arc<Found>>) -> Self {
+        let found = found.cloned().unwrap_or_default();
+        Self { config: config.clone(), compiled: found.models.load_full(), found }
+    }
+
+    pub(crate) fn is_compiled(&self) -> bool {
+        Arc::ptr_eq(&self.compiled, &self.found.models.load())
+    }
+
+    /// Adds its models and endpoints. A model that has an endpoint here in the configuration, or whose name is taken, is left as it is.
+    pub(super) fn add_to(&self, mesh: &mut MeshConfig, provider: &str) {
+        let declared = mesh.endpoints.iter().filter(|endpoint| endpoint.provider == provider);
+        let declared: HashSet<String> = declared.map(|endpoint| endpoint.upstream_model.clone()).collect();
+        let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
+        for served in self.compiled.iter().filter(|served| !declared.contains(&served.name)) {
+            let mapped = self.config.models.iter().find(|(name, _)| *name == served.name).map(|(_, slug)| slug.clone());
+            let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", plain_name(&served.name)));
+            let name = format!("{slug}@{provider}");
+            if mesh.models.iter().any(|model| model.aliases.contains(&slug)) || !endpoint_names.insert(name.clone()) {
+                continue;
+            }
+            if !mesh.models.iter().any(|model| model.slug == slug) {
+                mesh.models.push(self.model(&slug, served));
+            }
+            mesh.endpoints.push(self.endpoint(name, provider, slug, served));
+        }
+    }
+
+    fn model(&self, slug: &str, served: &ServedModel) -> ModelConfig {
+        ModelConfig {
+            slug: slug.to_owned(),
+            name: slug.to_owned(),
+            aliases: Vec::new(),
+            description: String::new(),
+            created: 0,
+            retires: None,
+            distillable: false,
+            output_modalities: vec![served.output.unwrap_or(self.config.output).to_owned()],
+            tokenizer: None,
+            successor: None,
+        }
+    }
+
+    fn endpoint(&self, name: String, provider: &str, model: String, served: &ServedModel) -> EndpointConfig {
+        EndpointConfig {
+            name,
+            provider: provider.to_owned(),
+            model,
+            tag: provider.to_owned(),
+            upstream_model: served.name.clone(),
+            prices: self.config.prices.clone(),
+            context_length: served.context_length.unwrap_or(self.config.context_length),
+            max_input: None,
+            max_output: None,
+            quantization: Quantization::Unknown,
+            region: self.config.region.clone(),
+            data: DataPolicy { trains: false, retains: false },
+            // The server rejects what its model cannot do.
+            parameters: ParameterSet::all(),
+            inputs: ModalitySet::all(),
+            tier: Tier::Default,
+            drained: false,
+            pinned: false,
+            provisioned: true,
+            max_concurrency: None,
+            cache_lifetime: Duration::from_secs(300),
+            implicit_caching: true,
+            prior_first_token: None,
+            prior_tokens_per_second: None,
+        }
+    }
+}
+
+/// `Qwen/Qwen3-32B`, `/models/qwen3-32b.gguf` and `qwen3-32b:latest` are all `qwen3-32b`.
+pub(crate) fn plain_name(name: &str) -> String {
+    let last = name.trim_end_matches('/').rsplit(['/', '\\']).next().unwrap_or_default();
+    let plain = |letter: char| if letter.is_ascii_alphanumeric() || "._:".contains(letter) { letter.to_ascii_lowercase() } else { '-' };
+    last.trim_end_matches(".gguf").trim_end_matches(":latest").chars().map(plain).collect()
+}

@@ -1,0 +1,86 @@
+//! Requests to a provider that are not for a model: its list of models, its metrics, a token count.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Method, Uri};
+use secrecy::ExposeSecret;
+use serde_json::Value;
+use tidegate_cloud::Unsigned;
+use tidegate_http::ResponseHead;
+
+use super::state::{Credential, Provider};
+use crate::config::{CredentialConfig, ProviderConfig};
+use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// OpenRouter's list of models, the longest, has about 1 MB.
+const MAX_RESPONSE: usize = 16 * 1024 * 1024;
+
+/// Asks with one credential, over the same kind of connection as a model's requests.
+pub(crate) struct Inquiry<'a> {
+    pool: &'a Arc<Pool>,
+    pub(crate) provider: &'a Provider,
+    credential: Credential,
+    /// Unix seconds.
+    now: u64,
+}
+
+impl<'a> Inquiry<'a> {
+    pub(crate) fn new(pool: &'a Arc<Pool>, provider: &'a Provider, credential: &CredentialConfig, now: u64) -> Result<Self, String> {
+        Ok(Self { pool, provider, credential: Credential::of(credential, &provider.info)?, now })
+    }
+
+    /// With the provider's first credential. `providers` is the configuration that it was compiled from.
+    pub(crate) fn of(pool: &'a Arc<Pool>, provider: &'a Provider, providers: &[ProviderConfig], now: u64) -> Option<Self> {
+        let config = providers.iter().find(|config| config.info.slug == provider.info.slug)?;
+        Self::new(pool, provider, config.credentials.first()?, now).ok()
+    }
+
+    /// A POST if there is a `body`. `path` is from the root of the host. No error has a secret.
+    pub(crate) async fn send(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<(ResponseHead, Vec<u8>), String> {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let query = self.credential.query.as_ref().map(|query| format!("{separator}{}", query.expose_secret())).unwrap_or_default();
+        let uri = Uri::try_from(format!("{path}{query}")).map_err(|_| format!("`{path}` is not a path"))?;
+        let method = if body.is_some() { Method::POST } else { Method::GET };
+        let body = SegmentBody::new(body.into_iter().collect());
+        let mut headers = self.provider.headers.clone();
+        headers.extend(self.credential.header.clone().into_iter().chain([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]));
+        if let Some(identity) = &self.provider.identity {
+            let token = identity.token(self.now).await.map_err(|problem| format!("identity: {problem}"))?;
+            let unsigned = Unsigned {
+                method: &method,
+                host: origin.uri_authority.as_str(),
+                path: uri.path(),
+                headers: &headers,
+                body: &body.segments(),
+            };
+            let proof = token.authenticate(&unsigned, self.now).ok_or("identity: its token cannot be sent in a header")?;
+            headers.extend(proof);
+        }
+        let exchange = async {
+            let (head, mut body) =
+                self.pool.send(origin, &Outgoing { method, uri, body, headers }).await.map_err(|error| error.to_string())?;
+            let mut bytes = Vec::new();
+            while let Some(data) = body.data().await {
+                bytes.extend_from_slice(&data.map_err(|error| error.to_string())?);
+                if bytes.len() > MAX_RESPONSE {
+                    return Err(format!("the response to {path} has more than {MAX_RESPONSE} bytes"));
+                }
+            }
+            Ok((head, bytes))
+        };
+        tokio::time::timeout(TIMEOUT, exchange).await.map_err(|_| format!("no response to {path} within {} s", TIMEOUT.as_secs()))?
+    }
+
+    /// The JSON of a successful response.
+    pub(crate) async fn json(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<Value, String> {
+        let (head, body) = self.send(origin, path, body).await?;
+        if !head.status.is_success() {
+            return Err(format!("{path} responds with {}", head.status));
+        }
+        serde_json::from_slice(&body).map_err(|_| format!("the response to {path} is not JSON"))
+    }
+}

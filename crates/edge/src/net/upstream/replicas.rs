@@ -1,0 +1,194 @@
+//! The replicas of an inference server: which one takes a request, and the queue in front of them when all are full.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+
+use arc_swap::ArcSwap;
+use tokio::sync::{Notify, Semaphore};
+
+use super::Origin;
+use crate::config::ServerConfig;
+
+/// All threads share it, and it outlasts a reload.
+pub(crate) struct Replicas {
+    pub(crate) all: ArcSwap<Vec<Arc<Replica>>>,
+    queued: AtomicU32,
+    /// Its permit is the head of the queue. Tokio hands permits out in order.
+    head: Semaphore,
+    /// A replica may have room now.
+    pub(crate) changed: Notify,
+}
+
+pub(crate) struct Replica {
+    pub(crate) origin: Arc<Origin>,
+    /// The same on every edge.
+    hash: u64,
+    /// The server's names of the models that it has listed.
+    pub(crate) models: ArcSwap<Vec<String>>,
+    pub(crate) is_down: AtomicBool,
+    /// Concurrent requests that it reports to have room for; 0 is unknown.
+    pub(crate) slots: AtomicU32,
+    /// Requests in its own queue, by its metrics; 0 if they cannot be read.
+    pub(crate) waiting: AtomicU32,
+    /// Requests of this edge.
+    pub(crate) active: AtomicU32,
+}
+
+/// A request's place at a replica, until it is dropped.
+pub(crate) struct Lease {
+    pub(crate) replica: Arc<Replica>,
+    of: Arc<Replicas>,
+}
+
+/// What the choice knows of a replica that has room.
+#[derive(Debug, Clone, Copy)]
+struct Load {
+    hash: u64,
+    active: u32,
+    waiting: u32,
+}
+
+/// The position of the replica with the shortest queue. Of several, a conversation takes its own by rendezvous hashing, unless that is far busier.
+fn choose(loads: &[Load], conversation: Option<u64>) -> Option<usize> {
+    let least = loads.iter().map(|load| load.active).min()?;
+    let rank = |load: &Load| match conversation {
+        Some(key) => {
+            (load.waiting, u32::from(load.active > 2 * least + IMBALANCE), hash_of([key, load.hash].map(u64::to_le_bytes).as_flattened()))
+        }
+        None => (load.waiting, load.active, load.hash),
+    };
+    (0..loads.len()).min_by_key(|at| rank(&loads[*at]))
+}
+
+fn hash_of(bytes: &[u8]) -> u64 {
+    blake3::hash(bytes).as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes)
+}
+
+/// A few more requests in a batch cost less than reading a long prompt again.
+const IMBALANCE: u32 = 4;
+
+impl Default for Replicas {
+    fn default() -> Self {
+        Self { all: ArcSwap::default(), queued: AtomicU32::new(0), head: Semaphore::new(1), changed: Notify::new() }
+    }
+}
+
+impl Replicas {
+    /// Waits for a replica with room. `None` if the queue is full or its timeout has passed.
+    pub(crate) async fn lease(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>) -> Option<Lease> {
+        if self.queued() == 0
+            && let Some(lease) = self.take(config, model, conversation)
+        {
+            return Some(lease);
+        }
+        self.queued.fetch_update(Relaxed, Relaxed, |queued| (queued < config.queue_length).then_some(queued + 1)).ok()?;
+        let _queued = Queued(self);
+        let waiting = async {
+            let _head = self.head.acquire().await;
+            loop {
+                // Registered before the attempt, so that no release is missed.
+                let changed = pin!(self.changed.notified());
+                match self.take(config, model, conversation) {
+                    Some(lease) => return lease,
+                    None => changed.await,
+                }
+            }
+        };
+        tokio::time::timeout(config.queue_timeout, waiting).await.ok()
+    }
+
+    pub(crate) fn queued(&self) -> u32 {
+        self.queued.load(Relaxed)
+    }
+
+    fn take(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>) -> Option<Lease> {
+        let all = self.all.load();
+        let mut candidates: Vec<&Arc<Replica>> = all.iter().collect();
+        // If no replica is up, or none lists the model, any of them gives the right error.
+        narrow(&mut candidates, |replica| replica.models.load().iter().any(|known| known == model));
+        narrow(&mut candidates, |replica| !replica.is_down.load(Relaxed));
+        let slots = |replica: &Replica| config.slots.or(Some(replica.slots.load(Relaxed))).filter(|slots| *slots > 0).unwrap_or(u32::MAX);
+        candidates.retain(|replica| replica.waiting.load(Relaxed) <= config.queue_length);
+        loop {
+            candidates.retain(|replica| replica.active.load(Relaxed) < slots(replica));
+            let load = |one: &&Arc<Replica>| Load { hash: one.hash, active: one.active.load(Relaxed), waiting: one.waiting.load(Relaxed) };
+            let replica = candidates.swap_remove(choose(&candidates.iter().map(load).collect::<Vec<_>>(), conversation)?);
+            // Another thread may have taken the last slot.
+            if replica.active.fetch_update(Relaxed, Relaxed, |active| (active < slots(replica)).then_some(active + 1)).is_ok() {
+                return Some(Lease { replica: Arc::clone(replica), of: Arc::clone(self) });
+            }
+        }
+    }
+}
+
+/// Keeps the preferred ones, unless there is none.
+fn narrow(replicas: &mut Vec<&Arc<Replica>>, is_preferred: impl Fn(&Replica) -> bool) {
+    if replicas.iter().any(|replica| is_preferred(replica)) {
+        replicas.retain(|replica| is_preferred(replica));
+    }
+}
+
+impl Replica {
+    pub(crate) fn new(origin: Arc<Origin>) -> Self {
+        Self {
+            hash: hash_of(format!("{}:{}", origin.host, origin.port).as_bytes()),
+            origin,
+            models: ArcSwap::default(),
+            is_down: AtomicBool::new(false),
+            slots: AtomicU32::new(0),
+            waiting: AtomicU32::new(0),
+            active: AtomicU32::new(0),
+        }
+    }
+}
+
+struct Queued<'a>(&'a Replicas);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.0.queued.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.replica.active.fetch_sub(1, Relaxed);
+        self.of.changed.notify_waiters();
+    }
+}
+
+impl std::fmt::Debug for Lease {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_tuple("Lease").field(&self.replica.origin.host).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn loads(active_and_waiting: &[(u32, u32)]) -> Vec<Load> {
+        (1u64..).zip(active_and_waiting).map(|(number, &(active, waiting))| Load { hash: number << 40, active, waiting }).collect()
+    }
+
+    #[test]
+    fn conversations_spread_evenly_and_only_those_of_a_new_replica_move() {
+        let homes = |replicas: usize| (0..900).map(move |key| choose(&loads(&vec![(0, 0); replicas]), Some(key)).unwrap());
+        for replica in 0..3 {
+            assert!((250..350).contains(&homes(3).filter(|home| *home == replica).count()));
+        }
+        assert!(homes(2).zip(homes(3)).all(|(before, after)| after == before || after == 2));
+    }
+
+    #[test]
+    fn a_conversation_leaves_its_replica_for_a_queue_or_a_large_imbalance() {
+        let key = (0..).find(|key| choose(&loads(&[(0, 0); 2]), Some(*key)) == Some(0));
+        for (both, expected) in
+            [([(4, 0), (0, 0)], 0), ([(5, 0), (0, 0)], 1), ([(24, 0), (10, 0)], 0), ([(1, 1), (9, 0)], 1), ([(1, 3), (1, 2)], 1)]
+        {
+            assert_eq!(choose(&loads(&both), key), Some(expected), "{both:?}");
+        }
+        assert_eq!((choose(&loads(&[(1, 0), (0, 0)]), None), choose(&[], key)), (Some(1), None));
+    }
+}

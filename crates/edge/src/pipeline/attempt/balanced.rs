@@ -1,0 +1,40 @@
+//! Sends a request to one replica of an inference server.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use tidegate_http::ResponseHead;
+use tidegate_routing::AttemptEnd;
+use tidegate_wire::FailureKind;
+
+use super::{Prepared, failed, not_sent};
+use crate::active_config::discovery::Server;
+use crate::health::failure::{AttemptFailure, seen};
+use crate::net::upstream::{ResponseBody, SendError};
+use crate::worker::Worker;
+
+/// A replica that cannot be reached has not seen the request, so the next one gets it within the same attempt.
+pub(super) async fn send(
+    worker: &Worker,
+    prepared: &Prepared,
+    server: &Server,
+) -> Result<(ResponseHead, ResponseBody), Box<AttemptFailure>> {
+    let (target, replicas) = (prepared.target(), &server.found.replicas);
+    let mut left = replicas.all.load().len();
+    if left == 0 {
+        return worker.pool.send(&target.provider.origin, &prepared.outgoing).await.map_err(|error| not_sent(&error, target));
+    }
+    loop {
+        // A full server is not a failing one.
+        let full = || failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "every replica is full"));
+        let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation).await.ok_or_else(full)?;
+        left -= 1;
+        match worker.pool.send(&lease.replica.origin, &prepared.outgoing).await {
+            Ok((head, mut body)) => {
+                body.hold(lease);
+                return Ok((head, body));
+            }
+            Err(SendError::Connect(_)) if left > 0 => lease.replica.is_down.store(true, Relaxed),
+            Err(error) => return Err(not_sent(&error, target)),
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! What the edge asks of providers outside of requests: tokens, the models and load of inference servers, and `tidegate check --probe`.
+
+mod engines;
+pub(crate) mod probe;
+pub(crate) mod renewal;
+pub(crate) mod servers;
