@@ -258,7 +258,7 @@ class ConfiguredEdge:
         return usage
 
 
-def exchange(request: urllib.request.Request) -> Response:
+def exchange(request: urllib.request.Request | str) -> Response:
     try:
         with urllib.request.urlopen(request, timeout=60) as response:
             return Response(response.status, response.headers, response.read().decode())
@@ -274,7 +274,7 @@ def new_key() -> tuple[str, str]:
 
 
 @contextmanager
-def configured(config: dict[str, Any]) -> Iterator[ConfiguredEdge]:
+def configured(config: dict[str, Any], environment: dict[str, str] | None = None) -> Iterator[ConfiguredEdge]:
     """Runs `tidegate edge` with these providers, models and endpoints."""
     key, digest = new_key()
     anywhere = {"address": "127.0.0.1:0"}
@@ -282,8 +282,8 @@ def configured(config: dict[str, Any]) -> Iterator[ConfiguredEdge]:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         json.dump(config, file)
         file.flush()
-        # An empty environment: a vendor's key in it would turn that provider on.
-        with started([find_binary(), "edge", "--log-format", "json", "--config", file.name], {}) as process:
+        # Not this process's environment: a vendor's key in it would turn that provider on.
+        with started([find_binary(), "edge", "--log-format", "json", "--config", file.name], environment or {}) as process:
 
             def url(message: str) -> str:
                 return "http://" + process.wait_for(lambda log: re.search(rf'(?m)^(?=.*{message}).*?(127\.0\.0\.1:\d+)"', log))[1]

@@ -23,10 +23,23 @@ before(async () => {
     console: { listen: at(3), url, session_key: "env:SESSION_KEY", clickhouse: { url: `http://${at(4)}` } },
     ledger: { directory: sandbox.path("ledger"), export: { directory: sandbox.path("export") } },
     providers: {
-      brightwater: { base_url: `http://${at(10)}/v1`, allow_plain_http: true, allow_private_addresses: true, credentials: ["env:SIMULATED_KEY"] },
+      brightwater: {
+        base_url: `http://${at(10)}/v1`,
+        allow_plain_http: true,
+        allow_private_addresses: true,
+        credentials: ["env:SIMULATED_KEY"],
+      },
     },
     models: { "tidal/harbor": {} },
-    endpoints: [{ provider: "brightwater", model: "tidal/harbor", upstream_model: "harbor", prices: { prompt: 2, completion: 8 }, context_length: 9000 }],
+    endpoints: [
+      {
+        provider: "brightwater",
+        model: "tidal/harbor",
+        upstream_model: "harbor",
+        prices: { prompt: 2, completion: 8 },
+        context_length: 9000,
+      },
+    ],
     keys: { search: { digest: search.digest }, support: { digest: support.digest } },
   });
   const startEdge = () => sandbox.start(BINARY, ["edge", "--config", config], () => responds(`http://${at(2)}/readyz`));
