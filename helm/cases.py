@@ -71,7 +71,7 @@ def cases(chart: Path = CHART) -> Iterator[Case]:
     for path in sorted(set((chart / "examples").glob("*.yaml")) - {declared}):
         cluster = read(path).get("control", {}).get("cluster")
         if cluster is None:
-            yield Case(path.stem, read(path, declared))
+            yield Case(path.stem, read(path) if "mesh" in read(path) else read(path, declared))
             continue
         for region in [*cluster["voters"], "further"]:
             changes: Manifest = {"region": region}

@@ -190,6 +190,22 @@ def test_the_binary_takes_the_files(manifests: list[Manifest], tmp_path: Path) -
                 assert checked.returncode == 0, checked.stderr
 
 
+@pytest.mark.parametrize("cloud", ["eks", "gke", "aks"])
+def test_a_cloud_example_gives_the_edges_its_identity_and_has_endpoints(cloud: str, tmp_path: Path) -> None:
+    values = read(CHART / "examples" / "one-region.yaml", CHART / "examples" / f"{cloud}.yaml")
+    manifests = rendered(values)
+    template = one(manifests, "StatefulSet", "tidegate-edge")["spec"]["template"]
+    account = one(manifests, "ServiceAccount", template["spec"]["serviceAccountName"])
+    assert values["edge"]["serviceAccountAnnotations"].items() <= account["metadata"]["annotations"].items()
+    assert values["edge"].get("podLabels", {}).items() <= template["metadata"]["labels"].items()
+    egress = one(manifests, "NetworkPolicy", "tidegate-edge")["spec"]["egress"]
+    assert all(rule in egress for rule in values["networkPolicy"].get("edgeEgress", []))
+    if binary := os.environ.get("TIDEGATE"):
+        (tmp_path / "mesh.yaml").write_text(json.dumps(values["mesh"]))
+        checked = subprocess.run([binary, "check", tmp_path / "mesh.yaml", "--json"], env={}, capture_output=True, check=True)
+        assert json.loads(checked.stdout)["counts"]["endpoints"] >= 3
+
+
 def test_notes_name_what_is_there(case: Case, manifests: list[Manifest]) -> None:
     """The commands that Helm prints at the end are for objects of this release."""
     notes = next(text for path, text in helm4(case.values).items() if path.endswith("NOTES.txt"))

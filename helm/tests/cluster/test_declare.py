@@ -87,6 +87,7 @@ def test_the_console_opens_as_the_manual_says(release):
         with contextlib.suppress(OSError):
             return get("/livez")
         console.close()
+        return None
 
     wait_for("the Service has the pod", is_reachable)
     cookie = get(link.removeprefix("http://localhost:7204"))[0].headers["set-cookie"].split(";")[0]
