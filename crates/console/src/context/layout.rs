@@ -9,8 +9,11 @@ use crate::access::{Right, Scope};
 use crate::session::cookie;
 use crate::ui::{self, assets, format};
 
-/// The sections of the navigation. Each entry has a label, the paths that belong to it, and the right that it needs.
-const NAVIGATION: [(&str, &[(&str, &[&str], Right)]); 4] = [
+/// A label, the paths that belong to it, and the right that it needs.
+type Entry = (&'static str, &'static [&'static str], Right);
+
+/// The sections of the navigation.
+const NAVIGATION: [(&str, &[Entry]); 4] = [
     (
         "",
         &[("Overview", &["/"], Right::Read), ("Provider health", &["/health"], Right::Read), ("Requests", &["/requests"], Right::Details)],

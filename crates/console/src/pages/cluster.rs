@@ -82,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                     (ui::tile("Leader", leader, &format!("term {}", data.status["term"]), &[]))
                     (ui::tile("Control nodes", members.len(), &voters, &[]))
                     (ui::tile("Edges", items(&data.edges["edges"]).len(), &format!("in {}", format::count(cx.regions.len(), "region")), &[]))
-                    (ui::tile("Revision", &data.status["revision"].to_string(), &format!("{} resources", data.status["resources"]), &[]))
+                    (ui::tile("Revision", data.status["revision"].to_string(), &format!("{} resources", data.status["resources"]), &[]))
                 }
                 (ui::card("Control nodes", "Only the leader knows how far each node lags.", member_table(&data)))
                 (ui::card("Edges", "", html! { (edge_table(cx, paging.of(&edges), &data)) (paging.links(&cx.here())) }))

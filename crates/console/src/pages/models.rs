@@ -51,7 +51,8 @@ const PRICES: [Choice<f64>; 4] = [
     choice("1", "Input up to $1/M", 1.0),
     choice("3", "Input up to $3/M", 3.0),
 ];
-const POLICIES: [Choice<fn(Offer<'_>) -> bool>; 2] = [
+type Policy = fn(Offer<'_>) -> bool;
+const POLICIES: [Choice<Policy>; 2] = [
     choice("no-training", "No training on prompts", |offer| !offer.endpoint.data.trains),
     choice("zdr", "Zero data retention", |offer| !offer.endpoint.data.retains && !offer.endpoint.data.trains),
 ];

@@ -133,7 +133,8 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
         Json(json!({ "revision": 1, "spec": spec }))
     }
-    async fn change(State(changes): State<Arc<Mutex<Vec<(String, Value)>>>>, caller: Caller, body: bytes::Bytes) -> Json<Value> {
+    type Changes = Arc<Mutex<Vec<(String, Value)>>>;
+    async fn change(State(changes): State<Changes>, caller: Caller, body: bytes::Bytes) -> Json<Value> {
         changes.lock().push((caller.path, serde_json::from_slice(&body).unwrap()));
         Json(json!({ "id": "new", "key": "secret" }))
     }

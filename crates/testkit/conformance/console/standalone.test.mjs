@@ -96,8 +96,8 @@ test("an archived request has a page with its line items", async () => {
 });
 
 test("where a file is the source of truth, no page has a form that changes something", async () => {
-  for (const path of ["/keys", "/health/brightwater", "/cluster"]) {
-    assert.equal((await page.goto(url + path)).status(), 200);
+  for (const path of ["/keys", "/health/brightwater", "/budgets"]) {
+    assert.equal((await page.goto(url + path)).status(), 200, path);
     assert.equal(await page.locator("main form[method=post]").count(), 0, path);
   }
   assert.deepEqual(page.problems, []);
