@@ -333,6 +333,40 @@ impl RoutingState {
         self
     }
 
+    /// The configuration with its models and endpoints, discovered ones included.
+    pub(crate) fn whole_config(&self) -> MeshConfig {
+        let endpoint = |(spec, target): (&Endpoint, &Arc<Target>)| EndpointConfig {
+            name: spec.name.to_string(),
+            provider: target.provider.info.slug.clone(),
+            model: target.model.to_string(),
+            tag: spec.tag.to_string(),
+            upstream_model: target.upstream_model.to_string(),
+            prices: target.prices.clone(),
+            context_length: spec.context_length,
+            max_input: Some(target.max_input),
+            max_output: spec.max_output,
+            quantization: spec.quantization,
+            region: spec.region.as_deref().map(str::to_owned),
+            data: spec.data,
+            parameters: spec.parameters,
+            inputs: spec.inputs,
+            tier: spec.tier,
+            drained: spec.drained,
+            pinned: spec.pinned,
+            provisioned: spec.provisioned,
+            max_concurrency: spec.max_concurrency,
+            cache_lifetime: spec.cache_lifetime,
+            implicit_caching: target.implicit_caching,
+            prior_first_token: spec.prior_first_token,
+            prior_tokens_per_second: spec.prior_tokens_per_second,
+        };
+        MeshConfig {
+            models: self.models.iter().map(|model| model.config.clone()).collect(),
+            endpoints: self.snapshot.endpoints().iter().zip(&self.targets).map(endpoint).collect(),
+            ..self.config.clone()
+        }
+    }
+
     pub(crate) fn target(&self, endpoint: EndpointIndex) -> &Arc<Target> {
         &self.targets[endpoint.get()]
     }

@@ -48,9 +48,17 @@ impl EdgeSource {
         Self { shared: Arc::clone(shared), readiness: readiness.clone() }
     }
 
-    /// Calls `read` with the configuration in use.
-    pub fn with_config<T>(&self, read: impl FnOnce(&MeshConfig) -> T) -> T {
-        read(&self.shared.state.load_full().config)
+    /// A copy of the configuration in use, with discovered models.
+    #[must_use]
+    pub fn config(&self) -> MeshConfig {
+        self.shared.state.load_full().whole_config()
+    }
+
+    /// Changes with the revision of the configuration, and with the endpoints that discovery adds to it.
+    #[must_use]
+    pub fn config_version(&self) -> (u64, u64) {
+        let state = self.shared.state.load();
+        (state.snapshot.revision(), state.targets().iter().fold(0, |ids, target| ids ^ target.id))
     }
 
     /// The rows behind [`ReadSource::usage`], not yet grouped.

@@ -96,7 +96,7 @@ test("an archived request has a page with its line items", async () => {
 });
 
 test("where a file is the source of truth, no page has a form that changes something", async () => {
-  for (const path of ["/keys", "/health/brightwater", "/budgets"]) {
+  for (const path of ["/keys", "/health/brightwater", "/models/tidal/harbor", "/budgets"]) {
     assert.equal((await page.goto(url + path)).status(), 200, path);
     assert.equal(await page.locator("main form[method=post]").count(), 0, path);
   }

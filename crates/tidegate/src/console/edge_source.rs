@@ -33,9 +33,9 @@ pub(crate) struct StandaloneSource {
     clock: Clock,
 }
 
-/// What is derived from one revision of the file.
+/// What is derived from one version of the configuration.
 struct Compiled {
-    revision: u64,
+    version: (u64, u64),
     catalog: Result<Arc<Catalog>>,
     keys: BTreeMap<String, (KeyInfo, Preferences)>,
     by_digest: HashMap<[u8; 32], String>,
@@ -70,13 +70,13 @@ impl StandaloneSource {
 
     fn compiled(&self) -> Arc<Compiled> {
         let mut known = self.compiled.lock();
-        let current = self.edge.with_config(|mesh| {
-            known.take().filter(|known| known.revision == mesh.revision).unwrap_or_else(|| Arc::new(self.compile(mesh)))
-        });
+        let version = self.edge.config_version();
+        let current =
+            known.take().filter(|known| known.version == version).unwrap_or_else(|| Arc::new(self.compile(&self.edge.config(), version)));
         Arc::clone(known.insert(current))
     }
 
-    fn compile(&self, mesh: &MeshConfig) -> Compiled {
+    fn compile(&self, mesh: &MeshConfig, version: (u64, u64)) -> Compiled {
         let organisations: HashMap<&str, &String> = mesh.workspaces.iter().map(|one| (&*one.name, &one.organisation)).collect();
         let entry = |key: &KeyConfig| {
             let policy = [("allowed_models", json!(key.allowed_models)), ("limits", limits_json(&key.limits))];
@@ -100,7 +100,7 @@ impl StandaloneSource {
             (key.name.clone(), (info, key.preferences.clone()))
         };
         Compiled {
-            revision: mesh.revision,
+            version,
             catalog: catalog_of(mesh, &self.countries).map(Arc::new),
             keys: mesh.keys.iter().map(entry).collect(),
             by_digest: mesh.keys.iter().map(|key| (key.digest, key.name.clone())).collect(),
