@@ -91,7 +91,7 @@ def test_the_console_opens_as_the_manual_says(release):
 
     wait_for("the Service has the pod", is_reachable)
     cookie = get(link.removeprefix("http://localhost:7204"))[0].headers["set-cookie"].split(";")[0]
-    assert "Kelpforge" in get("/health", cookie=cookie)[1]
+    assert "/health/own" in get("/health", cookie=cookie)[1]
     wait_for("the edge lists its requests", lambda: "tidal/harbor" in get("/requests?format=csv", cookie=cookie)[1])
 
 
