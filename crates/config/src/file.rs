@@ -9,16 +9,19 @@ pub(crate) mod console;
 mod control;
 pub mod control_node;
 mod endpoint;
+pub(crate) mod issuer;
 mod key;
 mod ledger;
 mod limits;
 mod owner;
+pub(crate) mod policy;
 mod preferences;
 mod process;
 mod provider;
 mod quota;
 pub(crate) mod server;
 mod settings;
+pub(crate) mod storage;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -35,7 +38,7 @@ pub(crate) use owner::{Limit, Organisation, StoreDownName, Workspace};
 pub(crate) use preferences::{ModeName, Preferences};
 pub use process::LogFormatName;
 pub(crate) use process::{AccessLog, Certificate, Generations, Listener, Log, Operations, Runtime, RuntimeModelName, Telemetry};
-pub(crate) use provider::{Auth, Credential, DialectName, Provider, RateLimitsName, UpstreamHttpName};
+pub(crate) use provider::{Auth, Credential, DialectName, Provider, RateLimitsName, ServiceName, UpstreamHttpName};
 pub(crate) use quota::{Quota, Redis, RedisTls};
 pub(crate) use settings::Routing;
 
@@ -74,6 +77,8 @@ pub struct File {
     pub(crate) quota: Quota,
     /// Generation records and usage totals. Changes require a restart.
     pub(crate) ledger: Ledger,
+    /// Where cached and stored responses are kept. Changes require a restart.
+    pub(crate) storage: storage::Storage,
     /// Adds the catalog that ships with this version: models, endpoints and list prices of the providers in this file, and of the well-known ones
     /// whose key variable is set. Entries of this file win over built-in ones of the same name.
     pub(crate) catalog: Option<CatalogChoice>,
@@ -99,6 +104,12 @@ pub struct File {
     pub(crate) keys_pepper: Option<SecretRef>,
     /// Named request fragments, by slug, for `@preset/slug` and the `preset` field. The request's own fields win.
     pub(crate) presets: Named<JsonObject>,
+    /// Classes of interchangeable models, by name, for `auto/NAME`.
+    pub(crate) classes: Named<policy::Class>,
+    /// Checks for secrets, personal data and other content, by name. `rules.guardrails` applies them.
+    pub(crate) guardrails: Named<policy::Guardrail>,
+    /// Identity providers whose JWTs are accepted in place of API keys, by name.
+    pub(crate) issuers: Named<issuer::Issuer>,
     /// Defaults for settings that neither the key nor the request specifies.
     pub(crate) defaults: Defaults,
     /// Tuning of health checks, circuit breakers and load balancing. The defaults suit most deployments.
@@ -129,7 +140,7 @@ pub enum Removable {
     Endpoints,
     /// More than half of the keys.
     Keys,
-    /// A restriction of the last key in the file: `allowed_models`, `limits`, `expires_at`, `disabled`, its owner or its provider preferences.
+    /// A restriction of the last key in the file: `allowed_models`, `limits`, `rules`, `expires_at`, `disabled`, its owner or its provider preferences.
     Restrictions,
 }
 
@@ -168,4 +179,6 @@ pub(crate) struct Defaults {
     pub(crate) jurisdictions: Named<Vec<String>>,
     /// Serve requests without an API key, for testing. Allowed only if every listener is on a loopback address.
     pub(crate) anonymous: bool,
+    /// Guardrails, alerts and other features for every request.
+    pub(crate) rules: policy::Rules,
 }

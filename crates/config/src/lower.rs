@@ -9,10 +9,12 @@ mod control;
 mod control_node;
 pub(crate) mod credential;
 mod endpoint;
+mod issuer;
 mod key;
 mod ledger;
 mod owner;
 mod place;
+mod policy;
 mod preferences;
 mod price;
 mod process;
@@ -22,11 +24,12 @@ mod replicated;
 mod residency;
 mod server;
 mod shipped;
+mod storage;
 mod time;
 
 use std::collections::{HashMap, HashSet};
 
-use tidegate_edge::config::{Defaults, EdgeConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
+use tidegate_edge::config::{Defaults, EdgeConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig, ServiceKind};
 use tidegate_routing::{Mode, Settings};
 use tidegate_wire::ProviderCatalog;
 
@@ -155,21 +158,32 @@ impl<'a> Lowering<'a> {
 }
 
 /// What other parts may refer to.
+#[derive(Default)]
 struct Names {
     providers: HashSet<String>,
     /// Slugs and aliases of models; the value is the slug.
     models: HashMap<String, String>,
     /// The providers that discover models.
     servers: Vec<ProviderConfig>,
+    guardrails: Vec<String>,
+    classes: Vec<String>,
+    webhooks: Vec<String>,
 }
 
 impl Lowering<'_> {
     fn mesh(&mut self, file: &File, endpoints: Vec<Node>, root: Place<'_>, whole: Option<&Node>) -> MeshConfig {
         let says_endpoints = !endpoints.is_empty();
         let mut providers = self.providers(&file.providers, root.get("providers"));
+        let services = policy::take_services(file, &mut providers);
         let mut models = self.models(&file.models, root.get("models"));
         let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
-        let names = Names::of(&providers, &models);
+        let webhooks = services.iter().filter(|service| service.kind == ServiceKind::Webhook);
+        let names = Names {
+            guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
+            classes: file.classes.0.iter().map(|(name, _)| name.clone()).collect(),
+            webhooks: webhooks.map(|service| service.provider.info.slug.clone()).collect(),
+            ..Names::of(&providers, &models)
+        };
         let mut endpoints = self.endpoints(endpoints, &names, whole);
         if let Some(mut shipped) = shipped {
             // The file's own entries win.
@@ -198,6 +212,8 @@ impl Lowering<'_> {
             workspaces: self.workspaces(&file.workspaces, &file.organisations, &names, root.get("workspaces")),
             keys: self.keys(&file.keys, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
+            policies: self.policies(file, services, &names, root),
+            issuers: self.issuers(&file.issuers, &names, root.get("issuers")),
             defaults: self.defaults(file, &names, root.get("defaults")),
             settings: self.settings(file, root.get("routing")),
             keys_pepper,
@@ -223,7 +239,7 @@ impl Lowering<'_> {
         let raw = &file.defaults;
         let built_in = Defaults::default();
         if let Some(model) = &raw.model {
-            self.known_model(model, names, place.get("model"));
+            self.known_model_or_class(model, names, place.get("model"));
         }
         let max_attempts = raw.max_attempts.unwrap_or(built_in.max_attempts);
         if !(1..=MOST_ATTEMPTS).contains(&max_attempts) {
@@ -245,7 +261,9 @@ impl Lowering<'_> {
             );
         }
         // Keys that cannot be read count too: they have been reported already.
-        let has_keys = !file.keys.0.is_empty() || (self.whole.has("keys") && !self.whole.get("keys").node().entries().is_empty());
+        let has_keys = !file.keys.0.is_empty()
+            || !file.issuers.0.is_empty()
+            || (self.whole.has("keys") && !self.whole.get("keys").node().entries().is_empty());
         if !raw.anonymous && file.control.is_none() && !self.is_part && !has_keys {
             self.warning(
                 place,
@@ -275,6 +293,7 @@ impl Lowering<'_> {
             sticky_for: raw.sticky_for.map_or(built_in.sticky_for, |span| span.0),
             quota_regions: raw.quota_regions.clone(),
             jurisdictions: self.jurisdictions(&raw.jurisdictions, place.get("jurisdictions")),
+            rules: self.rules(&raw.rules, Some(names), place.get("rules")),
         }
     }
 
@@ -290,6 +309,12 @@ impl Lowering<'_> {
     fn known_model(&mut self, slug: &str, names: &Names, place: Place<'_>) {
         if !names.models.contains_key(slug) && !names.servers.iter().any(|server| server.may_discover(slug)) {
             self.unknown_model(slug, names, place);
+        }
+    }
+
+    fn known_model_or_class(&mut self, slug: &str, names: &Names, place: Place<'_>) {
+        if !slug.strip_prefix("auto/").is_some_and(|name| names.classes.iter().any(|class| class == name)) {
+            self.known_model(slug, names, place);
         }
     }
 
@@ -351,7 +376,12 @@ impl Names {
             by_name.insert(model.slug.clone(), model.slug.clone());
         }
         let servers = providers.iter().filter(|provider| provider.server.is_some()).cloned().collect();
-        Names { providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(), models: by_name, servers }
+        Names {
+            providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(),
+            models: by_name,
+            servers,
+            ..Names::default()
+        }
     }
 }
 

@@ -103,7 +103,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
             Kind::Preset => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, json(&entry.node, Fractions::Numbers)))
             }
-            Kind::Model | Kind::Organisation | Kind::Workspace => {
+            Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
             Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Key | Kind::Override => {}

@@ -155,6 +155,7 @@ impl Node {
             directory: config.consensus.directory.join("usage"),
             region: config.consensus.region.clone(),
             agreement: agreement.clone(),
+            proposer: proposer.clone(),
             published: published.clone(),
             peers: Arc::clone(&peers),
             clock,

@@ -14,6 +14,7 @@
 //! | `backup` | the store as part of a backup |
 
 mod backup;
+mod claim;
 mod metrics;
 mod node;
 mod progress;

@@ -487,6 +487,7 @@ async fn what_regions_were_lent_and_hold_outlives_the_leader_and_reports_cost_no
     ] });
     good(&nodes[0], Method::POST, "/apply", declared).await;
     let name = |owner: &str, dimension: Dimension| LimitName {
+        user: None,
         scope: Scope::Organisation,
         owner: owner.into(),
         dimension,

@@ -51,11 +51,12 @@ use crate::metrics::Metrics;
 use crate::net::draining::Draining;
 use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
-use crate::providers::{renewal, servers};
+use crate::providers::{renewal, servers, webhooks};
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
 use crate::shared::Shared;
 use crate::spend::ledger::{self, Ledger, Reporting};
@@ -63,6 +64,7 @@ use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::{self, QuotaMetrics, Quotas, Spent};
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
+use crate::storage::Storage;
 use crate::worker::{Threads, Workers};
 
 const DISCOVERED_AT_START: Duration = Duration::from_secs(3);
@@ -261,8 +263,14 @@ impl Edge {
             StoreConfig::Memory => TotalsSource::Local(Arc::clone(&ledger)),
         };
         let probing = probing::payer(state.snapshot.settings(), &config.quota);
-        let spent =
-            Spent { own: &ledger.shared_totals(), region: totals.region(), retention: config.ledger.retention, state: &state, probing };
+        let spent = Spent {
+            own: &ledger.shared_totals(),
+            region: totals.region(),
+            retention: config.ledger.retention,
+            state: &state,
+            probing,
+            users: Vec::new(),
+        };
         let now = clock.unix_micros();
         quota::restore(gate.store().as_ref(), quota::budgets(&keys, &spent, &Default::default(), now).0, &spent, now).await;
         let (tool_judge, tool_cases) = Judge::new();
@@ -297,6 +305,8 @@ impl Edge {
             management: Management::new(following.is_some()),
             missed: Missed::default(),
             rejections: Rejections::default(),
+            notes: Notes::default(),
+            storage: Storage::open(&config.storage)?,
             state: ArcSwap::from_pointee(state),
             clock,
             metrics,
@@ -352,6 +362,7 @@ impl Edge {
             Err(problem) => tracing::warn!(problem, "HTTPS_PROXY is ignored"),
         }
         background.spawn("tokens", renewal::run(Arc::clone(&shared), background.clone()));
+        webhooks::start(Arc::clone(&shared), &background);
         let (first_discovery, discovered) = tokio::sync::oneshot::channel();
         background.spawn("servers", servers::run(Arc::clone(&shared), background.clone(), first_discovery));
         if !shared.state.load().servers.is_empty() {

@@ -26,6 +26,9 @@ pub(crate) use fault::Fault;
 /// Where the edge explains its errors; no network beyond the mesh is needed to read it.
 pub(crate) const ERRORS_PATH: &str = "/docs/errors";
 
+/// In a message, this comes before the words of an external service, which may repeat the prompt and are not kept.
+pub(crate) const QUOTE: &str = ". Its service says: ";
+
 /// Why a request was not answered as asked.
 #[derive(Debug)]
 pub(crate) enum EdgeError {
@@ -95,6 +98,13 @@ pub(crate) enum EdgeError {
     },
     /// A limit of the caller refuses, or its use cannot be counted.
     Quota(Box<Refused>),
+    /// A rule of the operator rejects the request or its response, or cannot be applied.
+    Policy {
+        error_type: ErrorType,
+        /// For programs.
+        reason: &'static str,
+        message: String,
+    },
     /// The ledger's sums cannot be read at the moment.
     TotalsUnavailable,
     /// Nothing may serve the request.
@@ -165,10 +175,10 @@ impl EdgeError {
     /// What a caller reads when there is no generation.
     pub(crate) fn plain_fault(&self, raw: bool) -> Fault {
         match self {
-            Self::Auth(failure @ AuthFailure::Undecided) => {
+            Self::Auth(failure @ (AuthFailure::Undecided | AuthFailure::KeysPending)) => {
                 Fault { retry_after: Some(UNDECIDED_WAIT), ..Fault::of(ErrorType::ProviderOverloaded, failure.message()) }
             }
-            Self::Auth(failure @ (AuthFailure::Management | AuthFailure::Inference | AuthFailure::Ownerless)) => {
+            Self::Auth(failure @ (AuthFailure::Management | AuthFailure::Inference | AuthFailure::Ownerless | AuthFailure::Unmapped)) => {
                 Fault::of(ErrorType::PermissionDenied, failure.message())
             }
             Self::Auth(failure) => Fault::of(ErrorType::Authentication, failure.message()),
@@ -226,6 +236,7 @@ impl EdgeError {
                     Task::Converse => ("converses", "Ask it by POST /v1/chat/completions."),
                     Task::Embed => ("makes vectors of texts", "Ask it by POST /v1/embeddings."),
                     Task::Rerank => ("ranks texts", "Ask it by POST /v1/rerank."),
+                    Task::Tools => ("is an MCP server", "Connect to /mcp."),
                 };
                 let message = format!("`{model}` {does}, which is not what this path asks for. {way_out}");
                 Fault { param: Some("model".to_owned()), ..Fault::of(ErrorType::InvalidRequest, message) }
@@ -245,6 +256,11 @@ impl EdgeError {
                 Fault { param: Some("provider".to_owned()), ..Fault::of(ErrorType::InvalidRequest, format!("`provider`: {reason}.")) }
             }
             Self::Quota(refused) => quota(refused),
+            Self::Policy { error_type, reason, message } => Fault {
+                reason: Some(reason),
+                retry_after: (*error_type == ErrorType::ProviderOverloaded).then_some(UNDECIDED_WAIT),
+                ..Fault::of(*error_type, message.clone())
+            },
             Self::TotalsUnavailable => Fault {
                 retry_after: Some(TOTALS_RETRY),
                 ..Fault::of(ErrorType::ProviderOverloaded, "What was used cannot be read at the moment. Try again shortly.")

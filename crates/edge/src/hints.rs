@@ -24,11 +24,21 @@ pub(crate) struct Hints {
     timeout: Option<f64>,
     /// How the body is compressed.
     pub(crate) coding: Option<Coding>,
+    /// What it asks of the response cache.
+    pub(crate) cache: Option<Box<CacheHints>>,
     pub(crate) anthropic_beta: Option<HeaderValue>,
     pub(crate) origin: Option<String>,
     pub(crate) referer: Option<String>,
     pub(crate) title: Option<String>,
     pub(crate) user_agent: Option<String>,
+}
+
+/// OpenRouter's headers for the response cache, as they were sent.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct CacheHints {
+    pub(crate) wanted: Option<String>,
+    pub(crate) ttl: Option<String>,
+    pub(crate) clear: Option<String>,
 }
 
 impl Hints {
@@ -64,6 +74,9 @@ impl Hints {
                 self.metadata_field = self.metadata_field.or(Some("openrouter_metadata"));
             }
             b"x-tidegate-ratelimit" if enabled(value) => self.limit_headers = true,
+            b"x-openrouter-cache" => self.cache.get_or_insert_default().wanted = bounded(value),
+            b"x-openrouter-cache-ttl" => self.cache.get_or_insert_default().ttl = bounded(value),
+            b"x-openrouter-cache-clear" => self.cache.get_or_insert_default().clear = bounded(value),
             b"content-encoding" => self.coding = Coding::of(value),
             b"x-request-timeout" => self.timeout = text(value).and_then(|text| text.trim().parse().ok()),
             b"anthropic-beta" | b"x-anthropic-beta" => self.add_beta(value),

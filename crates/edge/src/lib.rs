@@ -13,10 +13,12 @@
 //! | room | what is in it |
 //! |---|---|
 //! | `api` | routes of callers and operators |
+//! | `mcp` | the MCP gateway |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
-//! | `providers` | tokens, discovery and probes, outside of requests |
+//! | `providers` | tokens, discovery, probes and webhooks, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its answer |
 //! | `records` | what is kept of requests that have ended |
+//! | `storage` | cached and stored responses, in memory or in Redis |
 //! | `spend` | limits, bills, and the ledger |
 //! | `health` | what is known of providers |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
@@ -34,6 +36,7 @@ mod error;
 mod health;
 mod hints;
 mod listener;
+mod mcp;
 mod mesh;
 mod metrics;
 mod net;
@@ -44,6 +47,7 @@ mod shared;
 #[doc(hidden)]
 pub mod simulation;
 mod spend;
+mod storage;
 mod worker;
 
 pub use active_config::auth::{self, limits_of};

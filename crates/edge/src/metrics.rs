@@ -12,6 +12,7 @@ use std::time::Duration;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, core::Collector,
 };
+use tidegate_guardrails::Finding;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, Dialect, ToolVerdict};
 
@@ -28,6 +29,8 @@ pub(crate) struct Metrics {
     probe_cost: IntCounterVec,
     unpriced: IntCounterVec,
     cost_mismatches: IntCounterVec,
+    policies: IntCounterVec,
+    findings: IntCounterVec,
     served: Served,
     pub(crate) request_bytes: IntCounter,
     pub(crate) response_bytes: IntCounter,
@@ -110,6 +113,18 @@ impl Metrics {
                 "tidegate_edge_cost_mismatches_total",
                 "Responses whose reported cost was far from the configured prices.",
                 &["provider", "model"],
+            )?,
+            policies: counters(
+                registry,
+                "tidegate_edge_policy_events_total",
+                "What the response cache, classes, budget fallbacks, alerts and other policies did.",
+                &["feature", "name", "result"],
+            )?,
+            findings: counters(
+                registry,
+                "tidegate_edge_guardrail_findings_total",
+                "Distinct values that guardrails found in a request or response.",
+                &["guardrail", "detector", "action", "direction"],
             )?,
             served: register(registry, Served::new()?)?,
             request_bytes: counter(registry, "tidegate_edge_request_bytes_total", "Bytes of request bodies read from callers.")?,
@@ -261,6 +276,16 @@ impl Metrics {
     /// Counts a response whose reported cost was far from the price table's.
     pub(crate) fn cost_mismatch(&self, provider: &str, model: &str) {
         self.cost_mismatches.with_label_values(&[provider, model]).inc();
+    }
+
+    /// Counts what a policy did. `name` is from the configuration, or empty.
+    pub(crate) fn policy(&self, feature: &'static str, name: &str, result: &str) {
+        self.policies.with_label_values(&[feature, name, result]).inc();
+    }
+
+    /// Counts what a guardrail found.
+    pub(crate) fn finding(&self, Finding { guardrail, detector, action, direction, values }: &Finding) {
+        self.findings.with_label_values(&[guardrail, detector, action.as_str(), direction.as_str()]).inc_by(*values);
     }
 
     /// Counts a finished TLS handshake.

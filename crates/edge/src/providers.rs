@@ -1,6 +1,8 @@
 //! What the edge asks of providers outside of requests: tokens, the models and load of inference servers, and `tidegate check --probe`.
 
 mod engines;
+mod issuer_keys;
 pub(crate) mod probe;
 pub(crate) mod renewal;
 pub(crate) mod servers;
+pub(crate) mod webhooks;

@@ -5,5 +5,6 @@ pub(crate) mod content;
 pub(crate) mod finished;
 pub(crate) mod generations;
 pub(crate) mod missed;
+pub(crate) mod notes;
 pub(crate) mod rejections;
 pub(crate) mod times;

@@ -26,12 +26,14 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
+use crate::storage::Storage;
 
 /// One per edge process.
 pub(crate) struct Shared {
@@ -62,6 +64,10 @@ pub(crate) struct Shared {
     pub(crate) metrics: Metrics,
     pub(crate) generations: Arc<Generations>,
     pub(crate) rejections: Rejections,
+    /// What policies did to recent requests.
+    pub(crate) notes: Notes,
+    /// Cached and stored responses.
+    pub(crate) storage: Storage,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) totals: TotalsSource,

@@ -40,12 +40,14 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
+use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
 use crate::shared::Shared;
 use crate::spend::ledger::Ledger;
 use crate::spend::quota::{self, QuotaMetrics, Quotas};
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
+use crate::storage::Storage;
 use crate::worker::Workers;
 
 /// The answer that a caller would get.
@@ -179,6 +181,8 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
     let quota_metrics = QuotaMetrics::register(&registry).expect("a registry of its own");
     Arc::new(Shared {
         learned_quirks: LearnedQuirks::default(),
+        notes: Notes::default(),
+        storage: Storage::open(&config.storage).expect("storage in memory"),
         totals: TotalsSource::Local(Arc::clone(&ledger)),
         ledger,
         quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),

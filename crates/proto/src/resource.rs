@@ -25,6 +25,12 @@ pub enum Kind {
     Endpoint,
     /// A named request fragment.
     Preset,
+    /// A class of interchangeable models, which `auto/NAME` chooses from.
+    Class,
+    /// A check of requests and responses.
+    Guardrail,
+    /// An identity provider whose tokens are accepted.
+    Issuer,
     /// Owner of workspaces, keys, budgets.
     Organisation,
     /// Part of an organisation.
@@ -42,7 +48,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 11] = [
+    pub const ALL: [Kind; 14] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -50,6 +56,9 @@ impl Kind {
         Kind::Model,
         Kind::Endpoint,
         Kind::Preset,
+        Kind::Class,
+        Kind::Guardrail,
+        Kind::Issuer,
         Kind::Organisation,
         Kind::Workspace,
         Kind::Key,
@@ -66,6 +75,9 @@ impl Kind {
             Kind::Model => "model",
             Kind::Endpoint => "endpoint",
             Kind::Preset => "preset",
+            Kind::Class => "class",
+            Kind::Guardrail => "guardrail",
+            Kind::Issuer => "issuer",
             Kind::Organisation => "organisation",
             Kind::Workspace => "workspace",
             Kind::Key => "key",

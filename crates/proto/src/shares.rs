@@ -34,6 +34,7 @@ pub fn limit_name(wire: &v1::LimitRef) -> Result<LimitName, LimitRefError> {
         dimension,
         model: text(&wire.model),
         provider: text(&wire.provider),
+        user: text(&wire.user),
         period,
     })
 }
@@ -48,6 +49,7 @@ pub fn limit_ref(name: &LimitName) -> v1::LimitRef {
         dimension: name.dimension.as_str().to_owned(),
         model: text(&name.model),
         provider: text(&name.provider),
+        user: text(&name.user),
         period_start_us: name.period.map_or(0, |period| period.start),
         period_end_us: name.period.map_or(0, |period| period.end),
         utc_offset_minutes: name.period.map_or(0, |period| period.utc_offset_minutes.into()),
@@ -108,6 +110,7 @@ mod tests {
     #[test]
     fn a_reference_names_the_limit_that_it_was_made_of() {
         let rate = LimitName {
+            user: Some("user/ann".into()),
             scope: Scope::Key,
             owner: "a:b@c".into(),
             dimension: Dimension::Concurrent,

@@ -76,15 +76,15 @@ impl UsageSequences {
 impl UsageQuestion {
     /// Asks for the rows of this kind of period that match `filter`, grouped by `by`.
     pub fn new(period: RollupPeriod, filter: &Filter, by: &[Facet]) -> Self {
-        let Filter { key, organisation, workspace, region, from, until, .. } = filter.clone();
+        let Filter { key, organisation, workspace, region, user, from, until } = filter.clone();
         let by = by.iter().map(|facet| facet.as_str().to_owned()).collect();
-        Self { period: period.into(), from, until, key, organisation, workspace, region, by }
+        Self { period: period.into(), from, until, key, organisation, workspace, region, by, user }
     }
 
     /// Which rows are wanted.
     pub fn filter(&self) -> Filter {
-        let Self { key, organisation, workspace, region, from, until, .. } = self.clone();
-        Filter { key, organisation, workspace, region, user: None, from, until }
+        let Self { key, organisation, workspace, region, user, from, until, .. } = self.clone();
+        Filter { key, organisation, workspace, region, user, from, until }
     }
 }
 

@@ -110,7 +110,7 @@ impl Entry {
 impl Reservation {
     /// Says which model served. What is held of limits that name another model is given back.
     pub fn served_by(&mut self, model: &str) {
-        let others = self.entries.iter().enumerate().filter(|(_, entry)| entry.bucket.limit.model.as_deref().is_some_and(|of| of != model));
+        let others = self.entries.iter().enumerate().filter(|(_, entry)| !entry.bucket.limit.counts_model(model));
         self.spared = others.fold(0, |bits, (index, _)| bits | 1 << index);
     }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::pattern::is_in_group;
+
 /// One declared limit. The fields keep this order in memory: what every request reads comes first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(C)]
@@ -25,12 +27,18 @@ pub struct Limit {
     pub funding: Funding,
     /// Where the day begins, in minutes east of UTC (−720 to 840). Calendar windows only.
     pub utc_offset_minutes: i16,
-    /// Counts only requests for this model (`author/slug`); all models when absent.
+    /// Counts only requests for this model (`author/slug`), or for these patterns, separated by commas; all models when absent.
     pub model: Option<Arc<str>>,
-    /// Counts only requests served by this provider; all providers when absent.
+    /// Counts only requests served by this provider or these patterns; all providers when absent.
     pub provider: Option<Arc<str>>,
     /// How much may be taken at once (rates only). Absent: 10 s worth of requests, 60 s worth of tokens.
     pub burst: Option<u64>,
+    /// Each user has the whole amount. A journal does not need it: the counter's name has the user.
+    #[serde(skip)]
+    pub per_user: bool,
+    /// The model to use instead of those that this limit has no room for.
+    #[serde(skip)]
+    pub fallback: Option<Arc<str>>,
 }
 
 impl Limit {
@@ -48,7 +56,19 @@ impl Limit {
             global: false,
             utc_offset_minutes: 0,
             funding: Funding::Postpaid,
+            per_user: false,
+            fallback: None,
         }
+    }
+
+    /// Whether it counts requests for the model with this slug.
+    pub fn counts_model(&self, slug: &str) -> bool {
+        self.model.as_deref().is_none_or(|group| is_in_group(group, slug))
+    }
+
+    /// Whether it counts requests that the provider with this slug serves.
+    pub fn counts_provider(&self, slug: &str) -> bool {
+        self.provider.as_deref().is_none_or(|group| is_in_group(group, slug))
     }
 }
 

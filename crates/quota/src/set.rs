@@ -26,6 +26,10 @@ pub struct Subject {
 #[derive(Debug)]
 pub struct LimitSet {
     pub(crate) subject: Subject,
+    /// The end user whom limits per user count. Without one, they count the key.
+    user: Option<Arc<str>>,
+    /// Whose slices and reservations these are: the key, with its end user if there is one.
+    pub(crate) holder: Arc<str>,
     pub(crate) slot: Arc<str>,
     pub(crate) buckets: Vec<Arc<Bucket>>,
     pub(crate) on_store_down: StoreDown,
@@ -49,7 +53,7 @@ pub struct ForModel<'a> {
 impl ForModel<'_> {
     /// Whether a limit counts requests for this model, at its provider if it names one.
     fn is_counted_by(self, limit: &Limit) -> bool {
-        limit.model.as_deref().is_none_or(|of| of == self.slug) && (self.is_free || limit.dimension != Dimension::FreeRequestsPerDay)
+        limit.counts_model(self.slug) && (self.is_free || limit.dimension != Dimension::FreeRequestsPerDay)
     }
 }
 
@@ -135,6 +139,14 @@ impl LimitSet {
     /// # Errors
     /// When two limits count the same, when there are more than 64, when a number is out of range.
     pub fn compile(subject: Subject, limits: &[Limit], on_store_down: StoreDown) -> Result<Self, LimitError> {
+        Self::compile_for(subject, None, limits, on_store_down)
+    }
+
+    /// As [`LimitSet::compile`], for one end user of the key.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn compile_for(subject: Subject, user: Option<&str>, limits: &[Limit], on_store_down: StoreDown) -> Result<Self, LimitError> {
         if limits.len() > MOST {
             return Err(LimitError::TooMany { key: subject.key, count: limits.len() });
         }
@@ -159,13 +171,20 @@ impl LimitSet {
                     key.push_str(&format!(":{name}={}", escaped(value)));
                 }
             }
+            if limit.per_user {
+                key.push_str(&format!(":u={}", escaped(&counted_user(&subject, user))));
+            }
             if buckets.iter().any(|bucket| *bucket.key == *key) {
                 return Err(LimitError::Twice { scope: limit.scope, dimension, subject: owner.clone() });
             }
             buckets.push(Arc::new(Bucket::new(key.into(), limit.clone())));
         }
         buckets.sort_by_key(|bucket| std::cmp::Reverse(bucket.limit.scope));
-        Ok(Self::of(subject, slot, buckets, on_store_down))
+        let set = Self::of(subject, slot, buckets, on_store_down);
+        Ok(match user {
+            Some(user) => Self { holder: format!("{}\n{user}", set.holder).into(), user: Some(user.into()), ..set },
+            None => set,
+        })
     }
 
     fn of(subject: Subject, slot: Arc<str>, buckets: Vec<Arc<Bucket>>, on_store_down: StoreDown) -> Self {
@@ -173,7 +192,8 @@ impl LimitSet {
         let general = select(&buckets, |limit| limit.provider.is_none() && !is_of_models(limit));
         let names_providers = buckets.iter().any(|bucket| bucket.limit.provider.is_some());
         let tells_models_apart = buckets.iter().any(|bucket| is_of_models(&bucket.limit));
-        Self { subject, slot, buckets, on_store_down, is_shared: false, general, names_providers, tells_models_apart }
+        let holder = Arc::clone(&subject.key);
+        Self { subject, user: None, holder, slot, buckets, on_store_down, is_shared: false, general, names_providers, tells_models_apart }
     }
 
     /// What every storage key of an organisation begins with. The braces are Redis Cluster's hash tag: one slot, so that one script can
@@ -187,7 +207,8 @@ impl LimitSet {
     #[must_use]
     pub fn with_shares(mut self, shares: &Shares, regions: &[Arc<str>], own: &str) -> Self {
         for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.global) {
-            let name = LimitName::of(&bucket.limit, &self.subject);
+            let user = bucket.limit.per_user.then(|| counted_user(&self.subject, self.user.as_deref()).into());
+            let name = LimitName { user, ..LimitName::of(&bucket.limit, &self.subject) };
             let floor = Allocator::floor_of(bucket.limit.amount, regions, own);
             let alone = || Self::of(self.subject.clone(), self.slot.clone(), vec![bucket.clone()], self.on_store_down);
             let share = shares.of(bucket, name, floor, regions.len() as u64, alone);
@@ -201,7 +222,7 @@ impl LimitSet {
     /// compared with that text alone then. Nothing per request is counted on it.
     #[must_use]
     pub fn naming(mut self, names: &CommonNames) -> Self {
-        for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.scope != Scope::Key) {
+        for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.scope != Scope::Key && !bucket.limit.per_user) {
             if let Some(bucket) = Arc::get_mut(bucket) {
                 bucket.key = names.of(&bucket.key);
             }
@@ -227,7 +248,7 @@ impl LimitSet {
         if self.general.0.count_ones() as usize == self.buckets.len() {
             return self.general;
         }
-        self.selection(|limit| model.is_counted_by(limit) && limit.provider.as_deref().is_none_or(|of| provider == Some(of)))
+        self.selection(|limit| model.is_counted_by(limit) && provider.map_or(limit.provider.is_none(), |slug| limit.counts_provider(slug)))
     }
 
     /// The further limits that apply to an attempt, after the request was reserved for the model `asked` and without a provider: limits that name
@@ -236,7 +257,7 @@ impl LimitSet {
     pub fn select_attempt(&self, asked: ForModel<'_>, model: ForModel<'_>, provider: &str) -> Selection {
         self.selection(|limit| {
             let is_reserved = limit.provider.is_none() && asked.is_counted_by(limit);
-            !is_reserved && model.is_counted_by(limit) && limit.provider.as_deref().is_none_or(|of| of == provider)
+            !is_reserved && model.is_counted_by(limit) && limit.counts_provider(provider)
         })
     }
 
@@ -270,6 +291,16 @@ impl LimitSet {
         &self.subject
     }
 
+    /// The end user that it was compiled for.
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// Whether a limit counts each user alone.
+    pub fn has_user_limits(&self) -> bool {
+        self.buckets.iter().any(|bucket| bucket.limit.per_user)
+    }
+
     /// What happens while the store cannot be asked.
     pub fn on_store_down(&self) -> StoreDown {
         self.on_store_down
@@ -283,6 +314,11 @@ impl LimitSet {
     pub(crate) fn has_prepaid(&self, selection: Selection) -> bool {
         self.buckets(selection).any(|bucket| bucket.limit.funding == Funding::Prepaid && bucket.limit.dimension.is_spend())
     }
+}
+
+/// The prefix keeps a client that names its end users from spending the budget of a key or a signed-in person.
+fn counted_user(subject: &Subject, user: Option<&str>) -> String {
+    user.map_or_else(|| format!("key/{}", subject.key), |user| format!("user/{user}"))
 }
 
 fn select(buckets: &[Arc<Bucket>], applies: impl Fn(&Limit) -> bool) -> Selection {

@@ -97,7 +97,7 @@ const RENEW: Micros = crate::ask::LEASE / 3;
 impl Owner {
     pub(crate) fn of(request: &ReserveRequest<'_>) -> Self {
         let limits = request.limits;
-        Self { slot: limits.slot.clone(), key: limits.subject.key.clone(), selection: request.selection }
+        Self { slot: limits.slot.clone(), key: limits.holder.clone(), selection: request.selection }
     }
 
     pub(crate) fn holding(reservation: &Reservation) -> Self {

@@ -158,6 +158,11 @@ pub fn parse_digest(text: &str) -> Option<[u8; 32]> {
     Some(*blake3::Hash::from_hex(hex).ok()?.as_bytes())
 }
 
+/// Reads `sha256:<64 hex digits>`, the digest of a key that was imported from LiteLLM.
+pub fn parse_imported_digest(text: &str) -> Option<[u8; 32]> {
+    Some(*blake3::Hash::from_hex(text.strip_prefix("sha256:")?).ok()?.as_bytes())
+}
+
 fn checksum(body: &str) -> String {
     checksum_digits(body).into_iter().map(char::from).collect()
 }

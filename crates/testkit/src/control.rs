@@ -58,13 +58,15 @@ struct Usage {
 impl Usage {
     fn start(alone: &Alone, published: &Published, region: &str) -> Arc<Self> {
         let (directory, tasks) = (tempfile::tempdir().expect("a temporary folder"), Tasks::new());
+        let peers = Arc::new(Peers::new(Arc::new(PlainDialer::default())));
         let parts = UsageParts {
             config: UsageConfig::default(),
             directory: directory.path().join("usage"),
             region: region.to_owned(),
             agreement: Agreement::Alone(alone.clone()),
+            proposer: Proposer::new(Agreement::Alone(alone.clone()), published.clone(), Arc::clone(&peers), Clock::start()),
             published: published.clone(),
-            peers: Arc::new(Peers::new(Arc::new(PlainDialer::default()))),
+            peers,
             clock: Clock::start(),
         };
         let store = MeshUsage::new(parts, &prometheus::Registry::new()).expect("a registry of its own");

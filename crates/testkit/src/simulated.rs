@@ -187,6 +187,7 @@ pub fn edge(network: &Network, clock: Clock, setup: &EdgeSetup<'_>) -> Simulated
         control: Some(link),
         ledger: LedgerConfig::default(),
         quota: QuotaConfig::default(),
+        storage: Default::default(),
     };
     let services = ControlServices {
         dial: network.dialer(setup.name),

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidegate_edge::config::{
     AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls,
-    MeshConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel, UpstreamHttp,
-    WorkerConfig, WorkspaceConfig,
+    MeshConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel, StorageConfig,
+    UpstreamHttp, WorkerConfig, WorkspaceConfig,
 };
 use tidegate_edge::{Edge, Services, StartError};
 use tidegate_ledger::{PriceTable, Rate};
@@ -45,6 +45,8 @@ pub struct Topology {
     pub ledger: LedgerConfig,
     /// Where use is counted against limits.
     pub quota: QuotaConfig,
+    /// Where cached and stored responses are kept.
+    pub storage: StorageConfig,
     /// Where the access log goes.
     pub access_log: AccessLogConfig,
     /// Serves TLS too; see [`crate::TestCa::listener`].
@@ -121,6 +123,7 @@ impl Topology {
             workspaces: Vec::new(),
             ledger: LedgerConfig::default(),
             quota: QuotaConfig::default(),
+            storage: StorageConfig::default(),
             access_log: AccessLogConfig::Off,
             tls: None,
             address: FREE,
@@ -206,6 +209,8 @@ impl Topology {
             keys: std::iter::once(self.key).chain(self.more_keys).collect(),
             keys_pepper: None,
             presets: self.presets,
+            policies: Default::default(),
+            issuers: Vec::new(),
             defaults: self.defaults,
             settings: self.settings,
         };
@@ -238,6 +243,7 @@ impl Topology {
             control: None,
             ledger: self.ledger,
             quota: self.quota,
+            storage: self.storage,
         };
         Parts { edge, mesh: config, sims, services: self.services }
     }
@@ -390,6 +396,8 @@ pub(crate) fn config_without_providers(slugs: &[&str]) -> MeshConfig {
         keys: Vec::new(),
         keys_pepper: None,
         presets: Vec::new(),
+        policies: Default::default(),
+        issuers: Vec::new(),
         defaults: topology.defaults,
         settings: topology.settings,
     }

@@ -35,6 +35,7 @@ pub use model::{
     },
     rate_limit::{RateLimitScheme, RateLimits, rate_limits},
     reasoning::Effort,
+    replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict},
     visit::{ReplaceError, TextForm, TextInfo, TextRef, TextRole, Texts},

@@ -28,6 +28,7 @@ pub(crate) mod provider;
 pub(crate) mod quirks;
 pub(crate) mod rate_limit;
 pub(crate) mod reasoning;
+pub(crate) mod replay;
 pub(crate) mod response_options;
 pub(crate) mod schema;
 pub(crate) mod seal;

@@ -214,6 +214,9 @@ pub struct Explanation {
     pub generation: Value,
     /// The decision as `tidegate explain` prints it, or the error message of a rejected request.
     pub text: String,
+    /// What guardrails, the response cache and other policies did.
+    #[serde(default)]
+    pub policies: Vec<String>,
     /// The decision, with the names of endpoints. Null if the gateway responded without routing.
     pub decision: Option<Value>,
     /// The decision as the router recorded it.

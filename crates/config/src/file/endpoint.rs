@@ -13,6 +13,8 @@ pub(crate) struct Model {
     pub(crate) name: Option<String>,
     /// Other slugs that mean this model, such as `~author/family-latest`.
     pub(crate) aliases: Vec<String>,
+    /// Slugs of the models to try when this one fails, as if the request had them in `models`. For chat models only.
+    pub(crate) fallbacks: Vec<String>,
     /// Description in model lists.
     pub(crate) description: String,
     /// Release date, such as `2026-11-23`, or an RFC 3339 timestamp.

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::policy::Rules;
 use super::{Limit, ModeName, Preferences, StoreDownName};
 use crate::scalar::Span;
 
@@ -10,7 +11,7 @@ use crate::scalar::Span;
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Key {
-    /// `blake3:` and 64 hex digits, as printed by `tidegate key new`.
+    /// `blake3:` and 64 hex digits, as printed by `tidegate key new`. A key imported from LiteLLM has `sha256:` instead.
     pub(crate) digest: String,
     /// Rejects the key without deleting it.
     #[serde(default)]
@@ -51,6 +52,9 @@ pub(crate) struct Key {
     /// Store this key's prompts and responses in `ledger.content`.
     #[serde(default)]
     pub(crate) store_content: bool,
+    /// Guardrails, alerts and other features for this key.
+    #[serde(default)]
+    pub(crate) rules: Rules,
 }
 
 /// What a key of the control plane may do: a key without what identifies it.
@@ -79,4 +83,6 @@ pub(crate) struct KeyPolicy {
     pub(crate) store_content: bool,
     /// How long an edge accepts the key without contact to the control plane. Default: the edge's `control.key_grace`.
     pub(crate) grace: Option<Span>,
+    /// Guardrails, alerts and other features for this key.
+    pub(crate) rules: Rules,
 }

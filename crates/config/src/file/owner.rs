@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::policy::Rules;
 use crate::scalar::Decimal;
 
 /// An organization, which owns and pays for keys.
@@ -16,6 +17,8 @@ pub(crate) struct Organisation {
     pub(crate) credits: Option<Decimal>,
     /// Limits shared by all keys of the organization.
     pub(crate) limits: Vec<Limit>,
+    /// Guardrails, alerts and other features for all keys of the organization.
+    pub(crate) rules: Rules,
 }
 
 /// Fee added to the cost of responses.
@@ -37,6 +40,9 @@ pub(crate) struct Workspace {
     /// Limits shared by all keys of the workspace.
     #[serde(default)]
     pub(crate) limits: Vec<Limit>,
+    /// Guardrails, alerts and other features for all keys of the workspace.
+    #[serde(default)]
+    pub(crate) rules: Rules,
 }
 
 /// A rate limit or budget. Set exactly one amount.
@@ -67,11 +73,19 @@ pub(crate) struct Limit {
     pub(crate) model: Option<String>,
     /// Counts only requests that this provider serves. When the limit is reached, they go to another provider. Default: all providers.
     pub(crate) provider: Option<String>,
+    /// Counts requests for these models together, in place of `model`. `*` stands for any text: `[anthropic/*-opus-*, openai/gpt-5*]`.
+    pub(crate) models: Vec<String>,
+    /// Counts requests that these providers serve together, in place of `provider`. `*` stands for any text.
+    pub(crate) providers: Vec<String>,
+    /// The model to use when this limit has no room for the requested one. Requires `model` or `models`.
+    pub(crate) fallback: Option<String>,
+    /// Each user gets the full amount. A user is the holder of a JWT, the `user` of a request under `rules.trust_user`, or else the key.
+    pub(crate) per_user: bool,
     /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
     pub(crate) burst: Option<u64>,
     /// Count and report, but never reject.
     pub(crate) shadow: bool,
-    /// Usage percentage from which warnings appear in logs and metrics.
+    /// Usage percentage from which warnings appear in logs and metrics. A budget then sends an alert.
     pub(crate) warn_at: Option<u8>,
     /// Share the limit across all regions of `defaults.quota_regions`. Requires a control plane. Otherwise each region gets the full amount.
     pub(crate) global: bool,

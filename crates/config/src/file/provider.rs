@@ -38,6 +38,8 @@ pub(crate) struct Provider {
     /// Makes it an inference server of your own, whose models and replicas are discovered. This implies `allow_private_addresses` and
     /// `allow_plain_http`, and makes credentials optional.
     pub(crate) server: Option<Server>,
+    /// Makes it a service at `base_url` that serves no models. Credentials are then optional.
+    pub(crate) service: Option<ServiceName>,
     /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.
     pub(crate) prices_updated: Option<String>,
     /// A cloud identity to use instead of an API key.
@@ -83,6 +85,20 @@ pub(crate) struct Provider {
     /// Deviations of specific models, by a pattern for the catalog name or the provider's name: `*` matches anything, `{5.1..}` a range of versions.
     /// Later entries override earlier ones, and all override the built-in ones.
     pub(crate) models: Named<Corrections>,
+}
+
+/// The protocol of a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ServiceName {
+    /// LiteLLM's generic guardrail API. The credential is sent as `x-api-key`.
+    Guardrail,
+    /// Presidio's analyzer.
+    Presidio,
+    /// A receiver of budget alerts. A credential named `signing` signs them, and one named `path` is appended to `base_url`.
+    Webhook,
+    /// A remote MCP server with Streamable HTTP. Its tools are served at `/mcp`.
+    Mcp,
 }
 
 /// Format of a provider's rate-limit headers.

@@ -27,7 +27,7 @@ impl Lowering<'_> {
                     own_key: false,
                 }]);
             }
-            if raw.server.is_some() && well_known(info, self.environment).is_none() {
+            if (raw.server.is_some() || raw.service.is_some()) && well_known(info, self.environment).is_none() {
                 return Some(vec![CredentialConfig { name: "none".to_owned(), weight: 1, secret: None, own_key: false }]);
             }
             return self.well_known_credential(info, place);

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use tidegate_edge::config::KeyConfig;
+use tidegate_edge::config::{KeyConfig, KeyPolicy};
 use tidegate_quota::Scope;
-use tidegate_runtime::api_key::parse_digest;
+use tidegate_runtime::api_key::{parse_digest, parse_imported_digest};
 
 use super::time::unix_seconds;
 use super::{Lowering, Names, Place};
-use crate::file::{Key, ModeName};
+use crate::file::{self, Key, ModeName};
 use crate::scalar::Named;
 
 impl Lowering<'_> {
@@ -48,11 +48,12 @@ impl Lowering<'_> {
             }
         }
         for (index, slug) in raw.allowed_models.iter().enumerate() {
-            self.known_model(slug, names, place.get("allowed_models").item(index));
+            self.known_model_or_class(slug, names, place.get("allowed_models").item(index));
         }
         let preferences = self.preferences(&raw.preferences, place.get("preferences"));
         let limits = self.owner_limits(&raw.limits, Scope::Key, Some(names), place.get("limits"));
-        let digest = parse_digest(&raw.digest);
+        let rules = self.rules(&raw.rules, Some(names), place.get("rules"));
+        let digest = parse_digest(&raw.digest).or_else(|| parse_imported_digest(&raw.digest));
         if digest.is_none() {
             self.error(
                 place.get("digest"),
@@ -77,6 +78,28 @@ impl Lowering<'_> {
             limits,
             on_store_down: raw.on_store_down.lower(),
             store_content: raw.store_content,
+            rules,
         })
+    }
+
+    /// Without `names`, references are not looked up: a key of the control plane may be there before its models are.
+    pub(super) fn key_policy(&mut self, raw: &file::KeyPolicy, names: Option<&Names>, place: Place<'_>) -> KeyPolicy {
+        for (index, (slug, names)) in raw.allowed_models.iter().zip(names.into_iter().cycle()).enumerate() {
+            self.known_model_or_class(slug, names, place.get("allowed_models").item(index));
+        }
+        KeyPolicy {
+            allowed_models: raw.allowed_models.clone(),
+            preferences: self.preferences(&raw.preferences, place.get("preferences")),
+            mode: raw.mode.map(ModeName::lower),
+            hedge: raw.hedge,
+            raw_errors: raw.raw_errors,
+            deny_premium_tiers: raw.deny_premium_tiers,
+            deny_paid_tools: raw.deny_paid_tools,
+            limits: self.owner_limits(&raw.limits, Scope::Key, names, place.get("limits")),
+            on_store_down: raw.on_store_down.lower(),
+            store_content: raw.store_content,
+            grace: raw.grace.map(|span| span.0),
+            rules: self.rules(&raw.rules, names, place.get("rules")),
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! Organisations, workspaces, and limits.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use tidegate_edge::config::{OrganisationConfig, WorkspaceConfig};
 use tidegate_ledger::{Fee, Money};
-use tidegate_quota::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window};
+use tidegate_quota::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window, matches_pattern};
 
 use super::{Lowering, Names, Place};
 use crate::file::{self, Organisation, StoreDownName, Workspace};
@@ -20,7 +23,8 @@ impl Lowering<'_> {
                 markup_ppm: self.percent(organisation.fee.markup_percent.as_ref(), place.get("fee").get("markup_percent")),
                 own_key_ppm: self.percent(organisation.fee.own_key_percent.as_ref(), place.get("fee").get("own_key_percent")),
             };
-            configs.push(OrganisationConfig { name: name.clone(), fee, limits, credits });
+            let rules = self.rules(&organisation.rules, Some(names), place.get("rules"));
+            configs.push(OrganisationConfig { name: name.clone(), fee, limits, credits, rules });
         }
         configs
     }
@@ -65,7 +69,8 @@ impl Lowering<'_> {
                 self.error(place.get("organisation"), format!("no organisation `{}`", workspace.organisation), help);
             }
             let limits = self.owner_limits(&workspace.limits, Scope::Workspace, Some(names), place.get("limits"));
-            configs.push(WorkspaceConfig { name: name.clone(), organisation: workspace.organisation.clone(), limits });
+            let rules = self.rules(&workspace.rules, Some(names), place.get("rules"));
+            configs.push(WorkspaceConfig { name: name.clone(), organisation: workspace.organisation.clone(), limits, rules });
         }
         configs
     }
@@ -116,16 +121,47 @@ impl Lowering<'_> {
         if let (Some(provider), Some(names)) = (&raw.provider, names) {
             self.known_provider(provider, names, place.get("provider"));
         }
-        Some(Limit {
+        let model = self.group(model, &raw.models, names.map(|names| names.models.values().collect()), place.get("models"));
+        let provider = raw.provider.as_deref().map(Into::into);
+        let provider = self.group(provider, &raw.providers, names.map(|names| names.providers.iter().collect()), place.get("providers"));
+        if let (Some(fallback), Some(names)) = (&raw.fallback, names) {
+            self.known_model(fallback, names, place.get("fallback"));
+        }
+        let limit = Limit {
             model,
-            provider: raw.provider.as_deref().map(Into::into),
+            provider,
+            per_user: raw.per_user,
+            fallback: raw.fallback.as_deref().map(Into::into),
             burst: raw.burst,
             shadow: raw.shadow,
             warn_at: raw.warn_at,
             global: raw.global,
             utc_offset_minutes: raw.utc_offset_minutes.unwrap_or(0),
             ..Limit::new(scope, dimension, amount?)
-        })
+        };
+        if raw.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
+            let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
+            self.error(place.get("fallback"), "this fallback would never be used", help);
+        }
+        Some(limit)
+    }
+
+    /// What a limit counts: `one` name, or `patterns` as one text. Their order does not change the limit's counter.
+    fn group(&mut self, one: Option<Arc<str>>, patterns: &[String], known: Option<Vec<&String>>, place: Place<'_>) -> Option<Arc<str>> {
+        if patterns.is_empty() {
+            return one;
+        }
+        if one.is_some() {
+            self.error(place, "both one name and a list", "move the name into the list");
+        }
+        for (index, pattern) in patterns.iter().enumerate() {
+            if pattern.contains(',') {
+                self.error(place.item(index), "a pattern with a comma", "make each pattern an item of the list");
+            } else if known.as_ref().is_some_and(|known| !known.iter().any(|slug| matches_pattern(pattern, slug))) {
+                self.warning(place.item(index), format!("`{pattern}` matches nothing yet"), "patterns match whole slugs, not aliases");
+            }
+        }
+        Some(patterns.iter().map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(",").into())
     }
 
     fn known_provider(&mut self, name: &str, names: &Names, place: Place<'_>) {
@@ -171,7 +207,7 @@ impl Lowering<'_> {
 
 /// Whether the limit counts the same spending as credits.
 fn is_whole_total(limit: &Limit) -> bool {
-    limit.dimension == Dimension::Spend(Window::Total) && limit.model.is_none() && limit.provider.is_none()
+    limit.dimension == Dimension::Spend(Window::Total) && limit.model.is_none() && limit.provider.is_none() && !limit.per_user
 }
 
 impl StoreDownName {

@@ -81,6 +81,7 @@ impl Lowering<'_> {
             control,
             ledger: self.ledger(&file.ledger, root.get("ledger")),
             quota: self.quota(&file.quota, root.get("quota")),
+            storage: self.storage(file, root),
         };
         (process, edge)
     }

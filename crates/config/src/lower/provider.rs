@@ -10,7 +10,7 @@ use tidegate_wire::{
 
 use super::credential::well_known;
 use super::{Lowering, Place, SLUG_HELP, is_slug};
-use crate::file::{Auth, DialectName, Provider, RateLimitsName, UpstreamHttpName};
+use crate::file::{Auth, DialectName, Provider, RateLimitsName, ServiceName, UpstreamHttpName};
 use crate::read::Environment;
 use crate::scalar::Named;
 use crate::suggest;
@@ -73,6 +73,11 @@ impl Lowering<'_> {
         let shipped = self.inherited(slug, raw, place)?;
         let mut info = shipped.cloned().unwrap_or_else(|| unknown_vendor(slug));
         slug.clone_into(&mut info.slug);
+        match raw.service {
+            Some(ServiceName::Guardrail) => info.auth = AuthScheme::Header("x-api-key".to_owned()),
+            Some(ServiceName::Webhook) => info.auth = AuthScheme::None,
+            Some(ServiceName::Presidio | ServiceName::Mcp) | None => {}
+        }
         apply(raw, &mut info);
         info.quirks.correct(&raw.quirks);
         info.inherits = shipped.map(|shipped| shipped.slug.clone());

@@ -29,7 +29,7 @@ impl Lowering<'_> {
         QuotaConfig { store, edges: raw.edges.unwrap_or(1) }
     }
 
-    fn redis(&mut self, raw: &file::Redis, place: Place<'_>) -> Option<RedisOptions> {
+    pub(super) fn redis(&mut self, raw: &file::Redis, place: Place<'_>) -> Option<RedisOptions> {
         let topology = match (&raw.address, raw.sentinels.as_slice(), raw.cluster.as_slice()) {
             (Some(address), [], []) => {
                 self.host_and_port(address, place.get("address"), REDIS_EXAMPLE);

@@ -13,7 +13,7 @@ use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Scope;
 
 use super::{Lowering, OpenSealed, Place, Sealed, Secrets};
-use crate::file::{self, File, ModeName};
+use crate::file::{self, File};
 use crate::problem::{self, Report, Severity};
 use crate::read::{Environment, read_structure};
 use crate::tree::{Entry, Node, Span, Value};
@@ -107,25 +107,9 @@ pub fn key_policy(body: &[u8]) -> Result<KeyPolicy, Vec<Problem>> {
     let environment = Environment::default();
     let mut lowering = Lowering::new(&environment, Secrets::Optional, Sealed::Unopened, report, Place::of(&tree));
     let root = Place::within(&tree, whole.as_ref());
-    let preferences = lowering.preferences(&raw.preferences, root.get("preferences"));
-    let limits = lowering.owner_limits(&raw.limits, Scope::Key, None, root.get("limits"));
+    let policy = lowering.key_policy(&raw, None, root);
     let problems = plain(&lowering.report);
-    if !problems.is_empty() {
-        return Err(problems);
-    }
-    Ok(KeyPolicy {
-        allowed_models: raw.allowed_models,
-        preferences,
-        mode: raw.mode.map(ModeName::lower),
-        hedge: raw.hedge,
-        raw_errors: raw.raw_errors,
-        deny_premium_tiers: raw.deny_premium_tiers,
-        deny_paid_tools: raw.deny_paid_tools,
-        limits,
-        on_store_down: raw.on_store_down.lower(),
-        store_content: raw.store_content,
-        grace: raw.grace.map(|span| span.0),
-    })
+    if problems.is_empty() { Ok(policy) } else { Err(problems) }
 }
 
 /// What the home of shared limits needs to know of a resource: the limits that it declares, or, for the mesh's defaults, the regions that share
@@ -150,9 +134,16 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
             let regions = lowered(body, |_, raw: &file::Defaults, _| raw.quota_regions.clone());
             SharedLimits { limits: Vec::new(), regions: regions.unwrap_or_default() }
         }
-        Kind::Routing | Kind::Provider | Kind::Credential | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Override => {
-            SharedLimits::default()
-        }
+        Kind::Routing
+        | Kind::Provider
+        | Kind::Credential
+        | Kind::Model
+        | Kind::Endpoint
+        | Kind::Preset
+        | Kind::Class
+        | Kind::Guardrail
+        | Kind::Issuer
+        | Kind::Override => SharedLimits::default(),
     }
 }
 
@@ -254,6 +245,9 @@ pub(crate) fn section_of(kind: Kind) -> &'static str {
         Kind::Model => "models",
         Kind::Endpoint => "endpoints",
         Kind::Preset => "presets",
+        Kind::Class => "classes",
+        Kind::Guardrail => "guardrails",
+        Kind::Issuer => "issuers",
         Kind::Organisation => "organisations",
         Kind::Workspace => "workspaces",
         Kind::Key => "keys",

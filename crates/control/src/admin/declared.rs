@@ -22,8 +22,19 @@ use crate::state::{Id, ResourceSet, State};
 use crate::upgrade::ResourceChange;
 
 /// Kinds that a change may name.
-pub(super) const DECLARED: [Kind; 8] =
-    [Kind::Defaults, Kind::Routing, Kind::Provider, Kind::Model, Kind::Endpoint, Kind::Preset, Kind::Organisation, Kind::Workspace];
+pub(super) const DECLARED: [Kind; 11] = [
+    Kind::Defaults,
+    Kind::Routing,
+    Kind::Provider,
+    Kind::Model,
+    Kind::Endpoint,
+    Kind::Preset,
+    Kind::Class,
+    Kind::Guardrail,
+    Kind::Issuer,
+    Kind::Organisation,
+    Kind::Workspace,
+];
 
 /// How often a change is planned again because the state has changed meanwhile.
 const ATTEMPTS: usize = 5;

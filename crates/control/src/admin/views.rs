@@ -98,6 +98,9 @@ impl Spec {
                 | Kind::Model
                 | Kind::Endpoint
                 | Kind::Preset
+                | Kind::Class
+                | Kind::Guardrail
+                | Kind::Issuer
                 | Kind::Organisation
                 | Kind::Workspace,
             )

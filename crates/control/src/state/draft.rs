@@ -165,6 +165,9 @@ pub(super) fn is_declared(id: &Id) -> bool {
             | Kind::Model
             | Kind::Endpoint
             | Kind::Preset
+            | Kind::Class
+            | Kind::Guardrail
+            | Kind::Issuer
             | Kind::Organisation
             | Kind::Workspace,
         )

@@ -146,11 +146,13 @@ fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: St
     draft.state.rollouts.set(Rollout { stage: stage.into(), stage_ms, stage_index, note, cohort, ..rollout.clone() });
 }
 
-/// What can take traffic down when it is wrong. Organisations and workspaces are not staged, because keys that every edge has refer to
-/// them.
+/// What can take traffic down when it is wrong. Organisations, workspaces and guardrails are not staged, because keys that every edge has
+/// refer to them; issuers take the place of keys.
 fn is_risky(id: &Id) -> bool {
     match id.kind() {
-        Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset) | None => true,
-        Some(Kind::Organisation | Kind::Workspace | Kind::Credential | Kind::Key | Kind::Override) => false,
+        Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class) | None => true,
+        Some(Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace | Kind::Credential | Kind::Key | Kind::Override) => {
+            false
+        }
     }
 }

@@ -22,6 +22,7 @@ use super::metrics::UsageMetrics;
 use super::progress;
 use super::store::{Store, Upkeep};
 use crate::agreement::Agreement;
+use crate::proposer::Proposer;
 use crate::published::Published;
 use crate::relay::Peers;
 
@@ -51,6 +52,8 @@ pub struct UsageParts {
     pub region: String,
     /// Says who the other nodes are.
     pub agreement: Agreement,
+    /// Puts the claims of budget alerts into the log.
+    pub proposer: Proposer,
     /// The agreed state.
     pub published: Published,
     /// Connections to the other nodes.

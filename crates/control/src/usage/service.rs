@@ -6,15 +6,15 @@ use bytes::Bytes;
 use tidegate_ledger::Facet;
 use tidegate_proto::v1::usage_store_server::{UsageStore, UsageStoreServer};
 use tidegate_proto::v1::{
-    RollupPeriod, RollupRow, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound, UsageLookup, UsageQuestion, UsageResult,
-    UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
+    AlertClaim, AlertClaimed, RollupPeriod, RollupRow, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound, UsageLookup,
+    UsageQuestion, UsageResult, UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
 };
 use tidegate_runtime::mesh::{MeshName, Peer, Role};
 use tonic::{Request, Response, Status};
 
 use super::node::{MeshUsage, UsageError};
-use super::progress;
 use super::store::{Question, Series};
+use super::{claim, progress};
 use crate::publisher::stands_for;
 
 impl MeshUsage {
@@ -89,6 +89,12 @@ impl UsageStore for MeshUsage {
         Ok(Response::new(found.await?))
     }
 
+    async fn claim(&self, request: Request<AlertClaim>) -> Result<Response<AlertClaimed>, Status> {
+        admit(&request, Role::Edge)?;
+        self.require_cluster(&request.get_ref().cluster_id)?;
+        Ok(Response::new(AlertClaimed { is_granted: claim::decide(&self.0.parts, request.into_inner()).await? }))
+    }
+
     async fn tail(&self, request: Request<UsageTailRequest>) -> Result<Response<UsageTail>, Status> {
         admit(&request, Role::Control)?;
         let UsageTailRequest { cluster_id, node_id, after } = request.into_inner();
@@ -140,6 +146,7 @@ fn admit<T>(request: &Request<T>, role: Role) -> Result<Option<&MeshName>, Statu
 fn question(asked: &UsageQuestion) -> Question {
     let series = match asked.period() {
         RollupPeriod::Hour => Series::Hours,
+        RollupPeriod::Day if asked.user.is_some() => Series::Users,
         RollupPeriod::Day => Series::Days,
         RollupPeriod::Total => Series::Lifetime,
     };

@@ -105,6 +105,12 @@ pub(crate) enum AuthFailure {
     Inference,
     /// Nobody can be charged for it.
     Ownerless,
+    /// A JWT is invalid, for this reason.
+    Token(&'static str),
+    /// A JWT is valid, and no mapping gives its holder access.
+    Unmapped,
+    /// A JWT's key may exist, and has not been fetched yet.
+    KeysPending,
 }
 
 impl AuthFailure {
@@ -119,8 +125,11 @@ impl AuthFailure {
             Self::Management => "This API key manages other keys; it cannot call models.",
             Self::Inference => "This API key calls models; managing keys takes a management key.",
             Self::Ownerless => {
-                "The organisation or workspace of this API key is gone, so nobody can be charged for it. Ask whoever manages keys to give it another one."
+                "The organisation, the workspace or a guardrail of this API key does not exist. Ask whoever manages keys to correct that."
             }
+            Self::Token(reason) => reason,
+            Self::Unmapped => "The token is valid, but its claims give no access to this gateway. Ask the operator for a mapping.",
+            Self::KeysPending => "This edge has not yet fetched the key that signed the token. Try again shortly.",
         }
     }
 }
@@ -186,6 +195,19 @@ impl Caller {
             policy: Policy::new(own, &Preferences::default(), Bytes::new()),
             ..Self::anonymous(&Defaults::default())
         }
+    }
+
+    /// The holder of a verified token.
+    pub(crate) fn person(issuer: &str, subject: &str, policy: Arc<Policy>, membership: Arc<Membership>) -> Self {
+        let id: Arc<str> = format!("{PERSON}{issuer}:{subject}").into();
+        let salt = hash::of(&[id.as_bytes()]);
+        Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, ..Self::anonymous(&Defaults::default()) }
+    }
+
+    /// Whether it has a token and no key.
+    #[inline]
+    pub(crate) fn is_person(&self) -> bool {
+        self.first.digest == [0; 32] && self.public_id.starts_with(PERSON)
     }
 
     /// A key of the agreed state; says what is wrong with it otherwise.
@@ -285,7 +307,7 @@ impl Caller {
         let Some(refusal) = &account.refusal else { return Ok(account) };
         refusal.logged.call_once(|| {
             let (key, error) = (self.counted_as(), &refusal.reason);
-            tracing::warn!(%key, error, "this key is refused: nobody can be charged for it; give it another owner");
+            tracing::warn!(%key, error, "this key is refused: its owner or a guardrail is missing");
         });
         Err(AuthFailure::Ownerless)
     }
@@ -296,8 +318,7 @@ impl Caller {
         if let Some(known) = self.account.load().as_ref().filter(|known| known.is_of(owners)) {
             return Arc::clone(known);
         }
-        let policy = &self.policy.own;
-        let own = Own { key: self.counted_as(), membership: &self.membership, limits: &policy.limits, on_store_down: policy.on_store_down };
+        let own = self.own();
         let account = Account::of(&own, owners).unwrap_or_else(|error| {
             let alone = Account::of(&Own { membership: &Membership::default(), ..own }, owners).unwrap_or_else(|_| Account::none(owners));
             alone.refused(error)
@@ -305,6 +326,16 @@ impl Caller {
         let account = Arc::new(account);
         self.account.store(Some(Arc::clone(&account)));
         account
+    }
+
+    /// The account of one of the key's end users: the same, with counters of their own for limits per user.
+    pub(crate) fn account_of_user(&self, owners: &Arc<Owners>, user: &str) -> Result<Account, AuthFailure> {
+        Account::of(&Own { user: Some(user), ..self.own() }, owners).map_err(|_| AuthFailure::Ownerless)
+    }
+
+    fn own(&self) -> Own<'_> {
+        let KeyPolicy { limits, on_store_down, rules, .. } = &self.policy.own;
+        Own { key: self.counted_as(), membership: &self.membership, limits, on_store_down: *on_store_down, rules: Some(rules), user: None }
     }
 
     /// The account as last put together.
@@ -358,6 +389,9 @@ impl Caller {
         hasher.finalize().to_hex()[..32].to_owned()
     }
 }
+
+/// What the ID of a token's holder begins with.
+const PERSON: &str = "jwt:";
 
 /// The header in which Google's SDKs send the key.
 pub(crate) const GOOGLES_KEY: &str = "x-goog-api-key";

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method, Uri};
+use http::{HeaderName, HeaderValue, Method, Uri};
 use secrecy::ExposeSecret;
 use serde_json::Value;
 use tidegate_cloud::Unsigned;
 use tidegate_http::ResponseHead;
 
+use super::services::Service;
 use super::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
 use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
@@ -26,11 +27,18 @@ pub(crate) struct Inquiry<'a> {
     credential: Credential,
     /// Unix seconds.
     now: u64,
+    /// Sent besides those of the provider.
+    pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
+    pub(crate) timeout: Duration,
 }
 
 impl<'a> Inquiry<'a> {
     pub(crate) fn new(pool: &'a Arc<Pool>, provider: &'a Provider, credential: &CredentialConfig, now: u64) -> Result<Self, String> {
-        Ok(Self { pool, provider, credential: Credential::of(credential, &provider.info)?, now })
+        Ok(Self { pool, provider, credential: Credential::of(credential, &provider.info)?, now, headers: Vec::new(), timeout: TIMEOUT })
+    }
+
+    pub(crate) fn of_service(pool: &'a Arc<Pool>, service: &'a Service, now: u64) -> Result<Self, String> {
+        Self::new(pool, &service.provider, service.config.provider.credentials.first().ok_or("it has no credential")?, now)
     }
 
     /// With the provider's first credential. `providers` is the configuration that it was compiled from.
@@ -46,7 +54,7 @@ impl<'a> Inquiry<'a> {
         let uri = Uri::try_from(format!("{path}{query}")).map_err(|_| format!("`{path}` is not a path"))?;
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let body = SegmentBody::new(body.into_iter().collect());
-        let mut headers = self.provider.headers.clone();
+        let mut headers = [&self.provider.headers[..], &self.headers].concat();
         headers.extend(self.credential.header.clone().into_iter().chain([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]));
         if let Some(identity) = &self.provider.identity {
             let token = identity.token(self.now).await.map_err(|problem| format!("identity: {problem}"))?;
@@ -72,7 +80,9 @@ impl<'a> Inquiry<'a> {
             }
             Ok((head, bytes))
         };
-        tokio::time::timeout(TIMEOUT, exchange).await.map_err(|_| format!("no response to {path} within {} s", TIMEOUT.as_secs()))?
+        tokio::time::timeout(self.timeout, exchange)
+            .await
+            .map_err(|_| format!("no response to {path} within {} s", self.timeout.as_secs_f64()))?
     }
 
     /// The JSON of a successful response.

@@ -25,7 +25,9 @@ use tidegate_wire::{AuthScheme, Call, Dialect, Failure, ModelName, ProviderInfo,
 use crate::active_config::auth::{Account, Owners};
 use crate::active_config::ceiling::Ceiling;
 use crate::active_config::discovery::Server;
+use crate::active_config::issuers::Issuers;
 use crate::active_config::sample::Sample;
+use crate::active_config::services::{Service, Services};
 use crate::active_config::silence::Pulse;
 use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
 use crate::metrics::{EndpointMetrics, Metrics, ModelMetrics};
@@ -45,6 +47,9 @@ pub(crate) struct RoutingState {
     pub(crate) servers: HashMap<String, Arc<Provider>>,
     /// If there are any: the whole configuration without what was discovered.
     pub(crate) declared: Option<Box<MeshConfig>>,
+    /// The servers that guardrails and alerts call.
+    pub(crate) services: Services,
+    pub(crate) issuers: Option<Arc<Issuers>>,
     targets: Vec<Arc<Target>>,
     credentials: Vec<Credential>,
     models: Vec<ModelFacts>,
@@ -159,6 +164,11 @@ pub(crate) struct ModelFacts {
 }
 
 impl ModelFacts {
+    /// Whether it can take the place of another model in a request for `task`.
+    pub(crate) fn serves(&self, task: Task) -> bool {
+        self.task == task && !self.is_retired
+    }
+
     /// As limits see it.
     pub(crate) fn as_limited(&self) -> ForModel<'_> {
         ForModel { slug: &self.slug, is_free: self.ceiling.free }
@@ -205,6 +215,7 @@ struct Compiled {
     /// The quirks of each endpoint.
     quirks: Vec<Arc<Quirks>>,
     owners: Arc<Owners>,
+    services: Services,
 }
 
 impl Compiled {
@@ -230,6 +241,17 @@ impl Compiled {
                 Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
             }
         }
+        let mut services = Services::new();
+        for service in &config.policies.services {
+            let slug = service.provider.info.slug.to_string();
+            match Provider::of(&service.provider, previous) {
+                Ok(compiled) => {
+                    origins.insert(slug.clone(), Arc::clone(&compiled.origin));
+                    services.insert(slug, Service::new(service, compiled));
+                }
+                Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
+            }
+        }
         let mut servers: Vec<_> = providers.iter().filter_map(|(slug, provider)| Some((slug, provider.server.as_ref()?))).collect();
         servers.sort_by_key(|(slug, _)| *slug);
         for (slug, server) in servers {
@@ -247,7 +269,7 @@ impl Compiled {
         if !problems.is_empty() {
             return Err(problems);
         }
-        let owners = Owners::of(&config.organisations, &config.workspaces);
+        let owners = Owners::of_config(config);
         let owners = match previous {
             Some(previous) => owners.sharing(&config.defaults.quota_regions, previous.owners.own_region(), previous.owners.shares()),
             None => owners,
@@ -261,11 +283,15 @@ impl Compiled {
             let message = Account::of_config(key, &owners).err()?;
             Some(StateProblem { section: "keys", entry: key.name.clone(), message })
         });
-        let wrong: Vec<StateProblem> = wrong.collect();
+        let wrong_mappings = config.issuers.iter().filter_map(|issuer| {
+            let message = issuer.mappings.iter().find_map(|mapping| Account::of_mapping(mapping, &owners).err())?;
+            Some(StateProblem { section: "issuers", entry: issuer.name.clone(), message })
+        });
+        let wrong: Vec<StateProblem> = wrong.chain(wrong_mappings).collect();
         if !wrong.is_empty() {
             return Err(wrong);
         }
-        Ok(Self { origins, providers, credentials, snapshot, quirks, owners })
+        Ok(Self { origins, providers, credentials, snapshot, quirks, owners, services })
     }
 }
 
@@ -274,7 +300,7 @@ impl RoutingState {
     pub(crate) fn build(config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
         let declared = config.providers.iter().any(|provider| provider.server.is_some()).then(|| Box::new(config.clone()));
         let (declared_models, mut config) = (config.models.len(), Cow::Owned(config));
-        let Compiled { origins, providers, credentials, snapshot, quirks, owners } = Compiled::of(&mut config, previous)?;
+        let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
         let mut config = config.into_owned();
         let models = std::mem::take(&mut config.models);
         let ceilings = ceilings(&config);
@@ -309,7 +335,10 @@ impl RoutingState {
         }
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
+        let issuers = Issuers::of(&config.issuers, &config.defaults.preferences, previous.and_then(|previous| previous.issuers.as_ref()));
         Ok(Self {
+            services,
+            issuers,
             config,
             snapshot,
             health,
@@ -328,7 +357,7 @@ impl RoutingState {
 
     /// Sets the region in which this edge shares limits with others. To be called before anybody else sees this state; later states inherit it.
     pub(crate) fn in_region(mut self, region: &Arc<str>) -> Self {
-        let owners = Owners::of(&self.config.organisations, &self.config.workspaces);
+        let owners = Owners::of_config(&self.config);
         self.owners = Arc::new(owners.sharing(&self.config.defaults.quota_regions, region, &Arc::default()));
         self
     }

@@ -9,8 +9,10 @@ mod count_tokens;
 mod detect_api;
 mod endpoints;
 mod keys;
+mod login;
 mod models;
 mod providers;
+mod responses;
 mod unsupported;
 
 use std::sync::Arc;
@@ -30,6 +32,7 @@ use tidegate_wire::Api;
 
 use account::Account;
 pub(crate) use detect_api::GOOGLES_VERSION;
+use responses::Stored;
 
 use crate::active_config::auth::AuthFailure;
 use crate::active_config::state::RoutingState;
@@ -38,6 +41,7 @@ use crate::api::openapi::Operation;
 use crate::config::Limits;
 use crate::context::Arrived;
 use crate::error::{ERRORS_PATH, EdgeError};
+use crate::mcp;
 use crate::net::draining::Draining;
 use crate::net::reply::{Content, Reply};
 use crate::net::request::ConnectionInfo;
@@ -69,6 +73,7 @@ enum Action {
     },
     CountTokens,
     Account(Account),
+    Stored(Stored),
     /// For management keys; the control plane answers.
     Keys(ManageOperation),
     Preflight(&'static str),
@@ -104,6 +109,19 @@ impl Reading<'_> {
 pub(crate) static ROUTES: &[Route] = &[
     Route { method: Method::POST, path: "/chat/completions", action: Action::Call, operation: &openapi::CHAT },
     Route { method: Method::POST, path: "/responses", action: Action::Call, operation: &openapi::RESPONSES },
+    Route { method: Method::GET, path: "/responses/{response_id}", action: Action::Stored(Stored::Get), operation: &openapi::GET_RESPONSE },
+    Route {
+        method: Method::DELETE,
+        path: "/responses/{response_id}",
+        action: Action::Stored(Stored::Delete),
+        operation: &openapi::DELETE_RESPONSE,
+    },
+    Route {
+        method: Method::GET,
+        path: "/responses/{response_id}/input_items",
+        action: Action::Stored(Stored::InputItems),
+        operation: &openapi::INPUT_ITEMS,
+    },
     Route { method: Method::POST, path: "/messages", action: Action::Call, operation: &openapi::MESSAGES },
     Route { method: Method::POST, path: "/messages/count_tokens", action: Action::CountTokens, operation: &openapi::COUNT_TOKENS },
     Route { method: Method::POST, path: "/completions", action: Action::Call, operation: &openapi::COMPLETIONS },
@@ -250,8 +268,11 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
         return pipeline::call(worker, connection, arrived, request).await;
     }
     let shared = &worker.shared;
+    if path.strip_prefix(Api::Mcp.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
+        return Box::pin(mcp::answer(worker, connection, Arrived { api: Api::Mcp, ..arrived }, request)).await;
+    }
     let Some(below) = below else {
-        let reply = root(&request.head)?;
+        let reply = root(shared, &request.head)?;
         account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
         return Ok(reply);
     };
@@ -281,7 +302,7 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
             account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
             Ok(reply)
         }
-        Action::Read(_) | Action::Account(_) => {
+        Action::Read(_) | Action::Account(_) | Action::Stored(_) => {
             let state = shared.state.load_full();
             let (api, fields, query) = (arrived.api, &request.head.fields, Query(request.head.query()));
             let reading = Reading { shared, state: &state, connection, api, fields, query, segments };
@@ -290,6 +311,7 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
                     check_key(&reading)?;
                     read(&reading)?
                 }
+                Action::Stored(asked) => Box::pin(responses::answer(asked, &reading)).await?,
                 Action::Account(which) => Box::pin(account::answer(which, &reading)).await?,
                 Action::Call | Action::Generate { .. } | Action::CountTokens | Action::Keys(_) | Action::Preflight(_) => {
                     return Err(no_route(method, path));
@@ -327,12 +349,13 @@ fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16,
 }
 
 /// Paths outside the versioned prefixes: a sign of life without a key, the OpenAPI document, and the page about errors.
-fn root(head: &Head) -> Result<Reply, EdgeError> {
+fn root(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
     let (method, path) = (&head.method, head.path());
     let reading = matches!(*method, Method::GET | Method::HEAD);
     match path {
         "/" if reading => Ok(Reply::json(r#"{"service":"tidegate","openapi":"/openapi.json"}"#)),
         "/openapi.json" if reading => Ok(Reply::json(openapi::text()).public()),
+        login::PATH if reading => login::metadata(&shared.state.load(), head).ok_or_else(|| no_route(method, path)),
         ERRORS_PATH if reading => Ok(Reply::whole(StatusCode::OK, Content::Markdown, ERRORS).public()),
         "/" | "/openapi.json" if *method == Method::OPTIONS => Ok(preflight("GET, HEAD, OPTIONS", &head.fields)),
         "/" | "/openapi.json" => Err(EdgeError::MethodNotAllowed { allowed: "GET, HEAD, OPTIONS" }),
@@ -350,8 +373,10 @@ fn find<'a>(method: &Method, path: &str, below: &'a str) -> Result<(Action, Vec<
     }
     match allowed(below) {
         Some(allowed) if *method == Method::OPTIONS => Ok((Action::Preflight(allowed), Vec::new())),
-        // The path looks like the name of a model, but it calls a method of Google's API.
-        Some(_) if *method == Method::POST && unsupported::is_method(below) => Err(no_route(method, path)),
+        // The path looks like the name of a model, but it calls a method of Google's API. `/responses/compact` looks like an ID.
+        Some(_) if *method == Method::POST && (unsupported::is_method(below) || below.starts_with("/responses/")) => {
+            Err(no_route(method, path))
+        }
         Some(allowed) => Err(EdgeError::MethodNotAllowed { allowed }),
         None => Err(no_route(method, path)),
     }
@@ -363,6 +388,7 @@ fn allowed(path: &str) -> Option<&'static str> {
     match (has(Method::GET), has(Method::POST), has(Method::PATCH)) {
         (true, _, true) => Some("GET, HEAD, PATCH, DELETE, OPTIONS"),
         (true, true, false) => Some("GET, HEAD, POST, OPTIONS"),
+        (true, false, false) if has(Method::DELETE) => Some("GET, HEAD, DELETE, OPTIONS"),
         (true, false, false) => Some("GET, HEAD, OPTIONS"),
         (false, true, _) => Some("POST, OPTIONS"),
         (false, false, _) => None,
@@ -372,7 +398,10 @@ fn allowed(path: &str) -> Option<&'static str> {
 fn no_route(method: &Method, path: &str) -> EdgeError {
     let shown = |path: &str| path.chars().filter(|c| !c.is_control()).take(PATH_SHOWN).collect();
     let below = below(path).unwrap_or(path);
-    let (method, meant) = (method.to_string(), meant(path).filter(|_| !unsupported::is_method(below)).as_deref().map(shown));
+    let (method, meant) = (
+        method.to_string(),
+        meant(path).filter(|meant| !unsupported::is_method(below) && !meant.starts_with("/v1/responses/")).as_deref().map(shown),
+    );
     match unsupported::way_out(below).filter(|_| meant.is_none()) {
         Some(way_out) => EdgeError::NotHere { method, path: shown(path), way_out },
         None => EdgeError::NoSuchRoute { method, path: shown(path), meant },
@@ -434,7 +463,8 @@ fn preflight(allowed: &'static str, asked: &Fields) -> Reply {
 const STAINLESS_RETRIES: &str = "x-stainless-retry-count";
 /// Headers of an answer that scripts of a page may read, besides the few that they may always read.
 const EXPOSED: &str = "x-generation-id, retry-after, retry-after-ms, x-should-retry, x-ratelimit-limit, x-ratelimit-remaining, \
-    x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-request-id, request-id";
+    x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, \
+                       x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, x-request-id, request-id";
 const ERRORS: &str = include_str!("../../../../docs/errors.md");
 /// Characters of a path that an error repeats.
 const PATH_SHOWN: usize = 100;

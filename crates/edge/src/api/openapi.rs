@@ -123,6 +123,35 @@ pub(crate) static RERANK: Operation = Operation {
     ..CHAT
 };
 
+pub(crate) static GET_RESPONSE: Operation = Operation {
+    id: "getResponse",
+    summary: "Read a stored response",
+    description: "Requires `rules.store_responses`. A key reads only its own responses, in the region that stored them.",
+    key: true,
+    parameters: &["response_id"],
+    request: None,
+    answer: "Response",
+    streams: false,
+    success: 200,
+    errors: &[400, 401, 403, 404, 429, 503],
+};
+
+pub(crate) static DELETE_RESPONSE: Operation = Operation {
+    id: "deleteResponse",
+    summary: "Delete a stored response",
+    description: "Later responses of the conversation keep their copy of its items.",
+    answer: "DeletedResponse",
+    ..GET_RESPONSE
+};
+
+pub(crate) static INPUT_ITEMS: Operation = Operation {
+    id: "listInputItems",
+    summary: "List the input of a stored response",
+    description: "The whole conversation before the response. Takes `order`, `limit` and `after` as OpenAI's API does.",
+    answer: "InputItems",
+    ..GET_RESPONSE
+};
+
 pub(crate) static COUNT_TOKENS: Operation = Operation {
     id: "countTokens",
     summary: "Estimate the tokens of a prompt",

@@ -5,6 +5,8 @@ use std::time::Duration;
 use tidegate_quota::{Limit, StoreDown};
 use tidegate_routing::{Mode, Preferences};
 
+use super::Rules;
+
 /// One caller's key.
 #[derive(Debug, Clone)]
 pub struct KeyConfig {
@@ -40,6 +42,8 @@ pub struct KeyConfig {
     pub on_store_down: StoreDown,
     /// Prompts and answers are stored, where a place for them is configured.
     pub store_content: bool,
+    /// Its own rules; those of its owners hold too.
+    pub rules: Rules,
 }
 
 impl KeyConfig {
@@ -63,6 +67,7 @@ impl KeyConfig {
             limits: Vec::new(),
             on_store_down: StoreDown::default(),
             store_content: false,
+            rules: Rules::default(),
         }
     }
 }
@@ -90,6 +95,8 @@ pub struct KeyPolicy {
     pub on_store_down: StoreDown,
     /// Prompts and answers are stored, where a place for them is configured.
     pub store_content: bool,
+    /// Its own rules; those of its owners hold too.
+    pub rules: Rules,
     /// How long the key is served without contact to the control plane; `None` leaves it to
     /// [`ControlLinkConfig::key_grace`](super::ControlLinkConfig::key_grace).
     pub grace: Option<Duration>,
@@ -110,6 +117,7 @@ impl KeyPolicy {
             limits: key.limits.clone(),
             on_store_down: key.on_store_down,
             store_content: key.store_content,
+            rules: key.rules.clone(),
             grace: None,
         }
     }

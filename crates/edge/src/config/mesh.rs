@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{Mode, Preferences, Settings};
 
-use super::{EndpointConfig, KeyConfig, ModelConfig, OrganisationConfig, ProviderConfig, WorkspaceConfig};
+use super::{EndpointConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, Policies, ProviderConfig, Rules, WorkspaceConfig};
 
 /// What a reload replaces.
 #[derive(Debug, Clone)]
@@ -30,6 +30,10 @@ pub struct MeshConfig {
     pub keys_pepper: Option<SecretString>,
     /// Named request fragments (`@preset/slug`).
     pub presets: Vec<PresetConfig>,
+    /// Guardrails, classes and services.
+    pub policies: Policies,
+    /// Whose tokens are accepted in place of keys.
+    pub issuers: Vec<IssuerConfig>,
     /// What holds when neither key nor request say otherwise.
     pub defaults: Defaults,
     /// Constants of health, breakers and weights.
@@ -81,6 +85,8 @@ pub struct Defaults {
     pub quota_regions: Vec<String>,
     /// The operator's own values of `data_region`, each with the regions and jurisdictions within it.
     pub jurisdictions: Vec<(String, Vec<String>)>,
+    /// Rules for every request.
+    pub rules: Rules,
 }
 
 impl Default for Defaults {
@@ -99,6 +105,7 @@ impl Default for Defaults {
             sticky_for: Duration::from_secs(600),
             quota_regions: Vec::new(),
             jurisdictions: Vec::new(),
+            rules: Rules::default(),
         }
     }
 }

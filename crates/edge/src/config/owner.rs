@@ -3,6 +3,8 @@
 use tidegate_ledger::Fee;
 use tidegate_quota::Limit;
 
+use super::Rules;
+
 /// Who pays for keys.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OrganisationConfig {
@@ -14,13 +16,15 @@ pub struct OrganisationConfig {
     pub limits: Vec<Limit>,
     /// All credits that it ever bought, micro-dollars, when it pays before it spends. Stands among `limits` as a prepaid total too.
     pub credits: Option<u64>,
+    /// Rules for all its keys.
+    pub rules: Rules,
 }
 
 impl OrganisationConfig {
     /// An organisation without limits and fees.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into(), fee: Fee::default(), limits: Vec::new(), credits: None }
+        Self { name: name.into(), fee: Fee::default(), limits: Vec::new(), credits: None, rules: Rules::default() }
     }
 }
 
@@ -33,12 +37,14 @@ pub struct WorkspaceConfig {
     pub organisation: String,
     /// Limits that all its keys share.
     pub limits: Vec<Limit>,
+    /// Rules for all its keys.
+    pub rules: Rules,
 }
 
 impl WorkspaceConfig {
     /// A workspace without limits.
     #[must_use]
     pub fn new(name: impl Into<String>, organisation: impl Into<String>) -> Self {
-        Self { name: name.into(), organisation: organisation.into(), limits: Vec::new() }
+        Self { name: name.into(), organisation: organisation.into(), limits: Vec::new(), rules: Rules::default() }
     }
 }

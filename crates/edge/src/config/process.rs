@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{ControlLinkConfig, LedgerConfig, Limits, QuotaConfig};
+use super::{ControlLinkConfig, LedgerConfig, Limits, QuotaConfig, StorageConfig};
 
 /// Everything that stays as it is until the process ends.
 #[derive(Debug, Clone)]
@@ -33,6 +33,8 @@ pub struct EdgeConfig {
     pub ledger: LedgerConfig,
     /// Where use is counted against limits.
     pub quota: QuotaConfig,
+    /// Where cached and stored responses are kept.
+    pub storage: StorageConfig,
 }
 
 impl EdgeConfig {

@@ -32,6 +32,8 @@ pub(crate) fn mesh(providers: usize, model: &str) -> MeshConfig {
         keys: Vec::new(),
         keys_pepper: None,
         presets: Vec::new(),
+        policies: Default::default(),
+        issuers: Vec::new(),
         defaults: Defaults::default(),
         settings: Settings::default(),
     }

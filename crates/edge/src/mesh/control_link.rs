@@ -19,7 +19,7 @@ use tidegate_proto::{Problem, ResourceMap};
 use tidegate_runtime::mesh::Dial;
 
 pub use crate::active_config::auth::ReadPolicy;
-use crate::config::{Defaults, MeshConfig};
+use crate::config::{Defaults, MeshConfig, Policies};
 pub(crate) use follow::{Attached, Link, Offload, RunQuery};
 pub(super) use nodes::Nodes;
 pub use replica::{Divergence, Replica, Taken};
@@ -49,6 +49,8 @@ pub fn nothing() -> MeshConfig {
         endpoints: Vec::new(),
         keys: Vec::new(),
         keys_pepper: None,
+        policies: Policies::default(),
+        issuers: Vec::new(),
         organisations: Vec::new(),
         workspaces: Vec::new(),
         presets: Vec::new(),

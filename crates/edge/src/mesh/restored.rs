@@ -89,7 +89,8 @@ impl Counters {
         }
         let retention = shared.config.ledger.retention;
         let probing = probing::payer(state.snapshot.settings(), &shared.config.quota);
-        let spent = Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing };
+        let users = shared.quotas.users.active(shared.clock.unix_seconds());
+        let spent = Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing, users };
         let (gate, now) = (shared.quotas.gate(), shared.clock.unix_micros());
         let (mut due, mut restored) = budgets(&keys, &spent, &self.restored, now);
         // What these sums include must be settled with the store first, or it would count twice.

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use futures_util::Stream;
 use http_body::{Body, Frame, SizeHint};
 
 use crate::net::stall::Awaits;
@@ -41,6 +42,52 @@ impl EdgeBody {
 
     pub(crate) fn stream(chunks: impl ChunkStream + 'static) -> Self {
         Self { kind: Kind::Stream(Box::new(chunks)) }
+    }
+
+    /// A stream off the hot path. No chunk may be empty.
+    pub(crate) fn of_chunks(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Self {
+        Self::stream(Chunks(Some(Box::pin(chunks))))
+    }
+
+    /// For code that reads a body in place of the connection.
+    pub(crate) async fn next_chunk(&mut self) -> Option<Bytes> {
+        match &mut self.kind {
+            Kind::Full(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
+            Kind::Stream(chunks) => std::future::poll_fn(|context| chunks.poll_next(context)).await,
+        }
+    }
+
+    /// See [`ChunkStream::has_said_all`].
+    pub(crate) fn has_said_all(&self) -> bool {
+        match &self.kind {
+            Kind::Full(bytes) => bytes.is_empty(),
+            Kind::Stream(chunks) => chunks.has_said_all(),
+        }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.is_end_stream()
+    }
+}
+
+/// `None` after the end.
+struct Chunks(Option<Pin<Box<dyn Stream<Item = Bytes> + Send>>>);
+
+impl ChunkStream for Chunks {
+    fn prefetch(&mut self) {}
+
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        let chunk = std::task::ready!(self.0.as_mut().map_or(Poll::Ready(None), |chunks| chunks.as_mut().poll_next(context)));
+        self.0.take_if(|_| chunk.is_none());
+        Poll::Ready(chunk)
+    }
+
+    fn has_said_all(&self) -> bool {
+        self.is_done()
+    }
+
+    fn is_done(&self) -> bool {
+        self.0.is_none()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_http::Fields;
 use tidegate_routing::Timestamp;
 
-use crate::active_config::auth::{AuthFailure, Caller};
+use crate::active_config::auth::{AuthFailure, Caller, key_of};
 use crate::error::EdgeError;
 use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;
@@ -17,7 +17,10 @@ pub(crate) fn authenticate(
     fields: &Fields,
     now: Timestamp,
 ) -> Result<Arc<Caller>, EdgeError> {
-    let found = shared.keys.load().authenticate(fields, shared.clock.unix_seconds());
+    let found = match shared.keys.load().authenticate(fields, shared.clock.unix_seconds()) {
+        Err(AuthFailure::Unknown) => by_token(shared, fields),
+        found => found,
+    };
     let now = now.micros();
     let failure = match found {
         Ok(caller) => match shared.contact.covers(&caller, now) {
@@ -37,6 +40,14 @@ pub(crate) fn authenticate(
     }
     shared.auth_failures.failed(address, now);
     Err(EdgeError::Auth(failure))
+}
+
+/// The holder of a JWT, if that is what the request has in place of a key.
+#[cold]
+fn by_token(shared: &Shared, fields: &Fields) -> Result<Arc<Caller>, AuthFailure> {
+    let state = shared.state.load();
+    let (issuers, token) = state.issuers.as_ref().zip(key_of(fields)).ok_or(AuthFailure::Unknown)?;
+    issuers.authenticate(token, shared.clock.unix_seconds())
 }
 
 /// [`authenticate`], for requests that call models.

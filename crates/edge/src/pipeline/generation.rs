@@ -6,10 +6,11 @@
 mod attempts;
 mod settle;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use tidegate_ledger::Money;
 use tidegate_routing::{Decision, Plan, Timestamp};
 use tidegate_wire::{Call, Facts, Stamp, prefetch};
 
@@ -57,6 +58,10 @@ pub(crate) struct Admission {
     pub(crate) conversation: Option<u64>,
     /// The caller named the conversation.
     pub(crate) session_named: bool,
+    /// A class chose the model.
+    pub(crate) is_of_class: bool,
+    /// Gets the cost of a complete response, for the response cache.
+    pub(crate) outcome: Option<Arc<OnceLock<Completed>>>,
     pub(crate) prompt_tokens: u32,
     /// When the caller stops waiting.
     pub(crate) deadline: Timestamp,
@@ -68,6 +73,13 @@ pub(crate) struct Admission {
     pub(crate) held: ReservationGuard,
     /// The request and its answer, if the key opted in to have them stored.
     pub(crate) captured: Option<Box<Captured>>,
+}
+
+/// A response that is worth caching.
+pub(crate) struct Completed {
+    pub(crate) cost: Money,
+    /// The slug of the model that served.
+    pub(crate) model: Arc<str>,
 }
 
 impl Generation {

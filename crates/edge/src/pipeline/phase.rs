@@ -2,11 +2,15 @@
 
 pub(super) mod attempt;
 pub(super) mod authenticate;
+pub(super) mod cache;
+pub(super) mod filter;
+pub(super) mod guard;
 pub(super) mod policy;
 pub(super) mod read;
 pub(super) mod reserve;
 pub(super) mod route;
 pub(super) mod settle;
+pub(super) mod user;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +22,9 @@ use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Plan, Preferences, SortBy, Timestamp};
 use tidegate_wire::Call;
 
-use crate::active_config::auth::Caller;
+use self::filter::ResponseFilter;
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::hash;
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Live, RequestContext};
 use crate::error::EdgeError;
@@ -27,6 +33,7 @@ use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admission::Admitted;
 use crate::pipeline::attempt::AttemptInput;
 use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::model_name::ModelName;
 use crate::pipeline::relay::Attempts;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
@@ -43,6 +50,8 @@ pub(crate) struct ModelRequest<'a> {
     /// The configuration that this request uses from start to end.
     pub(super) state: Arc<RoutingState>,
     pub(super) caller: Arc<Caller>,
+    /// Who pays. `user` replaces it by the account of an end user.
+    pub(super) account: Arc<Account>,
     pub(super) arrived: Arrived,
     pub(super) head: Box<Head>,
     pub(super) hints: Hints,
@@ -80,6 +89,11 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) conversation: Option<u64>,
     /// The caller named a session, so any success makes the endpoint sticky.
     pub(super) session_named: bool,
+    /// A class chose the model, so the conversation stays there even without a prompt cache.
+    pub(super) is_of_class: bool,
+
+    // any phase
+    filter: Option<Box<ResponseFilter>>,
 }
 
 impl ModelRequest<'_> {
@@ -90,14 +104,53 @@ impl ModelRequest<'_> {
         error
     }
 
+    /// Whether `user`, `guard` or `cache` has anything to do.
+    #[inline]
+    pub(super) fn has_rules(&self) -> bool {
+        self.account.rules.is_some() || self.hints.cache.is_some() || self.caller.is_person()
+    }
+
+    /// What happens to the response. The first call creates it.
+    fn filter(&mut self) -> &mut ResponseFilter {
+        self.filter.get_or_insert_with(|| Box::new(ResponseFilter::new(self.worker, &self.arrived)))
+    }
+
+    /// Says what a policy did, for `explain`.
+    fn note(&self, note: String) {
+        self.worker.shared.notes.add(&self.arrived.id, note);
+    }
+
+    /// Sets the affinity key: account, `model` and conversation. The conversation is identified by the most trusted value that the client
+    /// sent, or else by a hash of its beginning.
+    fn identify_conversation(&mut self, model: Option<&str>) {
+        let Self { state, caller, call, hints, models, .. } = self;
+        let named = call.session_id().or(hints.session.as_deref());
+        let hashed;
+        let conversation: &[u8] = match named.or_else(|| call.prompt_cache_key()).or_else(|| call.metadata_user_id()) {
+            Some(name) => name.as_bytes(),
+            None => {
+                hashed = call.conversation_hash().to_le_bytes();
+                &hashed
+            }
+        };
+        let variant = call.model().and_then(|name| ModelName::parse(name).sort).map_or(0u8, |sort| sort as u8 + 1);
+        let model = model.unwrap_or_else(|| &state.model(models[0]).slug);
+        self.conversation = Some(hash::of(&[&caller.salt.to_le_bytes(), model.as_bytes(), &[variant], conversation]));
+        self.session_named = named.is_some();
+    }
+
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
     #[inline]
     fn open(mut self, plan: Option<Box<Plan>>) -> (Box<Generation>, Box<AttemptInput>, ResponseHeaders) {
         let (shared, call) = (&self.worker.shared, self.call);
-        let headers = ResponseHeaders { id: Arc::clone(&self.arrived.id), limits: self.limit_headers, unknown: self.unknown };
+        let outcome = self.filter.as_ref().and_then(|filter| filter.outcome());
+        let headers =
+            ResponseHeaders { id: Arc::clone(&self.arrived.id), limits: self.limit_headers, unknown: self.unknown, filter: self.filter };
         let admission = Admission {
             conversation: self.conversation,
             session_named: self.session_named,
+            is_of_class: self.is_of_class,
+            outcome,
             prompt_tokens: call.prompt_tokens_estimate(),
             deadline: self.received + self.timeout,
             trace: RequestTrace::begin(&shared.telemetry, &self.head.fields),
@@ -149,6 +202,8 @@ pub(crate) struct ResponseHeaders {
     id: Arc<str>,
     limits: Option<Box<LimitHeaders>>,
     unknown: Option<HeaderValue>,
+    /// To be taken and applied after them.
+    pub(super) filter: Option<Box<ResponseFilter>>,
 }
 
 impl ResponseHeaders {

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use tidegate_http::Head;
-use tidegate_ledger::{Ending, Filter, Money, Usage};
+use tidegate_ledger::{Ending, Filter, Money};
 use tidegate_quota::{Dimension, Limit, Scope};
 use tidegate_routing::Timestamp;
-use tidegate_wire::{Facts, FinishReason, ReadLimits};
+use tidegate_wire::ReadLimits;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
@@ -54,6 +54,7 @@ impl Fixture {
             control: None,
             ledger: LedgerConfig::default(),
             quota: QuotaConfig::default(),
+            storage: Default::default(),
         };
         Self { edge: Box::pin(Edge::start(config, mesh, Services::default())).await.unwrap(), provider, folder }
     }
@@ -84,11 +85,9 @@ fn rewrite(request: &mut ModelRequest<'_>, text: &str) {
     request.call = Api::Chat.read(chat(text).to_string().into(), &ReadLimits::default()).unwrap();
 }
 
-fn respond(request: ModelRequest<'_>, body: &'static str) -> Reply {
-    let usage = Usage { prompt_tokens: 11, completion_tokens: 5, ..Usage::default() };
-    let facts = Facts { usage: Some(usage), finish_reason: Some(FinishReason::Stop), content_seen: true, ..Facts::default() };
-    let Begun::Responded(reply) = settle::locally(request, Bytes::from_static(body.as_bytes()), &facts) else { panic!("no response") };
-    *reply
+async fn respond(request: ModelRequest<'_>, body: &'static str) -> Reply {
+    let hit = cache::Hit { body: Bytes::from_static(body.as_bytes()), saved: Money::from_picodollars(7) };
+    Box::pin(settle::from_cache(request, Box::new(hit))).await
 }
 
 #[tokio::test]
@@ -97,7 +96,7 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
     let shared = fixture.shared();
     let mut body = chat("Hi");
     body["novelty"] = json!(1);
-    let reply = respond(fixture.after_policy(&body).await, r#"{"choices":[]}"#);
+    let reply = respond(fixture.after_policy(&body).await, r#"{"choices":[]}"#).await;
     assert_eq!((reply.status, reply.content), (StatusCode::OK, Content::Json));
     assert!(matches!(&reply.body.kind, Kind::Full(bytes) if bytes == r#"{"choices":[]}"#));
     assert_eq!(reply.headers[UNKNOWN], "novelty");
@@ -106,15 +105,15 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
     let id = reply.id.unwrap();
     let found = shared.generations.get(&id, Timestamp(shared.clock.micros())).expect("the generation can be looked up");
     let record = found.record().unwrap();
-    assert_eq!((&*record.model, &*record.provider_name, record.attempts.len()), (MODEL, "", 0));
-    assert_eq!((record.ending, record.usage.prompt_tokens, record.usage.completion_tokens), (Ending::Completed, 11, 5));
+    assert_eq!((&*record.model, &*record.provider_name, record.attempts.len()), (MODEL, "Response cache", 0));
+    assert_eq!((record.ending, record.usage.prompt_tokens, record.usage.completion_tokens), (Ending::Completed, 0, 0));
     assert_eq!(record.charged, Money::default());
     assert!(found.decision().is_none());
 
     // The shutdown flushes the ledger and the access log.
     fixture.edge.shutdown().await;
     let totals = shared.ledger.rollups().total(&Filter::default());
-    assert_eq!((totals.requests, totals.failed, totals.completion_tokens), (1, 0, 5));
+    assert_eq!((totals.requests, totals.failed, totals.cache_savings), (1, 0, Money::from_picodollars(7)));
     let line: Value = serde_json::from_slice(&std::fs::read(fixture.folder.path().join("access.log")).unwrap()).unwrap();
     assert_eq!(json!([line["id"], line["key"], line["status"], line["attempts"]]), json!([&*id, "tester", 200, 0]));
 }
@@ -124,11 +123,11 @@ async fn a_response_counts_against_limits_only_after_reserve() {
     let fixture = Fixture::start(Dimension::RequestsPerMinute).await;
     let mut body = chat("Hi");
     body["stream"] = json!(true);
-    assert_eq!(respond(fixture.after_policy(&body).await, "data: [DONE]\n\n").content, Content::Events);
+    assert_eq!(respond(fixture.after_policy(&body).await, "data: [DONE]\n\n").await.content, Content::Events);
 
     let mut request = fixture.after_policy(&body).await;
     reserve::run(&mut request).await.expect("the first response reserved nothing");
-    respond(request, "data: [DONE]\n\n");
+    respond(request, "data: [DONE]\n\n").await;
     let refused = reserve::run(&mut fixture.after_policy(&body).await).await.unwrap_err();
     assert_eq!(refused.plain_fault(false).status, 429);
     fixture.edge.shutdown().await;

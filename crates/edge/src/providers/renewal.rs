@@ -1,29 +1,41 @@
-//! Renews the tokens of cloud identities ahead of requests.
+//! Renews the tokens of cloud identities and the keys of issuers ahead of requests.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_runtime::Tasks;
 
+use super::issuer_keys;
 use crate::shared::Shared;
 
 /// Runs until `tasks` shut down. Each renewal is a task of its own, so that a slow issuer delays no other.
 pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks) {
     loop {
-        let now = shared.clock.unix_seconds();
-        for identity in shared.state.load().identities.values().filter(|identity| identity.is_due(now)) {
-            let (identity, stop) = (Arc::clone(identity), tasks.shutdown().clone());
-            // Dropping a renewal is safe: the identity keeps its token.
-            tasks.spawn("token", async move {
-                tokio::select! {
-                    () = stop.requested() => {}
-                    () = identity.renew(now) => {}
-                }
-            });
-        }
+        start_due(&shared, &tasks);
         tokio::select! {
             () = tasks.shutdown().requested() => return,
             () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
     }
+}
+
+fn start_due(shared: &Arc<Shared>, tasks: &Tasks) {
+    let (state, now) = (shared.state.load(), shared.clock.unix_seconds());
+    for identity in state.identities.values().filter(|identity| identity.is_due(now)).cloned() {
+        until_shutdown(tasks, "token", async move { identity.renew(now).await });
+    }
+    for issuer in state.issuers.iter().flat_map(|issuers| &issuers.all).filter(|issuer| issuer.keys.begin_fetch(now)) {
+        until_shutdown(tasks, "issuer-keys", issuer_keys::refresh(Arc::clone(shared), issuer.config.clone(), Arc::clone(&issuer.keys)));
+    }
+}
+
+/// Spawns work that may be dropped at any point.
+pub(super) fn until_shutdown(tasks: &Tasks, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+    let stop = tasks.shutdown().clone();
+    tasks.spawn(name, async move {
+        tokio::select! {
+            () = stop.requested() => {}
+            () = work => {}
+        }
+    });
 }

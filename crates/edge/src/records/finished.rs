@@ -52,7 +52,7 @@ pub(crate) struct Finished<'a> {
     pub(crate) bill: &'a Bill,
     /// Whether the cluster's feature level allows line items in the record.
     pub(crate) stores_line_items: bool,
-    /// `None` if the request was not routed, because the gateway responded by itself.
+    /// `None` if the request was not routed, because the response cache had its response.
     pub(crate) decision: Option<&'a Decision>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Finished<'a> {
             addend: Addend {
                 created_ms: context.arrived.created_ms,
                 model: target.map_or_else(|| &context.state.model(context.model).slug, |target| &target.model),
-                provider: target.map_or(&*NOBODY, |target| &target.provider.name),
+                provider: target.map_or_else(|| if self.decision.is_none() { &*CACHE } else { &*NOBODY }, |target| &target.provider.name),
                 endpoint: target.map_or(&*NOBODY, |target| &target.name),
                 key: context.caller.counted_as(),
                 organisation: self.account.organisation.as_ref(),
@@ -94,7 +94,7 @@ impl<'a> Finished<'a> {
             session_id: context.session_id.as_deref(),
             api: context.arrived.api.as_str(),
             api_type: match context.arrived.api.task() {
-                Task::Converse => ApiType::Completions,
+                Task::Converse | Task::Tools => ApiType::Completions,
                 Task::Embed => ApiType::Embeddings,
                 Task::Rerank => ApiType::Rerank,
             },
@@ -142,6 +142,9 @@ fn attempt<'a>(context: &'a RequestContext, note: &'a AttemptNote) -> Attempt<'a
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
+
+/// The provider's name in the record of a request that was not routed. Usage totals by provider then show hits and savings.
+static CACHE: LazyLock<Arc<str>> = LazyLock::new(|| "Response cache".into());
 
 /// The provider's name in the record of a request that nobody served.
 static NOBODY: LazyLock<Arc<str>> = LazyLock::new(|| "".into());

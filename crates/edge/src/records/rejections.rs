@@ -10,7 +10,7 @@ use tidegate_admin::read::{Outcome, RequestSummary};
 
 use crate::active_config::auth::Caller;
 use crate::context::Arrived;
-use crate::error::EdgeError;
+use crate::error::{EdgeError, QUOTE};
 
 /// Oldest first.
 #[derive(Default)]
@@ -42,7 +42,10 @@ impl Rejections {
             charged_usd: "0".to_owned(),
             ..RequestSummary::default()
         };
-        let rejection = Arc::new(Rejection { request, message: fault.message().chars().take(MESSAGE_CHARS).collect() });
+        let rejection = Arc::new(Rejection {
+            request,
+            message: fault.message().split(QUOTE).next().unwrap_or_default().chars().take(MESSAGE_CHARS).collect(),
+        });
         let mut kept = self.0.lock();
         let oldest = if kept.len() >= KEPT { kept.pop_front() } else { None };
         kept.push_back(rejection);

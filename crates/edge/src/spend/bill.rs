@@ -100,7 +100,7 @@ impl Bill {
                 ending.is_charged(delivered.finish_reason, usage.completion_tokens > 0 || warmed_cache || delivered.has_other_work())
             }
             // Vectors and scores are no tokens, and they come whole or not at all.
-            Task::Embed | Task::Rerank => ending == Ending::Completed,
+            Task::Embed | Task::Rerank | Task::Tools => ending == Ending::Completed,
         };
         let reported = delivered.upstream_cost.filter(|_| target.is_some()).and_then(reported_cost);
         let mut invoice = Invoice::default();

@@ -15,21 +15,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Refusal, Reservation, ReserveRequest, Usage};
+use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Refusal, RefusalKind, Reservation, ReserveRequest, Usage};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
 
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::state::RoutingState;
+use crate::spend::alerts::{Alerts, Level};
 use crate::spend::ledger::PendingSettlement;
+use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
 use estimate::{Estimate, OutputLength};
 pub(crate) use held::ReservationGuard;
 pub(crate) use limit_response::{LimitHeaders, headers};
 pub(crate) use metrics::QuotaMetrics;
 use outputs::Outputs;
-pub(crate) use start::{MeshRegion, Spent, budgets, open, restore};
+pub(crate) use start::{Budgets, MeshRegion, Spent, budgets, open, restore};
 
 /// What all requests of an edge share of quotas.
 pub(crate) struct Quotas {
@@ -38,6 +40,8 @@ pub(crate) struct Quotas {
     remote: bool,
     outputs: Outputs,
     metrics: QuotaMetrics,
+    pub(crate) alerts: Alerts,
+    pub(crate) users: Users,
 }
 
 /// What a request wants.
@@ -53,6 +57,15 @@ pub(crate) struct Demand<'a> {
     pub(crate) id: &'a str,
     /// Time that the request may take.
     pub(crate) timeout: Duration,
+    /// How often a limit has refused this request for other models.
+    pub(crate) round: u8,
+}
+
+impl Demand<'_> {
+    /// Each round has its own: a store takes a repeated ID for the request that it has refused.
+    fn reservation_id(&self) -> Ulid {
+        Ulid(request_id(self.id).0 ^ u128::from(self.round) << 56)
+    }
 }
 
 /// A refusal, with what its answer says.
@@ -75,7 +88,7 @@ impl Refused {
 
 impl Quotas {
     pub(crate) fn new(gate: Arc<Gate>, remote: bool, metrics: QuotaMetrics) -> Self {
-        Self { gate, remote, outputs: Outputs::new(), metrics }
+        Self { gate, remote, outputs: Outputs::new(), metrics, alerts: Alerts::default(), users: Users::default() }
     }
 
     /// The counters behind it, for showing what is used.
@@ -102,7 +115,7 @@ impl Quotas {
         }
         let near_end = demand.caller.near_end.load(Ordering::Relaxed);
         let length = if near_end { OutputLength::Longest } else { OutputLength::Usual };
-        let id = request_id(demand.id);
+        let id = demand.reservation_id();
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(length), lifetime };
         let mut held = self.decide(&request, demand.caller).await?;
@@ -152,10 +165,16 @@ impl Quotas {
         };
         match decision {
             Decision::Allowed(reservation) => {
-                self.notice(&reservation, caller);
+                self.notice(&reservation, request, caller);
                 Ok(ReservationGuard::of(self, reservation))
             }
-            Decision::Refused(refusal) => Err(Box::new(Refused { refusal, at_ms: request.id.timestamp_ms() })),
+            Decision::Refused(refusal) => {
+                let is_spent = refusal.kind == RefusalKind::Funds && !refusal.too_big && refusal.mode != Mode::Local;
+                if let Some(bucket) = refusal.bucket.as_ref().filter(|_| is_spent) {
+                    self.alerts.raise(Level::Exhausted, (bucket, refusal.remaining), request.limits, caller, micros_of(request.id));
+                }
+                Err(Box::new(Refused { refusal, at_ms: request.id.timestamp_ms() }))
+            }
         }
     }
 
@@ -176,7 +195,7 @@ impl Quotas {
     }
 
     /// Shadow limits that would have refused, and soft thresholds that are reached: counted each time, logged once in a while.
-    fn notice(&self, reservation: &Reservation, caller: &Caller) {
+    fn notice(&self, reservation: &Reservation, request: &ReserveRequest<'_>, caller: &Caller) {
         for bucket in reservation.shadowed() {
             self.metrics.noticed("shadow", bucket.limit.dimension.as_str());
             if self.metrics.may_say(&bucket.key) {
@@ -186,6 +205,7 @@ impl Quotas {
         }
         for entry in reservation.warnings() {
             let limit = &entry.bucket.limit;
+            self.alerts.raise(Level::Warning, (&entry.bucket, entry.remaining), request.limits, caller, micros_of(request.id));
             self.metrics.noticed("warning", limit.dimension.as_str());
             if self.metrics.may_say(&entry.bucket.key) {
                 tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, remaining = entry.remaining, amount = limit.amount, "a limit's warning threshold is reached");

@@ -77,6 +77,16 @@ pub(super) const ROUTING: Section = Section {
         ),
         counter("tidegate_edge_retries_total", &["reason"], "Further attempts, by the `outcome` of the one before."),
         counter("tidegate_edge_failovers_total", &[], "Requests that succeeded after a failover or retry."),
+        counter(
+            "tidegate_edge_policy_events_total",
+            &["feature", "name", "result"],
+            "What a policy did. The pages on guardrails, sign-in, limits, classes and the response cache list their values of `feature`.",
+        ),
+        counter(
+            "tidegate_edge_guardrail_findings_total",
+            &["guardrail", "detector", "action", "direction"],
+            "Distinct values that a guardrail found in a request or response. A conversation counts them again with each turn.",
+        ),
         counter("tidegate_edge_hedges_total", &[], "Hedged attempts, started while the first attempt was still pending."),
         gauge(
             "tidegate_edge_model_endpoints",

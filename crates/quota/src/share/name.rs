@@ -21,6 +21,8 @@ pub struct LimitName {
     pub model: Option<Arc<str>>,
     /// See [`Limit::provider`].
     pub provider: Option<Arc<str>>,
+    /// Who is counted, if the limit is per user.
+    pub user: Option<Arc<str>>,
     /// The period of a budget.
     pub period: Option<Period>,
 }
@@ -39,6 +41,7 @@ impl LimitName {
             dimension: limit.dimension,
             model: limit.model.clone(),
             provider: limit.provider.clone(),
+            user: None,
             period: None,
         }
     }
@@ -51,7 +54,11 @@ impl LimitName {
 
     /// Whether `limit` is the declaration of this limit.
     pub fn is_of(&self, limit: &Limit) -> bool {
-        limit.scope == self.scope && limit.dimension == self.dimension && limit.model == self.model && limit.provider == self.provider
+        limit.per_user == self.user.is_some()
+            && limit.scope == self.scope
+            && limit.dimension == self.dimension
+            && limit.model == self.model
+            && limit.provider == self.provider
     }
 
     /// How it is shared.
@@ -67,7 +74,7 @@ impl LimitName {
 impl fmt::Display for LimitName {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}:{}:{}", self.scope, escaped(&self.owner), self.dimension)?;
-        for (name, value) in [("m", &self.model), ("p", &self.provider)] {
+        for (name, value) in [("m", &self.model), ("p", &self.provider), ("u", &self.user)] {
             if let Some(value) = value {
                 write!(out, ":{name}={}", escaped(value))?;
             }

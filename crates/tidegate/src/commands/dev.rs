@@ -166,6 +166,8 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         keys,
         keys_pepper: None,
         presets: Vec::new(),
+        policies: Default::default(),
+        issuers: Vec::new(),
         defaults: Defaults { model: Some(DEFAULT_MODEL.to_owned()), ..Defaults::default() },
         settings: Settings::default(),
     };
@@ -279,6 +281,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
         // Sums are kept in memory only: they are gone when the process ends.
         ledger: LedgerConfig::default(),
         quota: QuotaConfig::default(),
+        storage: Default::default(),
     }
 }
 

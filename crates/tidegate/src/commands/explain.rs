@@ -31,6 +31,9 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
         bail!("this is not an explanation of a generation: it has no `text`");
     };
     output.text(summary(&explanation["generation"]));
+    for note in explanation["policies"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        output.line(format_args!("policy: {note}"));
+    }
     output.line(decision.trim_end());
     match explanation["reproducible"].as_bool() {
         Some(true) => output.line("decided anew from the same snapshot, health and seed: the same choices"),

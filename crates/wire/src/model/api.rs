@@ -1,5 +1,7 @@
 //! The APIs that clients use. [`crate::translate`] connects each to its code.
 
+use bytes::Bytes;
+
 use crate::model::dialect::Dialect;
 
 /// An API that callers speak.
@@ -20,6 +22,8 @@ pub enum Api {
     Embeddings,
     /// `POST /rerank` of Cohere and Jina.
     Rerank,
+    /// `POST /mcp`: a call of a tool at an MCP server. The edge relays it without this crate.
+    Mcp,
 }
 
 /// What a model is asked to do. One model does only one of these.
@@ -32,6 +36,8 @@ pub enum Task {
     Embed,
     /// To rank texts by a question.
     Rerank,
+    /// To run tools: the model stands for an MCP server.
+    Tools,
 }
 
 impl Task {
@@ -40,6 +46,7 @@ impl Task {
         let task = outputs.find_map(|output| match output {
             "embeddings" => Some(Self::Embed),
             "rerank" => Some(Self::Rerank),
+            "tools" => Some(Self::Tools),
             _ => None,
         });
         task.unwrap_or_default()
@@ -67,10 +74,22 @@ pub enum Framing {
     Array,
 }
 
+impl Framing {
+    /// Splits whole events, as this crate writes them, into single ones. Each keeps what separates it from the next.
+    pub fn events(self, chunk: &Bytes) -> impl Iterator<Item = Bytes> {
+        let (mut start, mut line) = (0, 0);
+        memchr::memchr_iter(b'\n', chunk).map(|at| at + 1).chain([chunk.len()]).filter_map(move |end| {
+            let is_blank = chunk[std::mem::replace(&mut line, end)..end].trim_ascii().is_empty();
+            let is_end = self == Self::Array || is_blank || end == chunk.len();
+            (is_end && start < end).then(|| chunk.slice(std::mem::replace(&mut start, end)..end))
+        })
+    }
+}
+
 impl Api {
     /// Every API.
-    pub const ALL: [Self; 7] =
-        [Self::Chat, Self::Responses, Self::Messages, Self::Gemini, Self::Completions, Self::Embeddings, Self::Rerank];
+    pub const ALL: [Self; 8] =
+        [Self::Chat, Self::Responses, Self::Messages, Self::Gemini, Self::Completions, Self::Embeddings, Self::Rerank, Self::Mcp];
 
     /// The name in logs and records.
     pub fn as_str(self) -> &'static str {
@@ -82,6 +101,7 @@ impl Api {
             Self::Completions => "completions",
             Self::Embeddings => "embeddings",
             Self::Rerank => "rerank",
+            Self::Mcp => "mcp",
         }
     }
 
@@ -91,7 +111,13 @@ impl Api {
             Self::Chat | Self::Responses | Self::Messages | Self::Gemini | Self::Completions => Task::Converse,
             Self::Embeddings => Task::Embed,
             Self::Rerank => Task::Rerank,
+            Self::Mcp => Task::Tools,
         }
+    }
+
+    /// Whether its responses are JSON or events that can be served again.
+    pub fn is_cacheable(self) -> bool {
+        matches!(self.task(), Task::Converse | Task::Embed | Task::Rerank)
     }
 
     /// The path of this API below the version. A request to Google's API also names the model in its path, so its path is longer than this.
@@ -104,6 +130,7 @@ impl Api {
             Self::Completions => "/completions",
             Self::Embeddings => "/embeddings",
             Self::Rerank => "/rerank",
+            Self::Mcp => "/mcp",
         }
     }
 
@@ -120,7 +147,7 @@ impl Api {
             Self::Responses => Some(Dialect::OpenaiResponses),
             Self::Messages => Some(Dialect::AnthropicMessages),
             Self::Gemini => Some(Dialect::Gemini),
-            Self::Completions | Self::Embeddings | Self::Rerank => None,
+            Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => None,
         }
     }
 }

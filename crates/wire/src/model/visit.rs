@@ -4,13 +4,15 @@
 //! Everything that is not replaced keeps its bytes. Time and memory are linear in the size of the document, and nothing here runs unless it is
 //! called.
 //!
-//! These are not listed: tool definitions, names and IDs, URLs, base64 data (text files too), citations, and the tokens of `logprobs`.
+//! Tool definitions, names, URLs, citations and unknown blocks are listed only by [`Texts::with_other_strings`], and base64 data never is.
 
 mod collector;
+mod other;
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use tidegate_json::{
     Edits, quoted,
     scan::{Cursor, Span},
@@ -22,6 +24,8 @@ pub(crate) use self::collector::{Collector, Node, Object, Signed};
 #[derive(Debug)]
 pub struct Texts {
     document: Bytes,
+    /// Where each JSON value begins: one for a request or response, and one per event for a stream.
+    roots: SmallVec<[usize; 2]>,
     entries: Vec<Entry>,
     /// Tool arguments that the API writes as JSON inside a string: the span of that string, and its decoded JSON.
     embedded: Vec<(Span, Bytes)>,
@@ -68,6 +72,8 @@ pub enum TextRole {
     ToolArguments,
     /// The result of a tool call.
     ToolResult,
+    /// Any other string; see [`Texts::with_other_strings`].
+    Other,
 }
 
 /// Whether a text is complete.
@@ -129,6 +135,14 @@ impl Texts {
         }
         entry.replacement = Some(quoted(text).into());
         Ok(())
+    }
+
+    /// Like [`Texts::iter`], but with the replacements so far.
+    pub fn current(&self) -> impl Iterator<Item = TextRef<'_>> {
+        self.iter().zip(&self.entries).map(|(text, entry)| match entry.replacement.as_deref() {
+            Some(json) => TextRef { text: Cursor::resume(json, 0).string().map(|string| string.decode(json)).unwrap_or_default(), ..text },
+            None => text,
+        })
     }
 
     /// Whether any text was replaced.

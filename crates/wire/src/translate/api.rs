@@ -31,7 +31,7 @@ impl Api {
     /// The name of a member of chat completions in this API, for messages that tell a caller what became of it.
     pub(crate) fn member(self, chat: &'static str) -> &'static str {
         let names: &[(&str, &'static str)] = match self {
-            Self::Chat | Self::Embeddings | Self::Rerank => &[],
+            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp => &[],
             Self::Completions => &completions::FIELD_NAMES,
             Self::Responses => &responses::FIELD_NAMES,
             Self::Messages => &messages::FIELD_NAMES,
@@ -55,6 +55,7 @@ impl Api {
             Self::Completions => NativeCall::read_completions(body, limits),
             Self::Embeddings => embeddings::read(body, limits).map(Call::Embeddings),
             Self::Rerank => rerank::read(body, limits).map(Call::Rerank),
+            Self::Mcp => Err(RequestError::invalid("method", "MCP is served at `/mcp`, without a version")),
         }
     }
 
@@ -68,7 +69,7 @@ impl Api {
     pub fn unreportable_failure(self, facts: &Facts) -> Option<&str> {
         let has_no_stop_reason = match self {
             Self::Messages => true,
-            Self::Chat | Self::Responses | Self::Gemini | Self::Completions | Self::Embeddings | Self::Rerank => false,
+            Self::Chat | Self::Responses | Self::Gemini | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => false,
         };
         (has_no_stop_reason && facts.finish_reason == Some(FinishReason::Error))
             .then(|| facts.native_finish_reason.as_deref().unwrap_or("error"))
@@ -77,7 +78,7 @@ impl Api {
     /// Bytes that are written while an upstream is silent. No client takes them for a part of the answer.
     pub fn keep_alive(self) -> &'static [u8] {
         match self {
-            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank => KEEP_ALIVE,
+            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => KEEP_ALIVE,
             Self::Gemini => gemini::KEEP_ALIVE,
         }
     }
@@ -85,7 +86,7 @@ impl Api {
     /// Writes a note about an answer whose HTTP head was already sent, but none of its content.
     pub fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
         match self {
-            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank => {
+            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => {
                 for piece in [": ", name, ": ", value, "\n\n"] {
                     out.extend_from_slice(piece.as_bytes());
                 }
@@ -98,7 +99,7 @@ impl Api {
     /// caller learns.
     pub fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
         match self {
-            Self::Chat | Self::Embeddings | Self::Rerank => chat::write_stream_error(stamp, error, out),
+            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp => chat::write_stream_error(stamp, error, out),
             Self::Completions => completions::write_stream_error(stamp, error, out),
             Self::Responses => responses::StreamWriter::new(&ResponseOptions::default()).fail(stamp, error, out),
             Self::Messages => messages::write_stream_error(error, out),
@@ -112,7 +113,7 @@ impl Api {
         let usage = facts.usage.as_ref();
         match self {
             Self::Chat | Self::Completions => chat::write_closing(out, usage, upstream, closing),
-            Self::Embeddings | Self::Rerank => texts::write_closing(out, facts, closing),
+            Self::Embeddings | Self::Rerank | Self::Mcp => texts::write_closing(out, facts, closing),
             Self::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
             Self::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
             Self::Gemini => gemini::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
@@ -124,7 +125,7 @@ impl ErrorBody<'_> {
     /// The body of an error response in this API.
     pub fn to_json(&self, api: Api) -> Vec<u8> {
         match api {
-            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank => chat::error(self),
+            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => chat::error(self),
             Api::Responses => responses::error(self),
             Api::Messages => messages::error(self),
             Api::Gemini => gemini::error(self),
@@ -192,7 +193,7 @@ impl ResponseOptions {
 
     fn write(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
         match self.api {
-            Api::Chat | Api::Embeddings | Api::Rerank => chat::answer(stamp, facts, self, choices),
+            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp => chat::answer(stamp, facts, self, choices),
             Api::Completions => completions::answer(stamp, self, choices),
             Api::Responses => responses::answer(stamp, facts, self, choices),
             Api::Messages => messages::answer(stamp, facts, self, choices),

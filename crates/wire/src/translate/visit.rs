@@ -11,6 +11,7 @@ use crate::{
     protocols::{
         anthropic::client::visit as messages,
         gemini::client::visit as gemini,
+        mcp,
         openai_chat::{client::visit as chat, completions::visit as completions},
         openai_responses::client::visit as responses,
         retrieval::{embeddings::visit as embeddings, rerank::visit as rerank},
@@ -28,6 +29,7 @@ impl Api {
             Self::Completions => completions::request(request, texts),
             Self::Embeddings => embeddings::request(request, texts),
             Self::Rerank => rerank::request(request, texts),
+            Self::Mcp => mcp::message(request, texts),
         })
     }
 
@@ -41,6 +43,7 @@ impl Api {
             Self::Completions => completions::response(response, texts),
             Self::Embeddings => {}
             Self::Rerank => rerank::response(response, texts),
+            Self::Mcp => mcp::message(response, texts),
         })
     }
 
@@ -52,6 +55,7 @@ impl Api {
             Self::Messages => messages::event(event, texts),
             Self::Gemini => gemini::event(event, texts),
             Self::Completions => completions::event(event, texts),
+            Self::Mcp => mcp::message(event, texts),
             Self::Embeddings | Self::Rerank => {}
         })
     }

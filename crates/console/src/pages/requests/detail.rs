@@ -23,6 +23,8 @@ struct Request {
     line_items: Vec<LineItem>,
     /// The routing decision, or the message of a rejection. Null for an archived request.
     explanation: Option<String>,
+    /// What guardrails, the cache and other policies did.
+    policies: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -70,6 +72,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                     (ui::card("Cost", "", cost(&data)))
                 }
             }
+            @if !data.policies.is_empty() {
+                (ui::card("Policies", "", html! { @for note in &data.policies { p { (note) } } }))
+            }
             @if !data.attempts.is_empty() { (ui::card("Attempts", "The first part of a bar is the wait for the response, the second its transfer.", timeline(&data.attempts))) }
             @match &data.explanation {
                 Some(_) if is_rejected => {}
@@ -83,7 +88,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 impl From<Explanation> for Request {
-    fn from(Explanation { request, generation, record, text: explanation, .. }: Explanation) -> Self {
+    fn from(Explanation { request, generation, record, text: explanation, policies, .. }: Explanation) -> Self {
         let (responses, choices) = (items(&generation["provider_responses"]), items(&record["attempts"]));
         let sent_us = |number: &Value| choices.iter().find(|choice| choice["number"] == *number).and_then(|choice| choice["at"].as_f64());
         let first_us = responses.first().and_then(|first| sent_us(&first["attempt"])).unwrap_or_default();
@@ -103,7 +108,7 @@ impl From<Explanation> for Request {
         };
         let (attempts, line_items) =
             (responses.iter().map(attempt).collect(), items(&generation["tidegate"]["line_items"]).iter().map(line_item).collect());
-        Request { attempts, line_items, explanation: Some(explanation), request, generation }
+        Request { attempts, line_items, explanation: Some(explanation), policies, request, generation }
     }
 }
 
@@ -111,7 +116,14 @@ impl From<Archived> for Request {
     fn from(Archived { request, line_items }: Archived) -> Self {
         let line_items =
             line_items.into_iter().map(|(unit, quantity, amount)| LineItem { unit, quantity, amount_usd: format::usd(amount) });
-        Request { request, generation: Value::Null, attempts: Vec::new(), line_items: line_items.collect(), explanation: None }
+        Request {
+            request,
+            generation: Value::Null,
+            attempts: Vec::new(),
+            line_items: line_items.collect(),
+            explanation: None,
+            policies: Vec::new(),
+        }
     }
 }
 

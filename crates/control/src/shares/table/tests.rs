@@ -67,7 +67,7 @@ impl World {
 
 fn name(owner: &str, dimension: Dimension) -> LimitName {
     let period = dimension.window().map(|window| Period::containing(NOW_US, window, 0));
-    LimitName { scope: Scope::Organisation, owner: owner.into(), dimension, model: None, provider: None, period }
+    LimitName { user: None, scope: Scope::Organisation, owner: owner.into(), dimension, model: None, provider: None, period }
 }
 
 #[test]

@@ -10,7 +10,8 @@ use tidegate_ledger::Fee;
 use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject};
 
 use super::Keys;
-use crate::config::{KeyConfig, MeshConfig, OrganisationConfig, WorkspaceConfig};
+use crate::active_config::rules::{ActiveRules, RuleBook};
+use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
 #[derive(Debug, Default)]
@@ -24,11 +25,15 @@ pub(crate) struct Owners {
     shares: Arc<Shares>,
     /// Names of counters that many keys have in common.
     names: CommonNames,
+    rules: RuleBook,
 }
 
 impl PartialEq for Owners {
     fn eq(&self, other: &Self) -> bool {
-        self.organisations == other.organisations && self.workspaces == other.workspaces && self.regions == other.regions
+        self.organisations == other.organisations
+            && self.workspaces == other.workspaces
+            && self.regions == other.regions
+            && self.rules == other.rules
     }
 }
 
@@ -51,6 +56,8 @@ pub(crate) struct Account {
     pub(crate) limits: Option<Arc<LimitSet>>,
     /// Credits that its organisation has bought, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
+    /// `None` if neither the key nor anything above it has rules.
+    pub(crate) rules: Option<Arc<ActiveRules>>,
     /// `None` when its owners are there, and its limits can be counted.
     pub(super) refusal: Option<Box<Refusal>>,
     /// What it was put together from.
@@ -72,10 +79,18 @@ pub(super) struct Own<'a> {
     pub(super) membership: &'a Membership,
     pub(super) limits: &'a [Limit],
     pub(super) on_store_down: StoreDown,
+    pub(super) rules: Option<&'a Rules>,
+    /// The end user whom limits per user count.
+    pub(super) user: Option<&'a str>,
 }
 
 impl Owners {
-    pub(crate) fn of(organisations: &[OrganisationConfig], workspaces: &[WorkspaceConfig]) -> Self {
+    pub(crate) fn of_config(config: &MeshConfig) -> Self {
+        let rules = RuleBook::new(&config.defaults.rules, &config.policies.guardrails);
+        Self { rules, ..Self::of(&config.organisations, &config.workspaces) }
+    }
+
+    fn of(organisations: &[OrganisationConfig], workspaces: &[WorkspaceConfig]) -> Self {
         Self {
             organisations: organisations.iter().map(|one| (one.name.clone(), one.clone())).collect(),
             workspaces: workspaces.iter().map(|one| (one.name.clone(), one.clone())).collect(),
@@ -117,8 +132,25 @@ impl Account {
     /// An owner that does not exist, or limits that cannot be counted.
     pub(crate) fn of_config(key: &KeyConfig, owners: &Arc<Owners>) -> Result<Self, String> {
         let membership = Membership::of_config(key);
-        let own = Own { key: &key.name, membership: &membership, limits: &key.limits, on_store_down: key.on_store_down };
+        let own = Own {
+            key: &key.name,
+            membership: &membership,
+            limits: &key.limits,
+            on_store_down: key.on_store_down,
+            rules: Some(&key.rules),
+            user: None,
+        };
         Self::of(&own, owners)
+    }
+
+    /// The account of any holder of a token that this mapping applies to.
+    pub(crate) fn of_mapping(mapping: &ClaimMapping, owners: &Arc<Owners>) -> Result<Self, String> {
+        let membership = Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) };
+        let KeyPolicy { limits, on_store_down, rules, .. } = &mapping.policy;
+        Self::of(
+            &Own { key: "a token", membership: &membership, limits, on_store_down: *on_store_down, rules: Some(rules), user: None },
+            owners,
+        )
     }
 
     /// The account of a key that has no limits of its own, to look at those of its owners.
@@ -126,7 +158,7 @@ impl Account {
     /// # Errors
     /// As for [`Self::of_config`].
     pub(crate) fn of_membership(membership: &Membership, owners: &Arc<Owners>) -> Result<Self, String> {
-        Self::of(&Own { key: "-", membership, limits: &[], on_store_down: StoreDown::default() }, owners)
+        Self::of(&Own { key: "-", membership, limits: &[], on_store_down: StoreDown::default(), rules: None, user: None }, owners)
     }
 
     pub(super) fn of(own: &Own<'_>, owners: &Arc<Owners>) -> Result<Self, String> {
@@ -157,8 +189,9 @@ impl Account {
         let limits = match limits.is_empty() {
             true => None,
             false => {
-                let limits =
-                    LimitSet::compile(subject, &limits, own.on_store_down).map_err(|error| error.to_string())?.naming(&owners.names);
+                let limits = LimitSet::compile_for(subject, own.user, &limits, own.on_store_down)
+                    .map_err(|error| error.to_string())?
+                    .naming(&owners.names);
                 Some(Arc::new(if owners.is_shared() {
                     limits.with_shares(&owners.shares, &owners.regions, &owners.own_region)
                 } else {
@@ -171,6 +204,7 @@ impl Account {
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
             fee: organisation.map(|organisation| organisation.fee).unwrap_or_default(),
             credits: organisation.and_then(|organisation| organisation.credits),
+            rules: owners.rules.combine([organisation.map(|one| &one.rules), workspace.map(|one| &one.rules), own.rules])?,
             limits,
             refusal: None,
             owners: Arc::clone(owners),
@@ -185,6 +219,7 @@ impl Account {
             fee: Fee::default(),
             limits: None,
             credits: None,
+            rules: None,
             refusal: None,
             owners: Arc::clone(owners),
         }
@@ -214,7 +249,7 @@ impl Membership {
 pub fn limits_of(config: &MeshConfig, key: &str) -> Result<Option<Arc<LimitSet>>, UnknownKey> {
     let found = config.keys.iter().find(|one| one.name == key);
     let key = found.ok_or_else(|| UnknownKey(format!("there is no key `{key}` in this configuration")))?;
-    let owners = Arc::new(Owners::of(&config.organisations, &config.workspaces));
+    let owners = Arc::new(Owners::of_config(config));
     Ok(Account::of_config(key, &owners).map_err(UnknownKey)?.limits)
 }
 

@@ -109,8 +109,12 @@ impl Keys {
         let Some(key) = key_of(fields) else {
             return self.anonymous.clone().ok_or(AuthFailure::Missing);
         };
-        let digest = self.digester.digest(key);
-        let Some(caller) = self.by_digest(&digest) else { return Err(AuthFailure::Unknown) };
+        let mut digest = self.digester.digest(key);
+        let found = self.by_digest(&digest).or_else(|| {
+            digest = imported_digest(key)?;
+            self.by_digest(&digest)
+        });
+        let Some(caller) = found else { return Err(AuthFailure::Unknown) };
         if caller.disabled {
             return Err(AuthFailure::Disabled);
         }
@@ -120,6 +124,12 @@ impl Keys {
         }
         Ok(Arc::clone(caller))
     }
+}
+
+/// The digest by which LiteLLM knows a key. Its keys all have this prefix.
+#[cold]
+fn imported_digest(key: &[u8]) -> Option<[u8; 32]> {
+    key.starts_with(b"sk-").then(|| aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, key).as_ref().try_into().ok())?
 }
 
 fn insert(shards: &mut Shards, caller: &Arc<Caller>, hash: fn(&Caller) -> u64) {

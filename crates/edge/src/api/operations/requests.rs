@@ -44,6 +44,7 @@ pub(super) fn explain(shared: &Shared, id: &str) -> Result<Explanation> {
     Ok(Explanation {
         request: record.as_ref().map(RequestSummary::from).unwrap_or_default(),
         generation: json!(record),
+        policies: shared.notes.of(id),
         text: decision.map_or_else(|| NOT_ROUTED.to_owned(), |decision| decision.render(snapshot)),
         decision: decision.map(|decision| decision.named(snapshot)),
         record: json!(decision),
@@ -55,7 +56,12 @@ pub(super) fn explain(shared: &Shared, id: &str) -> Result<Explanation> {
 
 pub(super) fn explain_rejection(shared: &Shared, id: &str) -> Option<Explanation> {
     let rejection = shared.rejections.all().into_iter().find(|rejection| rejection.request.id == id)?;
-    Some(Explanation { request: rejection.request.clone(), text: format!("{}\n", rejection.message), ..Explanation::default() })
+    Some(Explanation {
+        request: rejection.request.clone(),
+        text: format!("{}\n", rejection.message),
+        policies: shared.notes.of(id),
+        ..Explanation::default()
+    })
 }
 
 const NOT_ROUTED: &str = "not routed: the gateway responded without calling a provider\n";

@@ -147,6 +147,7 @@ async fn request(
             (Api::Chat, json!({ "model": slug, "messages": question, "max_tokens": LONGEST_ANSWER }))
         }
         Task::Embed => (Api::Embeddings, json!({ "model": slug, "input": "OK" })),
+        Task::Tools => return Ok(None),
         Task::Rerank => (Api::Rerank, json!({ "model": slug, "query": "OK", "documents": ["OK"] })),
     };
     let arrived = pipeline::arrive(shared, api);
@@ -156,6 +157,7 @@ async fn request(
     let (needs, deadline) = (pipeline::needs_of(&call), received + LONGEST);
     let account = payer.charged(&state.owners).map_err(EdgeError::Auth)?;
     let demand = Demand {
+        round: 0,
         state: &state,
         caller: &payer,
         account: &account,
@@ -191,6 +193,8 @@ async fn request(
     let admission = Admission {
         conversation: None,
         session_named: false,
+        is_of_class: false,
+        outcome: None,
         prompt_tokens: needs.prompt_tokens,
         deadline,
         trace: RequestTrace::begin(&shared.telemetry, &Fields::default()),

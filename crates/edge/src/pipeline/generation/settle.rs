@@ -7,9 +7,9 @@ use std::time::Duration;
 use tidegate_ledger::{Ending, Usage};
 use tidegate_proto::FeatureLevel;
 use tidegate_routing::{AttemptEnd, Timestamp};
-use tidegate_wire::Facts;
+use tidegate_wire::{Facts, FinishReason};
 
-use super::{AttemptDetails, Generation};
+use super::{AttemptDetails, Completed, Generation};
 use crate::pipeline::access_line;
 use crate::pipeline::trace;
 use crate::records::finished::{End, Finished, answered_for};
@@ -39,6 +39,12 @@ impl Generation {
         }
         let elapsed = now - self.times.received;
         self.remember_conversation(end, &bill.usage);
+        if let (Some(outcome), Some(target)) = (&self.admission.outcome, self.target())
+            && end.ending == Ending::Completed
+            && facts.finish_reason != Some(FinishReason::Error)
+        {
+            outcome.get_or_init(|| Completed { cost: bill.charge.total, model: Arc::clone(&target.model) });
+        }
         if !self.context.is_probe {
             self.count(end, elapsed);
         }
@@ -148,7 +154,7 @@ impl Generation {
         }
         let endpoint = self.context.state.endpoint(last.plan.endpoint);
         let cache_used = usage.cached_tokens > 0 || usage.cache_write_tokens > 0;
-        if (cache_used || self.admission.session_named) && endpoint.price.rewards_stickiness() {
+        if self.admission.is_of_class || (cache_used || self.admission.session_named) && endpoint.price.rewards_stickiness() {
             let target = self.context.state.target(last.plan.endpoint);
             self.worker.shared.affinity.arm(
                 conversation,

@@ -1,10 +1,10 @@
 //! Phase `policy`: applies the configuration and the key's rules to a call, and decides which models and providers may serve it.
 //!
-//! Pure: a function of the call, the caller and the configuration.
+//! A function of the call, the caller and the configuration. Only a class of models also looks at health.
 
+mod class;
 mod paid;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use http::HeaderValue;
@@ -20,10 +20,16 @@ use crate::pipeline::model_name::{ModelName, may_use, similar};
 
 /// Rejects a request that names an unknown or forbidden model, tier or tool, has invalid preferences, or has unknown fields where those are refused.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+    request.unknown = unknown(&request.call, &request.state)?;
+    request.preferences = request.call.provider().map(|raw| merged_preferences(raw, &request.caller)).transpose()?;
+    if request.state.config.policies.classes.is_empty() || !class::choose(request)? {
+        let ModelRequest { call, caller, state, .. } = request;
+        (request.models, request.variant_sort) = models_of(main_model(call, state)?, call, caller, state)?;
+    }
     let ModelRequest { call, caller, state, .. } = request;
-    request.unknown = unknown(call, state)?;
-    (request.models, request.variant_sort) = models_of(call, caller, state)?;
-    request.preferences = call.provider().map(|raw| merged_preferences(raw, caller)).transpose()?;
+    if !state.config.policies.fallbacks.is_empty() && call.api().task() == Task::Converse {
+        add_fallbacks(&mut request.models, caller, state);
+    }
     if let Some(asked) = call.paid_options() {
         paid::check(asked, caller, state)?;
     }
@@ -60,22 +66,34 @@ fn unknown(call: &Call, state: &RoutingState) -> Result<Option<HeaderValue>, Edg
     Ok(HeaderValue::try_from(names).ok())
 }
 
-/// Looks up the models that the call names, and the sort order of the first name that has a routing variant.
-fn models_of(call: &Call, caller: &Caller, state: &RoutingState) -> Result<(SmallVec<[ModelIndex; 2]>, Option<SortBy>), EdgeError> {
+/// The call's `model`, or the default one. `None` if it has only `models`.
+fn main_model<'a>(call: &'a Call, state: &'a RoutingState) -> Result<Option<&'a str>, EdgeError> {
     // A name may be nothing but a preset.
     let asked = call.model().filter(|model| !ModelName::parse(model).slug.is_empty());
-    let main = match (asked, call.models().first()) {
-        (Some(model), _) => Some(Cow::Borrowed(model)),
-        (None, Some(_)) => None,
-        (None, None) => match &state.config.defaults.model {
-            Some(model) => Some(Cow::Owned(model.clone())),
-            None => return Err(EdgeError::NoModel),
-        },
-    };
+    match asked {
+        None if call.models().is_empty() => state.config.defaults.model.as_deref().map(Some).ok_or(EdgeError::NoModel),
+        asked => Ok(asked),
+    }
+}
+
+/// Appends the configured fallbacks of the first model, as far as the key may use them.
+fn add_fallbacks(models: &mut Models, caller: &Caller, state: &RoutingState) {
+    let of_first = state.config.policies.fallbacks.iter().find(|(slug, _)| **slug == *state.model(models[0]).slug);
+    for model in of_first.into_iter().flat_map(|(_, slugs)| slugs).filter_map(|slug| state.snapshot.model(slug)) {
+        if !models.contains(&model) && may_use(caller, state, model) && state.model(model).serves(Task::Converse) {
+            models.push(model);
+        }
+    }
+}
+
+type Models = SmallVec<[ModelIndex; 2]>;
+
+/// Looks up `main` and the call's `models`, and the sort order of the first name that has a routing variant.
+fn models_of(main: Option<&str>, call: &Call, caller: &Caller, state: &RoutingState) -> Result<(Models, Option<SortBy>), EdgeError> {
     let task = call.api().task();
     let mut sort = None;
     let mut found = SmallVec::new();
-    for name in main.iter().map(AsRef::as_ref).chain(call.models().iter().map(AsRef::as_ref)) {
+    for name in main.into_iter().chain(call.models().iter().map(AsRef::as_ref)) {
         let name = ModelName::parse(name);
         let Some(index) = state.named(name.slug) else {
             let model = name.slug.to_owned();
@@ -104,7 +122,7 @@ fn models_of(call: &Call, caller: &Caller, state: &RoutingState) -> Result<(Smal
     if found.len() > 1 && task != Task::Converse {
         let reason = match task {
             Task::Rerank => "scores of different models do not compare: name one",
-            Task::Embed | Task::Converse => "vectors of different models do not fit together: name one",
+            Task::Embed | Task::Converse | Task::Tools => "vectors of different models do not fit together: name one",
         };
         return Err(RequestError::invalid("models", reason).into());
     }

@@ -1,13 +1,14 @@
-//! Phase `read`: admits the request, reads, decompresses and parses its body, and merges in the preset that it names.
+//! Phase `read`: admits the request, reads, decompresses and parses its body, and merges in the preset and the stored responses that it names.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidegate_routing::Timestamp;
-use tidegate_wire::Call;
+use tidegate_wire::{Api, Call};
 
 use super::ModelRequest;
 use super::authenticate::Authenticated;
+use super::filter::ResponseFilter;
 use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
@@ -15,6 +16,7 @@ use crate::hints::Hints;
 use crate::net::request::{Request, RequestBody};
 use crate::pipeline::admission::{Admitted, read_body};
 use crate::pipeline::model_name::ModelName;
+use crate::pipeline::stored::Conversations;
 use crate::worker::Worker;
 
 /// Rejects a request when the edge is overloaded, or when its body is too large, too slow or invalid.
@@ -31,6 +33,7 @@ pub(crate) async fn run(
         shared.rejections.keep(&arrived, Some(&caller), None, &error);
         error
     };
+    let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
     let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
     let bytes = read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?;
@@ -42,6 +45,12 @@ pub(crate) async fn run(
         Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
         None => bytes,
     };
+    let (bytes, filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
+        let (bytes, pending) = Box::pin(Conversations::of(shared, &caller, &account).expand(bytes)).await.map_err(rejected)?;
+        (bytes, pending.map(|pending| Box::new(ResponseFilter::new(worker, &arrived).storing(pending))))
+    } else {
+        (bytes, None)
+    };
     let call = arrived.api.read_at(&arrived.path, bytes, &limits.read_limits()).map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let (call, preset) = with_preset(call, &state).map_err(rejected)?;
@@ -50,6 +59,9 @@ pub(crate) async fn run(
         worker,
         state,
         caller,
+        account,
+        filter,
+        is_of_class: false,
         arrived,
         head,
         hints,

@@ -1,25 +1,63 @@
 //! Phase `reserve`: reserves the request's estimated usage from the limits of its key, workspace and organization.
 
+use std::sync::Arc;
+
+use tidegate_quota::RefusalKind;
+use tidegate_wire::Task;
+
 use super::ModelRequest;
 use crate::error::EdgeError;
-use crate::spend::quota::{self, Demand};
+use crate::pipeline::model_name::may_use;
+use crate::spend::quota::{self, Demand, Refused, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
 pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
-    let account = request.caller.charged(&request.state.owners).map_err(EdgeError::Auth)?;
-    let demand = Demand {
-        state: &request.state,
-        caller: &request.caller,
-        account: &account,
-        call: &request.call,
-        models: &request.models,
-        prompt_tokens: request.call.prompt_tokens_estimate(),
-        id: &request.arrived.id,
-        timeout: request.timeout,
+    let reserved = request.worker.shared.quotas.reserve(&demand(request, 0)).await;
+    let held = match reserved {
+        Ok(held) => held,
+        Err(refused) => Box::pin(with_other_models(request, refused)).await?,
     };
-    let held = request.worker.shared.quotas.reserve(&demand).await?;
     let reservation = held.reservation().filter(|_| request.hints.limit_headers);
     request.limit_headers = reservation.map(|reservation| Box::new(quota::headers(reservation, request.arrived.created_ms)));
     request.held = Some(held);
     Ok(())
 }
+
+#[inline]
+fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a> {
+    let ModelRequest { state, caller, account, call, models, arrived, timeout, .. } = request;
+    Demand { state, caller, account, call, models, prompt_tokens: call.prompt_tokens_estimate(), id: &arrived.id, timeout: *timeout, round }
+}
+
+/// A limit of some models removes these from the request's choice, and adds its fallback. Any other limit rejects the request.
+async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refused>) -> Result<ReservationGuard, Box<Refused>> {
+    let (state, mut full) = (Arc::clone(&request.state), Vec::new());
+    let asked = &state.model(request.models[0]).slug;
+    for round in 1..=MAX_ROUNDS {
+        let bucket = refused.refusal.bucket.clone().filter(|bucket| bucket.limit.model.is_some());
+        let Some(bucket) = bucket.filter(|_| refused.refusal.kind != RefusalKind::Unavailable) else { break };
+        let fallback = bucket.limit.fallback.as_deref().and_then(|slug| state.snapshot.model(slug)).filter(|model| {
+            let is_usable = request.call.api().task() == Task::Converse && state.model(*model).serves(Task::Converse);
+            is_usable && may_use(&request.caller, &state, *model) && !request.models.contains(model)
+        });
+        full.push(Arc::clone(&bucket));
+        request.models.extend(fallback);
+        request.models.retain(|model| !full.iter().any(|bucket| bucket.limit.counts_model(&state.model(*model).slug)));
+        let Some(next) = request.models.first().map(|model| &state.model(*model).slug) else { break };
+        let reserved = request.worker.shared.quotas.reserve(&demand(request, round)).await;
+        match reserved {
+            Ok(held) => {
+                let limit = &full[0].limit;
+                request.note(format!("the {} limit {} has no room for {asked}: {next} takes its place", limit.scope, limit.dimension));
+                request.worker.shared.metrics.policy("limit_fallback", asked, next);
+                request.filter().header("x-tidegate-fallback", &format!("limit={}; from={asked}; to={next}", limit.dimension));
+                return Ok(held);
+            }
+            Err(again) => refused = again,
+        }
+    }
+    Err(refused)
+}
+
+/// Each round may be a call to the quota store.
+const MAX_ROUNDS: u8 = 8;

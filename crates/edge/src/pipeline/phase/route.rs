@@ -9,17 +9,16 @@ use tidegate_routing::{
 use tidegate_wire::{Call, RequestError, RequiredFeatures, Task};
 
 use super::ModelRequest;
-use crate::active_config::hash;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::pipeline::explain;
-use crate::pipeline::model_name::{ModelName, slugs};
+use crate::pipeline::model_name::slugs;
 use crate::spend::invoice::missing_price;
 
 /// Rejects a request that no endpoint can serve.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError> {
-    if request.state.config.defaults.sticky && request.call.api().task() == Task::Converse {
-        (request.conversation, request.session_named) = conversation_of(request);
+    if request.state.config.defaults.sticky && request.call.api().task() == Task::Converse && !request.is_of_class {
+        request.identify_conversation(None);
     }
     let preferences = request.preferences.take().unwrap_or_else(|| request.caller.preferences());
     match Plan::new(&request.state.snapshot, intent(request, Arc::clone(&preferences))?) {
@@ -106,24 +105,6 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         inputs: modalities,
         buffered: !call.stream(),
     }
-}
-
-/// The affinity key (account, model and conversation), and whether the caller named the session. The conversation is identified by the most
-/// trusted value that the client sent, or else by a hash of its beginning.
-fn conversation_of(request: &ModelRequest<'_>) -> (Option<u64>, bool) {
-    let ModelRequest { state, caller, call, hints, models, .. } = request;
-    let named = call.session_id().or(hints.session.as_deref());
-    let hashed;
-    let conversation: &[u8] = match named.or_else(|| call.prompt_cache_key()).or_else(|| call.metadata_user_id()) {
-        Some(name) => name.as_bytes(),
-        None => {
-            hashed = call.conversation_hash().to_le_bytes();
-            &hashed
-        }
-    };
-    let variant = call.model().and_then(|name| ModelName::parse(name).sort).map_or(0u8, |sort| sort as u8 + 1);
-    let key = hash::of(&[&caller.salt.to_le_bytes(), state.model(models[0]).slug.as_bytes(), &[variant], conversation]);
-    (Some(key), named.is_some())
 }
 
 /// The endpoints of `models` that can only approximate what was `asked`.

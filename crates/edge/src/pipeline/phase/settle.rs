@@ -3,12 +3,13 @@
 //! A stream is handed to the [`Relay`], which settles the generation after the last chunk.
 
 use bytes::Bytes;
-use tidegate_ledger::Ending;
+use tidegate_ledger::{Ending, Usage};
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, Closing, Completion, Facts, Framing};
 use tokio::time::Instant;
 
-use super::{Begun, ModelRequest};
+use super::ModelRequest;
+use super::cache::Hit;
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::AttemptDetails;
 use crate::health::tool_calls::ResponseToolCalls;
@@ -59,17 +60,20 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
     }
 }
 
-/// Responds without a provider, for a phase that has the response itself. Call it only after `policy`, which checks that the key may use the model.
-///
-/// `body` is the complete response in the caller's API: all of its events, if the caller asked for a stream. The request is logged, counted and
-/// recorded like any other, with the usage in `facts`, no provider and no cost. If `reserve` has run, that usage counts against the limits.
-#[cfg_attr(not(test), expect(dead_code, reason = "none of the seven phases responds by itself"))]
-pub(crate) fn locally(request: ModelRequest<'_>, body: Bytes, facts: &Facts) -> Begun {
+/// Responds from the cache. The request is logged, counted and recorded like any other, with no tokens, no cost, and what it has saved.
+pub(crate) async fn from_cache(request: ModelRequest<'_>, hit: Box<Hit>) -> Reply {
     let content = if request.call.stream() { Content::of_stream(request.arrived.path.framing) } else { Content::Json };
-    let (mut generation, _, headers) = request.open(None);
-    let bill = generation.bill(Ending::Completed, facts);
-    complete(&mut generation, &body, facts, &bill);
-    Begun::Responded(Box::new(headers.add_to(Reply::whole(http::StatusCode::OK, content, body))))
+    let (mut generation, _, mut headers) = request.open(None);
+    let facts = Facts { usage: Some(Usage::default()), ..Facts::default() };
+    let mut bill = generation.bill(Ending::Completed, &facts);
+    bill.charge.cache_discount = hit.saved;
+    complete(&mut generation, &hit.body, &facts, &bill);
+    let filter = headers.filter.take();
+    let reply = headers.add_to(Reply::whole(http::StatusCode::OK, content, hit.body));
+    match filter {
+        Some(filter) => filter.apply(reply).await,
+        None => reply,
+    }
 }
 
 /// Ends the generation with this error, which becomes the response.

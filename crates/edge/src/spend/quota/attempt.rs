@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidegate_quota::{ForModel, LimitSet, ReserveRequest};
 use ulid::Ulid;
 
-use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Refused, ReservationGuard, request_id};
+use super::{Demand, Estimate, OutputLength, Quotas, RESERVATION_GRACE, Refused, ReservationGuard};
 use crate::active_config::auth::Caller;
 
 /// What each attempt needs for its reservation, when the caller of the request has such limits.
@@ -26,7 +26,7 @@ pub(crate) struct ByAttempt {
 impl ByAttempt {
     pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
         let lifetime = demand.timeout + RESERVATION_GRACE;
-        let (limits, id) = (Arc::clone(limits), request_id(demand.id));
+        let (limits, id) = (Arc::clone(limits), demand.reservation_id());
         Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id, lifetime })
     }
 }

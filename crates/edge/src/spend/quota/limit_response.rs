@@ -44,6 +44,9 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             what.push_str(&format!(" {of} `{name}`"));
         }
     }
+    if limit.per_user {
+        what.push_str(" per user");
+    }
     match refusal.kind {
         RefusalKind::Unavailable => Explanation {
             message: match limit.dimension {

@@ -48,6 +48,8 @@ pub(crate) struct Spent<'a> {
     pub(crate) state: &'a RoutingState,
     /// Who pays for requests of the edge itself.
     pub(crate) probing: Option<Caller>,
+    /// The accounts of token holders and end users, each with the ID of its key.
+    pub(crate) users: Vec<(Arc<str>, Arc<Account>)>,
 }
 
 /// Raises the counters of these budgets to what the ledger's sums say, and opens organisations with prepaid credits. Never lowers one, so that it
@@ -93,30 +95,45 @@ struct Due {
 pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &HashSet<Arc<str>>, now_us: u64) -> (Budgets, HashSet<Arc<str>>) {
     let (mut all, mut seen) = (Budgets::default(), HashSet::new());
     let probing = spent.probing.iter().map(|caller| (caller, caller.resolve(&spent.state.owners)));
-    for (caller, account) in keys.accounts(&spent.state.owners).chain(probing) {
-        let Some(limits) = &account.limits else { continue };
-        for bucket in limits.buckets(limits.select_all()) {
-            let Meter::Budget(window) = bucket.meter() else { continue };
-            if !seen.insert(Arc::clone(&bucket.key)) || restored.contains(&bucket.key) {
-                continue;
-            }
-            let key = caller.counted_as();
-            let period = Period::containing(now_us, window, bucket.limit.utc_offset_minutes);
-            let filter = filter_of(&account, key, bucket.limit.scope);
-            let counted = Counted::of(&bucket.limit, spent.state);
-            let used = used_of(spent.own.lock().rollups(), &filter, &counted, bucket, window, period);
-            all.0.entry(Arc::clone(&limits.subject().organisation)).or_default().push(Due {
-                entry: SpentEntry { bucket: Arc::clone(bucket), period, used },
-                window,
-                owner: owner_of(account.organisation.as_ref(), key),
-                filter,
-            });
-        }
+    let of_keys = keys.accounts(&spent.state.owners).chain(probing).map(|(caller, account)| (caller.counted_as(), account));
+    for (key, account) in of_keys.chain(spent.users.iter().map(|(key, account)| (key, Arc::clone(account)))) {
+        all.add(key, &account, spent, now_us, |counter| seen.insert(Arc::clone(counter)) && !restored.contains(counter));
     }
     (all, seen)
 }
 
 impl Budgets {
+    /// Adds those budgets of an account whose counters are `wanted`.
+    pub(crate) fn add(&mut self, key: &str, account: &Account, spent: &Spent<'_>, now_us: u64, mut wanted: impl FnMut(&Arc<str>) -> bool) {
+        let Some(limits) = &account.limits else { return };
+        for bucket in limits.buckets(limits.select_all()) {
+            let Meter::Budget(window) = bucket.meter() else { continue };
+            let (limit, mut filter) = (&bucket.limit, filter_of(account, key, bucket.limit.scope));
+            match limits.user() {
+                _ if !limit.per_user => {}
+                // The ledger has end users by UTC day, and without models.
+                Some(_)
+                    if limit.model.is_some()
+                        || limit.provider.is_some()
+                        || limit.utc_offset_minutes != 0
+                        || !limit.dimension.is_spend() =>
+                {
+                    continue;
+                }
+                Some(user) => filter.user = Some(user.to_owned()),
+                None => filter.key = Some(key.to_owned()),
+            }
+            if !wanted(&bucket.key) {
+                continue;
+            }
+            let period = Period::containing(now_us, window, limit.utc_offset_minutes);
+            let own = || used_of(spent.own.lock().rollups(), &filter, &Counted::of(limit, spent.state), bucket, window, period);
+            let entry = SpentEntry { bucket: Arc::clone(bucket), period, used: if filter.user.is_some() { 0 } else { own() } };
+            let due = Due { entry, window, owner: owner_of(account.organisation.as_ref(), key), filter };
+            self.0.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
+        }
+    }
+
     /// The counters of these budgets.
     pub(crate) fn counters(&self) -> impl Iterator<Item = &Arc<str>> {
         self.0.values().flatten().map(|due| &due.entry.bucket.key)
@@ -135,7 +152,7 @@ impl Budgets {
             self.0.values_mut().flatten().filter(|due| mesh.shares_counters || !due.entry.bucket.is_shared()).collect();
         for some in all.chunks_mut(ASKED_AT_ONCE) {
             let question = |due: &&mut Due| {
-                let (first, last) = periods_of(&due.entry, due.window, spent.retention, now_us);
+                let (first, last) = periods_of(&due.entry, due.window, &due.filter, spent.retention, now_us);
                 let (from, until, region) = (first.number(), last.number() + 1, Some(mesh.region.to_owned()));
                 let is_everything = Counted::of(&due.entry.bucket.limit, spent.state).is_everything();
                 let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
@@ -172,7 +189,7 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
     let mut read: HashMap<(String, SumPeriod, SumPeriod), Vec<Row>> = HashMap::new();
     let mut entries = Vec::with_capacity(due.len());
     for Due { mut entry, window, owner, filter } in due {
-        let (first, last) = periods_of(&entry, window, spent.retention, now_us);
+        let (first, last) = periods_of(&entry, window, &filter, spent.retention, now_us);
         let rows = match read.entry((owner, first, last)) {
             std::collections::hash_map::Entry::Occupied(rows) => rows.into_mut(),
             std::collections::hash_map::Entry::Vacant(place) => {
@@ -188,13 +205,13 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
 }
 
 /// The first and the last of the sums that a limit's period is made of. Days where they fit; a day that begins at another hour is put together
-/// from hours. A total of one model or provider goes back as far as days are kept.
-fn periods_of(entry: &SpentEntry, window: Window, retention: Retention, now_us: u64) -> (SumPeriod, SumPeriod) {
+/// from hours. A total of one model, provider or end user goes back as far as days are kept.
+fn periods_of(entry: &SpentEntry, window: Window, filter: &Filter, retention: Retention, now_us: u64) -> (SumPeriod, SumPeriod) {
     let limit = &entry.bucket.limit;
     let now_ms = now_us / 1_000;
     if window == Window::Total {
         let today = SumPeriod::day_of(now_ms).number();
-        return match limit.model.is_none() && limit.provider.is_none() {
+        return match limit.model.is_none() && limit.provider.is_none() && filter.user.is_none() {
             true => (SumPeriod::Total, SumPeriod::Total),
             false => (SumPeriod::Day(today.saturating_sub(retention.days)), SumPeriod::Day(today)),
         };
@@ -230,9 +247,9 @@ fn used_of(rollups: &Rollups, filter: &Filter, counted: &Counted<'_>, bucket: &B
 
 /// What a budget counts of the sums.
 struct Counted<'a> {
-    /// The model and the provider that it names, as records call them.
-    model: Option<&'a str>,
-    provider: Option<&'a str>,
+    limit: &'a Limit,
+    /// The providers that it counts, as records call them; `None` for all.
+    providers: Option<Vec<&'a str>>,
     /// The free models, when the budget counts requests to them and no money.
     free: Option<HashSet<&'a str>>,
 }
@@ -240,18 +257,17 @@ struct Counted<'a> {
 impl<'a> Counted<'a> {
     fn of(limit: &'a Limit, state: &'a RoutingState) -> Self {
         // Records call providers by the names that callers see, limits by their slugs.
-        let providers = &state.config.providers;
-        let name = |slug: &'a str| providers.iter().find(|one| one.info.slug == slug).map_or(slug, |one| one.info.name.as_str());
+        let counted = state.config.providers.iter().filter(|one| limit.counts_provider(&one.info.slug));
         let free = || state.models().iter().filter(|model| model.ceiling.free).map(|model| &*model.slug).collect();
         Self {
-            model: limit.model.as_deref(),
-            provider: limit.provider.as_deref().map(name),
+            limit,
+            providers: limit.provider.as_deref().map(|group| counted.map(|one| one.info.name.as_str()).chain([group]).collect()),
             free: (!limit.dimension.is_spend()).then(free),
         }
     }
 
     fn is_everything(&self) -> bool {
-        self.model.is_none() && self.provider.is_none() && self.free.is_none()
+        self.limit.model.is_none() && self.providers.is_none() && self.free.is_none()
     }
 
     /// Micro-dollars, or requests.
@@ -262,8 +278,8 @@ impl<'a> Counted<'a> {
 
     fn wants(&self, row: &Row) -> bool {
         let facets = &row.facets;
-        self.model.is_none_or(|model| model == &*facets.model)
-            && self.provider.is_none_or(|provider| provider == &*facets.provider)
+        self.limit.counts_model(&facets.model)
+            && self.providers.as_ref().is_none_or(|names| names.contains(&&*facets.provider))
             && self.free.as_ref().is_none_or(|free| free.contains(&*facets.model))
     }
 }

@@ -9,7 +9,7 @@ use blake3::{Hash, Hasher};
 use secrecy::ExposeSecret;
 use tidegate_config::Config;
 use tidegate_config::lower::ProcessConfig;
-use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig, ProviderConfig};
+use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig, ProviderConfig, Rules};
 use tidegate_ledger::Rate;
 use tidegate_routing::Preferences;
 
@@ -23,9 +23,9 @@ pub(super) struct Outline {
 /// The part that a reload replaces.
 pub(super) struct MeshOutline {
     /// Sections of named entries.
-    pub(super) sections: [(&'static str, EntryDigests); 7],
+    pub(super) sections: [(&'static str, EntryDigests); 11],
     /// Sections that are one value each.
-    pub(super) whole: [(&'static str, Hash); 3],
+    pub(super) whole: [(&'static str, Hash); 4],
     /// The keys that are served, by the digest of each.
     pub(super) keys: BTreeMap<[u8; 32], Box<str>>,
     /// The restrictions of each key, by its name.
@@ -36,10 +36,11 @@ pub(super) struct MeshOutline {
 
 /// Which of the settings that restrict a key are set, in the order of [`Self::NAMES`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Restrictions([bool; 6]);
+pub(super) struct Restrictions([bool; 7]);
 
 impl Restrictions {
-    const NAMES: [&str; 6] = ["`allowed_models`", "`limits`", "`expires_at`", "`disabled`", "its owner", "its provider preferences"];
+    const NAMES: [&str; 7] =
+        ["`allowed_models`", "`limits`", "`expires_at`", "`disabled`", "its owner", "its provider preferences", "`rules`"];
 
     fn of(key: &KeyConfig) -> Self {
         Self([
@@ -49,6 +50,7 @@ impl Restrictions {
             key.disabled,
             key.organisation.is_some() || key.workspace.is_some(),
             key.preferences != Preferences::default(),
+            key.rules != Rules::default(),
         ])
     }
 
@@ -81,6 +83,7 @@ impl MeshOutline {
             let prices = [endpoint.prices.prompt, endpoint.prices.completion];
             (endpoint.name.as_str().into(), EntryDigest { digest: hash(format_args!("{endpoint:?}")), prices })
         });
+        let services = mesh.policies.services.iter().map(|service| &service.provider);
         let pepper = mesh.keys_pepper.as_ref().map_or("", |pepper| pepper.expose_secret());
         MeshOutline {
             sections: [
@@ -90,10 +93,15 @@ impl MeshOutline {
                 ("organisations", named(&mesh.organisations, |one| &one.name)),
                 ("workspaces", named(&mesh.workspaces, |one| &one.name)),
                 (KEYS, named(&mesh.keys, |key| &key.name)),
+                ("services", services.map(|provider| (provider.info.slug.as_str().into(), meaning_of(provider))).collect()),
+                ("guardrails", named(&mesh.policies.guardrails, |guardrail| &guardrail.name)),
+                ("classes", named(&mesh.policies.classes, |(name, _)| name)),
+                ("issuers", named(&mesh.issuers, |issuer| &issuer.name)),
                 ("presets", named(&mesh.presets, |preset| &preset.slug)),
             ],
             whole: [
                 ("defaults", hash(format_args!("{:?}", mesh.defaults))),
+                ("fallbacks", hash(format_args!("{:?}", mesh.policies.fallbacks))),
                 ("routing", hash(format_args!("{:?}", mesh.settings))),
                 (PEPPER, blake3::hash(pepper.as_bytes())),
             ],
@@ -128,7 +136,7 @@ const ENDPOINTS: &str = "endpoints";
 const KEYS: &str = "keys";
 const PEPPER: &str = "keys_pepper";
 
-fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &String) -> EntryDigests {
+fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &str) -> EntryDigests {
     let meaning = |entry: &T| EntryDigest { digest: hash(format_args!("{entry:?}")), prices: [Rate::ZERO; 2] };
     entries.iter().map(|entry| (name(entry).as_str().into(), meaning(entry))).collect()
 }

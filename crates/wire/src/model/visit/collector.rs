@@ -36,6 +36,7 @@ impl Collector {
     pub(crate) fn document(document: Bytes, visit: impl FnOnce(&Object<'_>, &mut Self)) -> Result<Texts, ScanError> {
         let body = Body::check(document.clone())?;
         let mut collector = Self::new(document);
+        collector.texts.roots.push(0);
         // Some hosts of Google's API put a response into a list.
         if let Some(root) = Node::root(&body)?.objects().next() {
             visit(&root, &mut collector);
@@ -53,6 +54,7 @@ impl Collector {
             start = end + 1;
             let Some(json) = json.map(<[u8]>::trim_ascii_start).filter(|json| json.starts_with(b"{")) else { continue };
             (collector.offset, collector.item, collector.block) = (end - json.len(), 0, 0);
+            collector.texts.roots.push(collector.offset);
             let body = Body::check(chunk.slice(collector.offset..end))?;
             visit(&Node::root(&body)?.object(), &mut collector);
         }
@@ -60,7 +62,13 @@ impl Collector {
     }
 
     fn new(document: Bytes) -> Self {
-        Self { texts: Texts { document, entries: Vec::new(), embedded: Vec::new() }, offset: 0, is_stream: false, item: 0, block: 0 }
+        Self {
+            texts: Texts { document, roots: SmallVec::new(), entries: Vec::new(), embedded: Vec::new() },
+            offset: 0,
+            is_stream: false,
+            item: 0,
+            block: 0,
+        }
     }
 
     /// Adds the strings in these fields of `object`.

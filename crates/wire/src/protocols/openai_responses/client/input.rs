@@ -215,7 +215,7 @@ impl<'a> Messages<'_, '_, 'a> {
                 self.json.close_object();
             }
             "item_reference" => {
-                let message = "this gateway keeps no items that could be referred to. Send the item itself; SDKs do with `store: false`";
+                let message = "this gateway keeps no items for this API key (`rules.store_responses`). Send the item itself; SDKs do with `store: false`";
                 return Err(RequestError::invalid(format!("input[{index}]"), message));
             }
             "compaction" | "compaction_summary" => {

@@ -199,7 +199,8 @@ fn stateless(name: &str) -> RequestError {
         "prompt" => "Send the text of the prompt in `instructions`",
         _ => "Send the whole conversation in `input` instead, with the items of earlier answers as they came",
     };
-    RequestError::invalid(name, format!("`{name}` cannot be used: this gateway keeps no responses. {way_out}."))
+    let setting = if matches!(name, "store" | "previous_response_id") { " for this API key (`rules.store_responses`)" } else { "" };
+    RequestError::invalid(name, format!("`{name}` cannot be used: this gateway keeps no responses{setting}. {way_out}."))
 }
 
 /// Members of chat completions that this API calls by another name.

@@ -1,0 +1,51 @@
+//! Identity providers whose tokens are accepted in place of API keys.
+
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::KeyPolicy;
+use crate::scalar::Named;
+
+/// An identity provider or Kubernetes cluster whose JWTs are accepted in place of API keys.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Issuer {
+    /// The exact value of the claim `iss`.
+    pub(crate) issuer: String,
+    /// The claim `aud` must have one of these values.
+    pub(crate) audiences: Vec<String>,
+    /// URL of the issuer's public keys (JWKS), or `kubernetes` for the cluster in which the edge runs. Default: found by OpenID discovery.
+    pub(crate) jwks: Option<String>,
+    /// PEM file of additional CAs for fetching the keys.
+    pub(crate) ca: Option<PathBuf>,
+    /// The claim that identifies a user in limits and records: a name, or a JSON pointer. Default: `sub`.
+    pub(crate) subject_claim: Option<String>,
+    /// Lets people sign in with `tidegate login`.
+    pub(crate) login: Option<Login>,
+    /// What the holders of tokens may do. The first mapping that matches applies, and a token without one is rejected.
+    pub(crate) mappings: Vec<Mapping>,
+}
+
+/// A public OAuth client of the issuer that allows the device authorization grant.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Login {
+    /// The client's ID.
+    pub(crate) client_id: String,
+    /// The scopes to ask for. Default: `[openid, profile, email, offline_access]`.
+    pub(crate) scopes: Option<Vec<String>>,
+}
+
+/// Access for the holders of tokens with certain claims.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Mapping {
+    /// Claims by name or JSON pointer, each with a pattern for its value or for one of its elements. All must match. Default: every token.
+    pub(crate) claims: Named<String>,
+    /// Name of the workspace that pays.
+    pub(crate) workspace: Option<String>,
+    /// What each holder may do, as if they had a key of their own.
+    pub(crate) policy: KeyPolicy,
+}

@@ -1,0 +1,144 @@
+//! The rules of the mesh, an organization, a workspace and a key together.
+//!
+//! Lists add up. A switch is off if any level turns it off; otherwise the level nearest to the key decides.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tidegate_guardrails::{Rule, Scanner};
+use tidegate_quota::Scope;
+
+use crate::config::{CacheMode, GuardrailConfig, Rules};
+
+/// What applies to the requests of a key.
+#[derive(Debug, Default)]
+pub(crate) struct ActiveRules {
+    pub(crate) guardrails: Option<Arc<Guardrails>>,
+    /// Webhooks, each with the level that names it; `None` is the mesh.
+    pub(crate) alerts: Vec<(Option<Scope>, String)>,
+    pub(crate) cache: CacheMode,
+    /// The most distinct users, if the request's `user` is trusted.
+    pub(crate) trusted_users: Option<u32>,
+    pub(crate) default_class: Option<String>,
+    pub(crate) store_responses: bool,
+    /// A tool must match a pattern of each list.
+    pub(crate) mcp_tools: Vec<Vec<String>>,
+}
+
+/// Some guardrails, compiled together.
+#[derive(Debug)]
+pub(crate) struct Guardrails {
+    pub(crate) configs: Vec<GuardrailConfig>,
+    pub(crate) requests: Scanner,
+    pub(crate) responses: Scanner,
+    /// Changes with their configuration.
+    pub(crate) fingerprint: blake3::Hash,
+}
+
+/// Compiles rules, each combination once: many keys have the same.
+#[derive(Debug, Default)]
+pub(crate) struct RuleBook {
+    mesh: Rules,
+    guardrails: Vec<GuardrailConfig>,
+    combined: Mutex<HashMap<[Rules; 3], Arc<ActiveRules>>>,
+    compiled: Mutex<HashMap<Vec<String>, Arc<Guardrails>>>,
+}
+
+impl PartialEq for RuleBook {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.mesh, &self.guardrails) == (&other.mesh, &other.guardrails)
+    }
+}
+
+impl RuleBook {
+    pub(crate) fn new(mesh: &Rules, guardrails: &[GuardrailConfig]) -> Self {
+        Self { mesh: mesh.clone(), guardrails: guardrails.to_vec(), ..Self::default() }
+    }
+
+    /// `own` has the rules of organization, workspace and key. `None` if no level has any.
+    pub(crate) fn combine(&self, own: [Option<&Rules>; 3]) -> Result<Option<Arc<ActiveRules>>, String> {
+        if own.into_iter().flatten().chain([&self.mesh]).all(|rules| *rules == Rules::default()) {
+            return Ok(None);
+        }
+        let own = own.map(|rules| rules.cloned().unwrap_or_default());
+        if let Some(known) = self.combined.lock().get(&own) {
+            return Ok(Some(Arc::clone(known)));
+        }
+        let levels = [&self.mesh, &own[0], &own[1], &own[2]];
+        let scopes = [None, Some(Scope::Organisation), Some(Scope::Workspace), Some(Scope::Key)];
+        let is_on = |switch: fn(&Rules) -> Option<bool>| levels.into_iter().filter_map(switch).min() == Some(true);
+        let caches = || levels.iter().filter_map(|rules| rules.cache);
+        let max_users = levels.iter().filter_map(|rules| rules.max_users).min().unwrap_or(MAX_USERS);
+        let rules = Arc::new(ActiveRules {
+            guardrails: self.guardrails(levels.iter().flat_map(|rules| rules.guardrails.clone()).collect())?,
+            alerts: scopes
+                .into_iter()
+                .zip(levels)
+                .flat_map(|(scope, rules)| rules.alerts.iter().map(move |name| (scope, name.clone())))
+                .collect(),
+            cache: caches().find(|mode| *mode == CacheMode::Off).or(caches().next_back()).unwrap_or_default(),
+            trusted_users: is_on(|rules| rules.trust_user).then_some(max_users),
+            default_class: levels.iter().rev().find_map(|rules| rules.default_class.clone()),
+            store_responses: is_on(|rules| rules.store_responses),
+            mcp_tools: levels.iter().filter_map(|rules| rules.mcp_tools.clone()).collect(),
+        });
+        self.combined.lock().insert(own, Arc::clone(&rules));
+        Ok(Some(rules))
+    }
+
+    fn guardrails(&self, mut names: Vec<String>) -> Result<Option<Arc<Guardrails>>, String> {
+        names.sort();
+        names.dedup();
+        let known = self.compiled.lock().get(&names).cloned();
+        if names.is_empty() || known.is_some() {
+            return Ok(known);
+        }
+        let find =
+            |name: &String| self.guardrails.iter().find(|one| *one.name == *name).cloned().ok_or(format!("there is no guardrail `{name}`"));
+        let compiled = Arc::new(Guardrails::compile(names.iter().map(find).collect::<Result<_, _>>()?)?);
+        self.compiled.lock().insert(names, Arc::clone(&compiled));
+        Ok(Some(compiled))
+    }
+}
+
+impl Guardrails {
+    fn compile(configs: Vec<GuardrailConfig>) -> Result<Self, String> {
+        let rules = |scans: fn(&GuardrailConfig) -> bool| -> Vec<Rule> {
+            let of = |config: &GuardrailConfig, detector| Rule { guardrail: Arc::clone(&config.name), detector, action: config.action };
+            let scanning = configs.iter().filter(|config| scans(config));
+            scanning.flat_map(|config| config.detectors.iter().cloned().map(move |detector| of(config, detector))).collect()
+        };
+        Ok(Self {
+            requests: Scanner::new(&rules(|config| config.scans_requests)).map_err(|error| error.to_string())?,
+            responses: Scanner::restoring(&rules(|config| config.scans_responses)).map_err(|error| error.to_string())?,
+            fingerprint: blake3::hash(format!("{configs:?}").as_bytes()),
+            configs,
+        })
+    }
+}
+
+/// As many as the ledger tells apart.
+const MAX_USERS: u32 = 10_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_cannot_switch_on_what_its_organization_switched_off() {
+        let off = Rules { cache: Some(CacheMode::Off), trust_user: Some(false), ..Rules::default() };
+        let on = Rules { cache: Some(CacheMode::Always), trust_user: Some(true), store_responses: Some(true), ..Rules::default() };
+        let book = RuleBook::default();
+        let summary = |own| book.combine(own).unwrap().map(|rules| (rules.cache, rules.trusted_users, rules.store_responses));
+        assert_eq!(summary([Some(&off), None, Some(&on)]), Some((CacheMode::Off, None, true)));
+        assert_eq!(summary([None, Some(&on), None]), Some((CacheMode::Always, Some(MAX_USERS), true)));
+        assert_eq!(summary([None, None, Some(&Rules::default())]), None);
+    }
+
+    #[test]
+    fn an_unknown_guardrail_is_an_error() {
+        let rules = Rules { guardrails: vec!["gone".to_owned()], ..Rules::default() };
+        assert_eq!(RuleBook::default().combine([None, None, Some(&rules)]).unwrap_err(), "there is no guardrail `gone`");
+    }
+}

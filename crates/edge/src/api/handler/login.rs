@@ -1,0 +1,23 @@
+//! Tells clients where to sign in: the metadata of a protected resource (RFC 9728), with what `tidegate login` needs in addition.
+
+use serde_json::{Value, json};
+use tidegate_http::Head;
+
+use super::value_answer;
+use crate::active_config::state::RoutingState;
+use crate::net::reply::Reply;
+
+pub(super) const PATH: &str = "/.well-known/oauth-protected-resource";
+
+/// `None` unless an issuer has a `login`.
+pub(super) fn metadata(state: &RoutingState, head: &Head) -> Option<Reply> {
+    let logins = state.config.issuers.iter().filter_map(|issuer| {
+        let (client_id, scopes) = issuer.login.as_ref()?;
+        Some(json!({ "name": issuer.name, "issuer": issuer.issuer, "client_id": client_id, "scopes": scopes, "audiences": issuer.audiences }))
+    });
+    let logins: Vec<Value> = logins.collect();
+    let servers: Vec<&Value> = logins.iter().map(|login| &login["issuer"]).collect();
+    let resource = head.fields.text("host").map(|host| format!("https://{host}"));
+    (!logins.is_empty())
+        .then(|| value_answer(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
+}

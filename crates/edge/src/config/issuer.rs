@@ -1,0 +1,48 @@
+//! Identity providers, and what their users may do.
+
+use std::path::PathBuf;
+
+use super::KeyPolicy;
+
+/// An identity provider whose JWTs are accepted in place of API keys.
+#[derive(Debug, Clone, PartialEq)]
+pub struct IssuerConfig {
+    /// Part of its users' IDs.
+    pub name: String,
+    /// The value of `iss`.
+    pub issuer: String,
+    /// `aud` must have one of these.
+    pub audiences: Vec<String>,
+    /// Where its public keys are.
+    pub keys: KeySource,
+    /// A PEM file with further CAs for fetching them.
+    pub ca: Option<PathBuf>,
+    /// The claim that identifies a user.
+    pub subject_claim: String,
+    /// The client ID and scopes for `tidegate login`.
+    pub login: Option<(String, Vec<String>)>,
+    /// The first that matches a token applies.
+    pub mappings: Vec<ClaimMapping>,
+}
+
+/// Where an issuer's public keys are.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeySource {
+    /// Its OpenID discovery document says where.
+    Discovery,
+    /// At this URL.
+    Url(String),
+    /// At the API server of the cluster in which the edge runs.
+    Kubernetes,
+}
+
+/// What the holder of a token with certain claims may do.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ClaimMapping {
+    /// Claims with a pattern for their value. All must match.
+    pub claims: Vec<(String, String)>,
+    /// Who pays.
+    pub workspace: Option<String>,
+    /// Each user has it as if they had a key of their own.
+    pub policy: KeyPolicy,
+}

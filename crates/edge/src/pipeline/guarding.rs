@@ -1,0 +1,136 @@
+//! The guardrails of one request, from its body to the end of its response: built-in rules, external services, metrics and notes.
+
+mod external;
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use tidegate_guardrails::{Direction, Finding, Redactor, StreamFilter};
+use tidegate_wire::{ErrorType, Texts};
+
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::rules::Guardrails;
+use crate::active_config::state::RoutingState;
+use crate::error::{EdgeError, QUOTE};
+use crate::worker::Worker;
+
+/// Dropping it reports its findings, however the request ends.
+pub(crate) struct Guard {
+    worker: Arc<Worker>,
+    state: Arc<RoutingState>,
+    caller: Arc<Caller>,
+    id: Arc<str>,
+    model: Arc<str>,
+    guardrails: Arc<Guardrails>,
+    redactor: Redactor,
+    /// Why a service has blocked. It may quote the text, so only the client gets it.
+    reason: Option<String>,
+}
+
+impl Guard {
+    /// `None` if the account has no guardrails.
+    pub(crate) fn of(
+        worker: &Arc<Worker>,
+        state: &Arc<RoutingState>,
+        (caller, account): (&Arc<Caller>, &Account),
+        id: &Arc<str>,
+        model: &Arc<str>,
+    ) -> Option<Box<Self>> {
+        let guardrails = account.rules.as_ref()?.guardrails.clone()?;
+        let (kind, owner) = account.workspace.as_ref().map_or(("key", caller.counted_as()), |workspace| ("workspace", workspace));
+        let redactor = Redactor::new(worker.shared.storage.derive(&[b"placeholders", kind.as_bytes(), owner.as_bytes()]));
+        let (worker, state, caller) = (Arc::clone(worker), Arc::clone(state), Arc::clone(caller));
+        Some(Box::new(Self { worker, state, caller, id: Arc::clone(id), model: Arc::clone(model), guardrails, redactor, reason: None }))
+    }
+
+    /// Edits a whole document. Services see placeholders: in a request they come last, and in a response first.
+    pub(crate) async fn check(&mut self, texts: &mut Texts, direction: Direction) -> Result<(), EdgeError> {
+        if direction == Direction::Request {
+            self.redactor.edit_all(&self.guardrails.requests, texts);
+            self.verdict()?;
+            return self.ask_services(texts, direction).await;
+        }
+        self.ask_services(texts, direction).await?;
+        self.redactor.edit_all(&self.guardrails.responses, texts);
+        self.verdict()
+    }
+
+    /// The first half of [`Guard::check`] for a response.
+    pub(crate) async fn ask_services(&mut self, texts: &mut Texts, direction: Direction) -> Result<(), EdgeError> {
+        let guardrails = Arc::clone(&self.guardrails);
+        for config in guardrails
+            .configs
+            .iter()
+            .filter(|config| if direction == Direction::Request { config.scans_requests } else { config.scans_responses })
+        {
+            let Some(check) = &config.external else { continue };
+            let checked = tokio::time::timeout(check.timeout, external::ask(self, config, check, texts, direction)).await;
+            if let Err(problem) = checked.unwrap_or_else(|_| Err(format!("no response within {:?}", check.timeout))) {
+                let (shared, result) = (&self.worker.shared, if check.fails_open { "failed_open" } else { "failed_closed" });
+                shared.metrics.policy("guardrail_service", &config.name, result);
+                shared.notes.add(&self.id, format!("guardrail {}: {result} for the {}: {problem}", config.name, direction.as_str()));
+                if !check.fails_open {
+                    let message = format!("The guardrail `{}` cannot check the {}. Try again shortly.", config.name, direction.as_str());
+                    return Err(EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "guardrail_unavailable", message });
+                }
+            }
+            self.verdict()?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the response needs anything.
+    pub(crate) fn turn_to_response(&mut self) -> bool {
+        self.redactor.turn_to_response();
+        self.redactor.has_masked() || self.guardrails.configs.iter().any(|config| config.scans_responses)
+    }
+
+    /// Whether a service reads responses. A stream is then held back until it is complete.
+    pub(crate) fn needs_whole_response(&self) -> bool {
+        self.guardrails.configs.iter().any(|config| config.scans_responses && config.external.is_some())
+    }
+
+    /// Edits events of a stream, and appends those that are ready to `out`. `None` is the stream's end.
+    pub(crate) fn filter(&mut self, filter: &mut StreamFilter, chunk: Option<&Bytes>, out: &mut BytesMut) -> Result<(), EdgeError> {
+        let (scanner, redactor) = (&self.guardrails.responses, &mut self.redactor);
+        match chunk {
+            Some(chunk) => filter.push(chunk, scanner, redactor, out).map_err(|_| Self::unreadable())?,
+            None => filter.finish(scanner, redactor, out),
+        }
+        self.verdict()
+    }
+
+    /// The error for a response that cannot be checked.
+    pub(crate) fn unreadable() -> EdgeError {
+        let message = "The provider's response is malformed or too large, so guardrails cannot check it.".to_owned();
+        EdgeError::Policy { error_type: ErrorType::ProviderUnavailable, reason: "guardrail_unavailable", message }
+    }
+
+    /// What was found so far, for a header.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let each = |finding: &Finding| format!("{}/{}={}", finding.guardrail, finding.detector, finding.action.as_str());
+        self.redactor.findings().iter().take(MAX_LISTED).map(each).reduce(|list, one| format!("{list}, {one}"))
+    }
+
+    fn verdict(&self) -> Result<(), EdgeError> {
+        let Some(Finding { guardrail, detector, direction, .. }) = self.redactor.blocked() else { return Ok(()) };
+        let advice = if *direction == Direction::Request { " Remove that from the conversation, tool results included." } else { "" };
+        let message = match &self.reason {
+            Some(reason) => format!("The guardrail `{guardrail}` blocked the {}{QUOTE}{reason}", direction.as_str()),
+            None => format!("The guardrail `{guardrail}` blocked the {}, because it found `{detector}`.{advice}", direction.as_str()),
+        };
+        Err(EdgeError::Policy { error_type: ErrorType::ContentPolicyViolation, reason: "guardrail_blocked", message })
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        for finding @ Finding { guardrail, detector, action, direction, values } in self.redactor.findings() {
+            self.worker.shared.metrics.finding(finding);
+            let note = format!("guardrail {guardrail}: {values} × {detector} in the {}, action {}", direction.as_str(), action.as_str());
+            self.worker.shared.notes.add(&self.id, note);
+        }
+    }
+}
+
+const MAX_LISTED: usize = 16;

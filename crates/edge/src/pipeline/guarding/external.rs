@@ -1,0 +1,143 @@
+//! Asks a service about texts: by LiteLLM's generic guardrail API, or by Presidio's `/analyze`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidegate_guardrails::{Action, Direction, Passage};
+use tidegate_wire::Texts;
+
+use super::Guard;
+use crate::active_config::inquiry::Inquiry;
+use crate::active_config::services::{Service, Spans};
+use crate::config::{ExternalCheck, GuardrailConfig, ServiceKind};
+
+/// Applies the service's verdict to `texts` and to the guard's findings. No error has a text of the request.
+pub(super) async fn ask(
+    guard: &mut Guard,
+    config: &GuardrailConfig,
+    check: &ExternalCheck,
+    texts: &mut Texts,
+    direction: Direction,
+) -> Result<(), String> {
+    let (worker, state, mut passages) = (Arc::clone(&guard.worker), Arc::clone(&guard.state), Passage::all(texts));
+    if passages.is_empty() {
+        return Ok(());
+    }
+    let service = state.services.get(&check.service).ok_or("there is no such service")?;
+    let mut inquiry = Inquiry::of_service(&worker.pool, service, worker.shared.clock.unix_seconds())?;
+    inquiry.timeout = check.timeout * 2;
+    let edits = if service.config.kind == ServiceKind::Presidio {
+        let key = worker.shared.storage.derive(&[b"presidio", config.name.as_bytes(), guard.caller.counted_as().as_bytes()]);
+        let found = analyze_all(&inquiry, service, check, &key, &passages).await?;
+        let edit = |passage: &Passage| guard.redactor.edit_spans(&config.name, config.action, &passage.text, found.get(&*passage.text)?);
+        passages.iter().map(edit).collect()
+    } else {
+        generic(guard, &inquiry, (config, check), &passages, direction).await?
+    };
+    for (passage, edit) in passages.iter_mut().zip(edits) {
+        if edit.is_some_and(|text| !passage.replace(texts, text)) {
+            guard.redactor.found(&config.name, "a value that cannot be masked", Action::Block, "");
+        }
+    }
+    Ok(())
+}
+
+/// The new text of each passage that the service has changed.
+async fn generic(
+    guard: &mut Guard,
+    inquiry: &Inquiry<'_>,
+    (config, check): (&GuardrailConfig, &ExternalCheck),
+    passages: &[Passage],
+    direction: Direction,
+) -> Result<Vec<Option<String>>, String> {
+    #[derive(Deserialize)]
+    struct Verdict {
+        action: String,
+        blocked_reason: Option<String>,
+        texts: Option<Vec<String>>,
+    }
+
+    let (account, origin) = (guard.caller.account(), &inquiry.provider.origin);
+    let body = json!({
+        "input_type": direction.as_str(),
+        "texts": passages.iter().map(|passage| &passage.text).collect::<Vec<_>>(),
+        "model": &*guard.model,
+        "litellm_call_id": &*guard.id,
+        "litellm_trace_id": &*guard.id,
+        "request_data": {
+            "user_api_key_alias": &*guard.caller.name,
+            "user_api_key_team_id": account.workspace.as_deref(),
+            "user_api_key_org_id": account.organisation.as_deref(),
+        },
+        "additional_provider_specific_params": check.parameters,
+    });
+    let path = format!("{}{GENERIC_PATH}", origin.base_path.trim_end_matches(GENERIC_PATH));
+    let verdict = inquiry.json(origin, &path, Some(body.to_string().into())).await?;
+    let verdict: Verdict = serde_json::from_value(verdict).map_err(|_| "its response has no `action`")?;
+    let edits: Vec<Option<String>> = match (&*verdict.action, verdict.texts) {
+        ("NONE" | "GUARDRAIL_INTERVENED", None) => return Ok(Vec::new()),
+        ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.len() == passages.len() => {
+            texts.into_iter().zip(passages).map(|(text, passage)| (text != passage.text).then_some(text)).collect()
+        }
+        ("BLOCKED", _) => {
+            let action = if config.action == Action::Report { Action::Report } else { Action::Block };
+            guard.redactor.found(&config.name, "violation", action, "");
+            guard.reason =
+                verdict.blocked_reason.filter(|_| action == Action::Block).map(|reason| reason.chars().take(MAX_REASON).collect());
+            return Ok(Vec::new());
+        }
+        _ => return Err("its response has an unknown `action`, or another number of `texts`".to_owned()),
+    };
+    if edits.iter().any(Option::is_some) {
+        guard.redactor.found(&config.name, "edit", config.action, "");
+    }
+    Ok(if config.action == Action::Mask { edits } else { Vec::new() })
+}
+
+/// Each text is analyzed alone, so its result is the same in every turn, and can be remembered.
+async fn analyze_all<'a>(
+    inquiry: &Inquiry<'_>,
+    service: &Service,
+    check: &ExternalCheck,
+    key: &[u8; 32],
+    passages: &'a [Passage],
+) -> Result<HashMap<&'a str, Spans>, String> {
+    let distinct: std::collections::HashSet<&str> = passages.iter().map(|passage| &*passage.text).collect();
+    let each = distinct.into_iter().map(|text| async move {
+        let name = *blake3::keyed_hash(key, text.as_bytes()).as_bytes();
+        let spans = match service.spans.get(&name) {
+            Some(known) => known,
+            None => analyze(inquiry, check, text).await.inspect(|spans| service.spans.insert(name, Arc::clone(spans)))?,
+        };
+        Ok((text, spans))
+    });
+    stream::iter(each.collect::<Vec<_>>()).buffer_unordered(AT_ONCE).try_collect().await
+}
+
+async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Result<Spans, String> {
+    #[derive(Deserialize)]
+    struct Entity {
+        start: usize,
+        end: usize,
+        entity_type: String,
+    }
+
+    let (mut body, origin) = (check.parameters.clone(), &inquiry.provider.origin);
+    body.entry("language").or_insert("en".into());
+    body.insert("text".to_owned(), text.into());
+    let found = inquiry.json(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;
+    let found: Vec<Entity> = serde_json::from_value(found).map_err(|_| "its response is not a list of entities")?;
+    // Presidio counts code points.
+    let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
+    let span =
+        |entity: Entity| Some((*offsets.get(entity.start)?..*offsets.get(entity.end)?, entity.entity_type.to_ascii_lowercase().into()));
+    found.into_iter().map(span).collect::<Option<_>>().ok_or_else(|| "an entity lies outside of the text".to_owned())
+}
+
+const GENERIC_PATH: &str = "/beta/litellm_basic_guardrail_api";
+/// Characters of a service's reason that the client gets.
+const MAX_REASON: usize = 300;
+const AT_ONCE: usize = 8;

@@ -1,0 +1,201 @@
+//! Phase `cache`: responds with the stored response to the same request, waits for an identical request in flight, or prepares to store.
+//!
+//! It runs after `guard`, so entries hold placeholders, and a hit passes the guardrails like any response.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tidegate_ledger::Money;
+use tidegate_wire::{RequestError, without_usage};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::ModelRequest;
+use crate::config::CacheMode;
+use crate::error::EdgeError;
+use crate::hints::CacheHints;
+use crate::pipeline::generation::Completed;
+use crate::storage::Name;
+use crate::worker::Worker;
+
+/// A response from the cache, with the IDs of the new request.
+pub(crate) struct Hit {
+    pub(crate) body: Bytes,
+    /// What the original cost.
+    pub(crate) saved: Money,
+}
+
+/// Collects a response for the cache. Identical requests wait until it is dropped.
+pub(crate) struct Fill {
+    worker: Arc<Worker>,
+    name: Name,
+    ttl: u64,
+    pub(super) outcome: Arc<OnceLock<Completed>>,
+    /// `None` once the response is too large.
+    body: Option<Vec<u8>>,
+    /// `None` if another request holds the place in `Storage::filling`.
+    done: Option<watch::Sender<()>>,
+}
+
+/// The first line of an entry. The response follows.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    source: String,
+    model: String,
+    /// Unix seconds.
+    created: u64,
+    ttl: u64,
+    picodollars: i128,
+    /// The original's `x-tidegate-changed`.
+    changed: Option<String>,
+}
+
+/// Rejects a request with an invalid cache header, or whose hit exceeds a limit of requests.
+pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit>>, EdgeError> {
+    let CacheHints { wanted, ttl, clear } = request.hints.cache.as_deref().cloned().unwrap_or_default();
+    let (wanted, clear) = (flag("X-OpenRouter-Cache", wanted)?, flag("X-OpenRouter-Cache-Clear", clear)? == Some(true));
+    let mode = request.account.rules.as_ref().map(|rules| rules.cache).unwrap_or_default();
+    if !wanted.unwrap_or(mode == CacheMode::Always) {
+        return Ok(None);
+    }
+    let ttl = ttl.map_or(Ok(DEFAULT_TTL), |text| seconds(&text))?;
+    let preferences = request.preferences.clone().unwrap_or_else(|| request.caller.preferences());
+    if mode == CacheMode::Off || preferences.zdr || !request.call.api().is_cacheable() {
+        report(request, "BYPASS", "it is off for this key, for this API, or under zero data retention");
+        return Ok(None);
+    }
+
+    let (worker, name) = (request.worker, name_of(request, &format!("{preferences:?}")));
+    let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
+    let done = loop {
+        // The place is taken first: the request before this one stores its response, and only then gives the place up.
+        let (done, waiting) = watch::channel(());
+        let mut first = storage.filling.lock().entry(name).or_insert_with(|| waiting.clone()).clone();
+        if first.same_channel(&waiting) {
+            break Some(done);
+        }
+        if clear || timeout_at(deadline, first.changed()).await.is_err() {
+            break None;
+        }
+        if let Some(hit) = look_up(request, &name).await? {
+            return Ok(Some(hit));
+        }
+    };
+    let fill = Fill { worker: Arc::clone(worker), name, ttl, outcome: Arc::default(), body: Some(Vec::new()), done };
+    if !clear && let Some(hit) = look_up(request, &name).await? {
+        return Ok(Some(hit));
+    }
+    report(request, "MISS", "a complete response will be stored");
+    request.filter().header("x-openrouter-cache-ttl", &ttl.to_string());
+    request.filter().cache = Some(fill);
+    Ok(None)
+}
+
+/// A store that fails counts as a miss.
+async fn look_up(request: &mut ModelRequest<'_>, name: &Name) -> Result<Option<Box<Hit>>, EdgeError> {
+    let shared = &request.worker.shared;
+    let stored = shared.storage.get(name).await.inspect_err(|problem| failed(request.worker, problem)).ok().flatten().unwrap_or_default();
+    let Some(end) = memchr::memchr(b'\n', &stored) else { return Ok(None) };
+    let Ok(entry) = serde_json::from_slice::<Entry>(&stored[..end]) else { return Ok(None) };
+    let model = request.state.model(request.models[0]).as_limited();
+    shared.quotas.count_request(&request.caller, &request.account, model, &request.arrived.id).await?;
+
+    let (age, saved) = (shared.clock.unix_seconds().saturating_sub(entry.created), Money::from_picodollars(entry.picodollars));
+    report(request, "HIT", &format!("the response of {}, which saves ${saved}", entry.source));
+    if let Some(served) = request.state.snapshot.model(&entry.model) {
+        request.models[0] = served;
+    }
+    // The IDs of responses, items and tool calls are made of the generation's ULID.
+    let ulid = |id: &str| id.trim_start_matches("gen-").to_owned();
+    let body = String::from_utf8_lossy(&stored[end + 1..]).replace(&ulid(&entry.source), &ulid(&request.arrived.id));
+    let filter = request.filter();
+    filter.header("x-openrouter-cache-age", &age.to_string());
+    filter.header("x-openrouter-cache-ttl", &entry.ttl.saturating_sub(age).to_string());
+    filter.header("x-openrouter-cache-source-id", &entry.source);
+    entry.changed.iter().for_each(|changed| filter.header("x-tidegate-changed", changed));
+    Ok(Some(Box::new(Hit { body: body.into(), saved })))
+}
+
+/// Everything that decides who may see a response, and what it is.
+fn name_of(request: &ModelRequest<'_>, preferences: &str) -> Name {
+    let ModelRequest { worker, state, caller, account, arrived, hints, call, models, .. } = request;
+    let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()).map(|guardrails| guardrails.fingerprint);
+    let mut models: Vec<&str> = models.iter().map(|model| &*state.model(*model).slug).collect();
+    models.sort_unstable();
+    let owner = (caller.counted_as(), &account.organisation, &account.workspace, &caller.policy.own);
+    let context = format!("{:?}", (owner, guardrails, models, arrived.api, &arrived.path, &hints.anthropic_beta, hints.metadata_field));
+    let preset = request.preset.as_deref().and_then(|slug| state.preset(slug)).map_or("", |preset| &preset.fields);
+    let texts = [&*context, preferences, preset].map(str::as_bytes);
+    worker.shared.storage.derive(&[b"cache", texts[0], texts[1], texts[2], &without_whitespace(call.as_sent())])
+}
+
+fn without_whitespace(json: &[u8]) -> Vec<u8> {
+    let (mut in_string, mut is_escaped) = (false, false);
+    let keep = |byte: &u8| {
+        in_string ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        in_string || !byte.is_ascii_whitespace()
+    };
+    json.iter().copied().filter(keep).collect()
+}
+
+fn flag(header: &str, value: Option<String>) -> Result<Option<bool>, RequestError> {
+    let parse = |value: String| value.trim().to_ascii_lowercase().parse();
+    value.map(parse).transpose().map_err(|_| RequestError::invalid(header, format!("the header `{header}` must be `true` or `false`")))
+}
+
+fn seconds(text: &str) -> Result<u64, RequestError> {
+    let header = "X-OpenRouter-Cache-TTL";
+    let number = text
+        .trim()
+        .parse::<f64>()
+        .map_err(|_| RequestError::invalid(header, format!("the header `{header}` must be a number of seconds")))?;
+    Ok((number as u64).clamp(1, MAX_TTL))
+}
+
+fn report(request: &mut ModelRequest<'_>, status: &str, detail: &str) {
+    let result = status.to_ascii_lowercase();
+    request.worker.shared.metrics.policy("cache", "", &result);
+    request.note(format!("response cache: {result}: {detail}"));
+    request.filter().header("x-openrouter-cache-status", status);
+}
+
+fn failed(worker: &Worker, problem: &str) {
+    tracing::debug!(problem, "the response cache is unavailable");
+    worker.shared.metrics.policy("cache", "", "failed");
+}
+
+impl Fill {
+    pub(super) fn collect(&mut self, bytes: &[u8]) {
+        self.body.take_if(|body| body.len() + bytes.len() > self.worker.shared.config.storage.entry_bytes);
+        self.body.iter_mut().for_each(|body| body.extend_from_slice(bytes));
+    }
+
+    /// Stores the response of the generation `id`, if it is complete.
+    pub(super) async fn store(mut self, id: &str, is_stream: bool, changed: Option<String>) {
+        let body = self.body.take().and_then(|body| without_usage(&body.into(), is_stream).ok());
+        let (Some(body), Some(Completed { cost, model })) = (body, self.outcome.get()) else { return };
+        let (shared, ttl) = (&self.worker.shared, self.ttl);
+        let (source, model, created) = (id.to_owned(), model.to_string(), shared.clock.unix_seconds());
+        let head = serde_json::to_vec(&Entry { source, model, created, ttl, picodollars: cost.picodollars(), changed }).unwrap_or_default();
+        if let Err(problem) = shared.storage.put(&self.name, [&head[..], b"\n", &body].concat().into(), Duration::from_secs(ttl)).await {
+            failed(&self.worker, &problem);
+        }
+    }
+}
+
+impl Drop for Fill {
+    fn drop(&mut self) {
+        if self.done.is_some() {
+            self.worker.shared.storage.filling.lock().remove(&self.name);
+        }
+    }
+}
+
+/// Seconds, as at OpenRouter.
+const DEFAULT_TTL: u64 = 300;
+const MAX_TTL: u64 = 86_400;
+/// A waiting stream has no head yet, and proxies commonly give up after a minute.
+const LONGEST_WAIT: Duration = Duration::from_secs(50);

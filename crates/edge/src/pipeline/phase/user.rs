@@ -1,0 +1,69 @@
+//! Phase `user`: gives a token's holder, or the end user that a trusted key names, counters that know what they have spent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidegate_quota::LimitSet;
+use tidegate_wire::{ErrorType, RequestError};
+
+use super::ModelRequest;
+use crate::active_config::auth::Account;
+use crate::error::EdgeError;
+use crate::spend::quota::{Budgets, MeshRegion, Spent, restore};
+
+/// Rejects a new end user of a key that has too many.
+pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+    let ModelRequest { worker, state, caller, account, call, .. } = &*request;
+    let is_per_user = account.limits.as_deref().is_some_and(LimitSet::has_user_limits);
+    let (name, most) = match account.rules.as_ref().and_then(|rules| rules.trusted_users) {
+        _ if caller.is_person() && account.limits.is_some() => (None, 1),
+        Some(most) if is_per_user => (Some(call.user().filter(|user| !user.is_empty()).unwrap_or(NO_USER)), most),
+        _ => return Ok(()),
+    };
+    if name.is_some_and(|name| name.len() > MAX_NAME) {
+        return Err(RequestError::invalid("user", format!("`user` is longer than {MAX_NAME} bytes")).into());
+    }
+    let (users, key, now) = (&worker.shared.quotas.users, caller.counted_as(), worker.shared.clock.unix_seconds());
+    let user = match users.get(key, name.unwrap_or_default(), account, now) {
+        Some(known) => known,
+        None => {
+            let own = name.map(|name| caller.account_of_user(&state.owners, name)).transpose().map_err(EdgeError::Auth)?;
+            let accounts = [Arc::clone(account), own.map_or_else(|| Arc::clone(account), Arc::new)];
+            users.add((key, name.unwrap_or_default()), accounts, most, now).ok_or_else(|| EdgeError::Policy {
+                error_type: ErrorType::RateLimitExceeded,
+                reason: "too_many_users",
+                message: format!("This API key has named {most} distinct users within a day. Ask the operator to raise `rules.max_users`."),
+            })?
+        }
+    };
+    user.restored.get_or_init(|| restore_spend(request, &user.account)).await;
+    request.account = Arc::clone(&user.account);
+    Ok(())
+}
+
+/// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
+async fn restore_spend(ModelRequest { worker, state, caller, .. }: &ModelRequest<'_>, account: &Account) {
+    let (shared, mut due) = (&worker.shared, Budgets::default());
+    let (own, retention, now) = (shared.ledger.shared_totals(), shared.config.ledger.retention, shared.clock.unix_micros());
+    let spent = Spent { own: &own, region: shared.totals.region(), retention, state, probing: None, users: Vec::new() };
+    due.add(caller.counted_as(), account, &spent, now, |_| true);
+    let mut is_complete = true;
+    if let Some(totals) = shared.stored_totals() {
+        let shares_counters = shared.config.quota.is_shared();
+        let mesh = MeshRegion { totals, region: &shared.region, shares_counters, waits_for_flux: shares_counters };
+        is_complete = matches!(tokio::time::timeout(TIMEOUT, due.raise_to_mesh(&mesh, &spent, now)).await, Ok(Ok(true)));
+        if !is_complete && shares_counters {
+            due.remove_prepaid();
+        }
+    }
+    let failed = tokio::time::timeout(TIMEOUT, restore(shared.quotas.gate().store().as_ref(), due, &spent, now)).await;
+    if !is_complete || !failed.is_ok_and(|failed| failed.is_empty()) {
+        shared.limits_changed.notify_one();
+    }
+}
+
+/// Requests of a trusted key without a `user` count together.
+const NO_USER: &str = "(none)";
+const MAX_NAME: usize = 256;
+/// Only the first request of a user on an edge waits.
+const TIMEOUT: Duration = Duration::from_secs(1);

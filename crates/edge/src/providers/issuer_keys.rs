@@ -1,0 +1,84 @@
+//! Fetches the public keys of issuers. A copy on disk lets an edge that restarts verify tokens while the issuer is down.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::Request;
+use http::header::AUTHORIZATION;
+use serde_json::Value;
+use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
+use tidegate_runtime::tls::TrustedRoots;
+
+use crate::active_config::issuers::SigningKeys;
+use crate::config::{IssuerConfig, KeySource};
+use crate::shared::Shared;
+
+/// One fetch. After a failure the known keys stay.
+pub(super) async fn refresh(shared: Arc<Shared>, config: IssuerConfig, keys: Arc<SigningKeys>) {
+    let (began, file) = (shared.clock.unix_seconds(), file_of(&shared, &config));
+    if let Some(copy) = file.as_ref().filter(|_| keys.is_empty()).and_then(|file| std::fs::read(file).ok()) {
+        // A damaged copy is replaced below.
+        let _ = keys.replace(&copy);
+    }
+    let fetched = fetch(&config).await.and_then(|set| keys.replace(&set).map(|()| set));
+    shared.metrics.policy("issuer_keys", &config.name, if fetched.is_ok() { "fetched" } else { "failed" });
+    match fetched {
+        Ok(set) => {
+            keys.fetched_at.store(began, Ordering::Relaxed);
+            if let Some(Err(error)) = file.map(|file| keep(&file, &set)) {
+                tracing::warn!(issuer = config.name, %error, "the issuer's keys cannot be kept for a restart");
+            }
+        }
+        Err(problem) => tracing::warn!(issuer = config.name, problem, has_keys = !keys.is_empty(), "the issuer's keys cannot be fetched"),
+    }
+}
+
+async fn fetch(config: &IssuerConfig) -> Result<Bytes, String> {
+    let external = || Transport::external(config.ca.as_deref()).map_err(|error| error.to_string());
+    match &config.keys {
+        KeySource::Url(url) => get(external()?, url, None).await,
+        KeySource::Discovery => {
+            let url = format!("{}/.well-known/openid-configuration", config.issuer.trim_end_matches('/'));
+            let document: Value = serde_json::from_slice(&get(external()?, &url, None).await?).unwrap_or_default();
+            let is_safe = |keys: &&str| keys.starts_with("https://") || !url.starts_with("https://");
+            let keys = document["jwks_uri"].as_str().filter(is_safe).ok_or_else(|| format!("{url} has no `jwks_uri` with HTTPS"))?;
+            get(external()?, keys, None).await
+        }
+        KeySource::Kubernetes => {
+            let account = Path::new(SERVICE_ACCOUNT);
+            let token = std::fs::read_to_string(account.join("token")).map_err(|error| format!("{SERVICE_ACCOUNT}/token: {error}"))?;
+            let transport = Transport::tls(TrustedRoots::OnlyExtra, Some(&account.join("ca.crt"))).map_err(|error| error.to_string())?;
+            get(transport, "https://kubernetes.default.svc/openid/v1/jwks", Some(token.trim())).await
+        }
+    }
+}
+
+async fn get(transport: Transport, url: &str, token: Option<&str>) -> Result<Bytes, String> {
+    let request = token.into_iter().fold(Request::get(url), |request, token| request.header(AUTHORIZATION, format!("Bearer {token}")));
+    let request = request.body(Bytes::new()).map_err(|error| format!("{url}: {error}"))?;
+    let response = HttpClient::new(transport, LIMITS).send(request).await.map_err(|error| error.to_string())?;
+    if response.status().is_success() { Ok(response.into_body()) } else { Err(format!("{url} responds with {}", response.status())) }
+}
+
+fn file_of(shared: &Shared, config: &IssuerConfig) -> Option<PathBuf> {
+    let (_, folder) = shared.config.folders().into_iter().next()?;
+    let source = match &config.keys {
+        KeySource::Url(url) => url,
+        KeySource::Discovery => "discovery",
+        KeySource::Kubernetes => "kubernetes",
+    };
+    Some(folder.join("issuers").join(format!("{}.json", &blake3::hash(format!("{} {source}", config.issuer).as_bytes()).to_hex()[..32])))
+}
+
+fn keep(file: &Path, set: &[u8]) -> std::io::Result<()> {
+    let partial = file.with_extension("partial");
+    file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    std::fs::write(&partial, set)?;
+    std::fs::rename(partial, file)
+}
+
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const LIMITS: Limits = Limits { timeout: Duration::from_secs(5), max_response_bytes: 1 << 20 };

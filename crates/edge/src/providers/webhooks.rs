@@ -1,0 +1,160 @@
+//! Sends budget alerts, signed as Standard Webhooks specifies, with a `text` that Slack shows.
+//!
+//! Every edge that sees an event claims it, and one wins: by the control plane's log, else by the region's Redis.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::hmac;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderName, HeaderValue};
+use secrecy::ExposeSecret;
+use serde_json::{Value, json};
+use tidegate_ledger::{Money, UnixMillis};
+use tidegate_proto::v1::AlertClaim;
+use tidegate_quota::{RedisLink, Window};
+use tidegate_runtime::Tasks;
+use tokio::sync::Semaphore;
+
+use super::renewal::until_shutdown;
+use crate::active_config::inquiry::Inquiry;
+use crate::config::StoreConfig;
+use crate::net::upstream::Pool;
+use crate::shared::Shared;
+use crate::spend::alerts::{Alert, Level};
+
+struct Sender {
+    shared: Arc<Shared>,
+    pool: Arc<Pool>,
+    /// Names this process in claims.
+    claimant: String,
+}
+
+/// Starts the task, which runs until `tasks` shut down.
+pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
+    let Some(mut alerts) = shared.quotas.alerts.take_receiver() else { return };
+    let sender = Arc::new(Sender { shared, pool: Pool::new(tasks.clone()), claimant: format!("{:032x}", fastrand::u128(..)) });
+    let (places, each) = (Arc::new(Semaphore::new(AT_ONCE)), tasks.clone());
+    until_shutdown(tasks, "alerts", async move {
+        while let (Ok(place), Some(alert)) = (Arc::clone(&places).acquire_owned().await, alerts.recv().await) {
+            let sender = Arc::clone(&sender);
+            until_shutdown(&each, "alert", async move {
+                sender.handle(&alert).await;
+                drop(place);
+            });
+        }
+    });
+}
+
+impl Sender {
+    async fn handle(&self, alert: &Alert) {
+        // A budget that regions do not share runs out in each of them by itself.
+        let region = (!alert.bucket.is_shared()).then_some(&*self.shared.region);
+        let id = format!("evt_{}", &blake3::hash(format!("{} {}", alert.name, region.unwrap_or_default()).as_bytes()).to_hex()[..32]);
+        let body = payload(alert, &id, region, self.shared.clock.unix_millis()).to_string();
+        let (mut is_ours, mut problem) = (false, String::new());
+        for pause in PAUSES {
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            let attempt = async {
+                is_ours = is_ours || self.claim(alert, &id).await?;
+                if is_ours { self.post(&alert.webhook, &id, &body).await.map(|()| "sent") } else { Ok("sent_elsewhere") }
+            };
+            match attempt.await {
+                Ok(result) => return self.shared.metrics.policy("alert", &alert.webhook, result),
+                Err(latest) => problem = latest,
+            }
+        }
+        tracing::warn!(webhook = alert.webhook, problem, "a budget alert was not delivered; the next request raises it again");
+        self.shared.metrics.policy("alert", &alert.webhook, "failed");
+        self.shared.quotas.alerts.forget(alert);
+    }
+
+    /// Whether this edge is the one to send it.
+    async fn claim(&self, alert: &Alert, id: &str) -> Result<bool, String> {
+        let expires_ms = (alert.period.end / 1_000).min(self.shared.clock.unix_millis() + LONGEST_CLAIM_MS);
+        if let Some(totals) = &self.shared.mesh_totals {
+            let (mut client, cluster_id) = totals.client().map_err(|status| status.message().to_owned())?;
+            let claim = client.claim(AlertClaim { cluster_id, alert: id.to_owned(), claimant: self.claimant.clone(), expires_ms });
+            let response = tokio::time::timeout(TIMEOUT, claim).await.map_err(|_| "the control plane did not respond")?;
+            return Ok(response.map_err(|status| status.message().to_owned())?.get_ref().is_granted);
+        }
+        let StoreConfig::Redis(options) = &self.shared.config.quota.store else { return Ok(true) };
+        let mut set = redis::cmd("SET");
+        set.arg(format!("q:{{alerts}}:{id}")).arg(&self.claimant).arg(&["NX", "GET", "PXAT"]).arg(expires_ms);
+        let link = RedisLink::new((**options).clone(), TIMEOUT).map_err(|error| error.to_string())?;
+        Ok(match link.run("claim", &set).await.map_err(|error| error.to_string())? {
+            redis::Value::BulkString(first) => first == self.claimant.as_bytes(),
+            _ => true,
+        })
+    }
+
+    async fn post(&self, webhook: &str, id: &str, body: &str) -> Result<(), String> {
+        let (state, now) = (self.shared.state.load_full(), self.shared.clock.unix_seconds());
+        let service = state.services.get(webhook).ok_or("there is no such webhook")?;
+        let credentials = &service.config.provider.credentials;
+        let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());
+        let mut inquiry = Inquiry::of_service(&self.pool, service, now)?;
+        let mut headers = vec![("webhook-id", id.to_owned()), ("webhook-timestamp", now.to_string())];
+        headers.extend(secret("signing").map(|secret| ("webhook-signature", signature(secret, &format!("{id}.{now}.{body}")))));
+        inquiry.headers.extend(
+            headers.into_iter().filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))),
+        );
+        let origin = &service.provider.origin;
+        let path = match secret("path") {
+            Some(rest) => format!("{}/{}", origin.base_path, rest.trim_start_matches('/')),
+            None => format!("/{}", origin.base_path.trim_start_matches('/')),
+        };
+        let (head, _) =
+            inquiry.send(origin, &path, Some(body.to_owned().into())).await.map_err(|error| error.replace(&path, "the webhook"))?;
+        if head.status.is_success() { Ok(()) } else { Err(format!("it responds with {}", head.status)) }
+    }
+}
+
+fn signature(secret: &str, content: &str) -> String {
+    let key = secret.strip_prefix("whsec_").and_then(|encoded| STANDARD.decode(encoded).ok()).unwrap_or_else(|| secret.into());
+    format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), content.as_bytes())))
+}
+
+fn payload(alert: &Alert, id: &str, region: Option<&str>, now_ms: u64) -> Value {
+    let limit = &alert.bucket.limit;
+    let usd = |micro: i128| Money::from_picodollars(micro.max(0) * 1_000_000);
+    let (amount, remaining) = (usd(limit.amount.into()), usd(alert.remaining.into()));
+    let parts =
+        [("user", alert.user.as_deref()), ("models", limit.model.as_deref()), ("providers", limit.provider.as_deref()), ("region", region)];
+    let details: String = parts.iter().filter_map(|(name, value)| Some(format!(", {name} `{}`", (*value)?))).collect();
+    let event = match alert.level {
+        Level::Warning => format!("has reached {}%", limit.warn_at.unwrap_or_default()),
+        Level::Exhausted => "has run out, and rejects requests".to_owned(),
+    };
+    let text = format!(
+        "The budget `{}` of {} `{}`{details} {event}: ${remaining} of ${amount} is left.",
+        limit.dimension, limit.scope, alert.owner
+    );
+    json!({
+        "type": alert.level.as_str(),
+        "id": id,
+        "timestamp": UnixMillis(now_ms).to_string(),
+        // Clients choose the names of users, and Slack reads `<!channel>` and `<url|label>` as markup.
+        "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
+        "data": {
+            "scope": limit.scope.as_str(),
+            "owner": &*alert.owner,
+            "user": alert.user,
+            "budget": limit.dimension.as_str(),
+            "models": limit.model.as_deref(),
+            "providers": limit.provider.as_deref(),
+            "region": region,
+            "amount_usd": amount,
+            "remaining_usd": remaining,
+            "resets_at": (alert.period.window != Window::Total).then(|| UnixMillis(alert.period.end / 1_000).to_string()),
+        },
+    })
+}
+
+/// Seconds before each attempt.
+const PAUSES: [u64; 6] = [0, 1, 5, 30, 120, 600];
+const AT_ONCE: usize = 64;
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A lifetime budget that stays spent alerts again after a year.
+const LONGEST_CLAIM_MS: u64 = 366 * 86_400_000;

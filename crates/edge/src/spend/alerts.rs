@@ -1,0 +1,97 @@
+//! Budget alerts on their way from a request to the task that sends them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use moka::sync::Cache;
+use parking_lot::Mutex;
+use tidegate_quota::{Bucket, LimitSet, Period, Scope};
+use tokio::sync::mpsc;
+
+use crate::active_config::auth::Caller;
+
+/// The queue.
+pub(crate) struct Alerts {
+    queue: mpsc::Sender<Alert>,
+    receiver: Mutex<Option<mpsc::Receiver<Alert>>>,
+    /// The names of those that this edge has queued.
+    raised: Cache<String, ()>,
+}
+
+/// One event for one webhook.
+pub(crate) struct Alert {
+    /// The same on every edge of a region. It has the amount, so raising a budget allows another alert.
+    pub(crate) name: String,
+    pub(crate) webhook: String,
+    pub(crate) level: Level,
+    pub(crate) bucket: Arc<Bucket>,
+    pub(crate) owner: Arc<str>,
+    pub(crate) user: Option<String>,
+    pub(crate) period: Period,
+    /// Micro-dollars.
+    pub(crate) remaining: i64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Level {
+    /// The budget's `warn_at` is reached.
+    Warning,
+    /// The budget has rejected a request.
+    Exhausted,
+}
+
+impl Default for Alerts {
+    fn default() -> Self {
+        let (queue, receiver) = mpsc::channel(QUEUED);
+        Self { queue, receiver: Mutex::new(Some(receiver)), raised: Cache::builder().max_capacity(REMEMBERED).time_to_idle(MONTH).build() }
+    }
+}
+
+impl Alerts {
+    /// Queues an alert for the webhooks of the limit's owner and of the levels above it.
+    #[cold]
+    pub(crate) fn raise(&self, level: Level, (bucket, remaining): (&Arc<Bucket>, i64), limits: &LimitSet, caller: &Caller, now_us: u64) {
+        let (limit, account, subject) = (&bucket.limit, caller.account(), limits.subject());
+        let (Some(rules), Some(window)) = (&account.rules, limit.dimension.window().filter(|_| limit.dimension.is_spend())) else { return };
+        let period = Period::containing(now_us, window, limit.utc_offset_minutes);
+        for (_, webhook) in rules.alerts.iter().filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)) {
+            let name = format!("{} {} {} {} {webhook}", bucket.key, limit.amount, period.start, level.as_str());
+            if !self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
+                continue;
+            }
+            let owner = match limit.scope {
+                Scope::Key => Arc::clone(&caller.name),
+                Scope::Workspace => subject.workspace.clone().unwrap_or_default(),
+                Scope::Organisation => Arc::clone(&subject.organisation),
+            };
+            let user = limit.per_user.then(|| limits.user().unwrap_or(&caller.name).to_owned());
+            let alert = Alert { name, webhook: webhook.clone(), level, bucket: Arc::clone(bucket), owner, user, period, remaining };
+            if let Err(full) = self.queue.try_send(alert) {
+                self.forget(&full.into_inner());
+            }
+        }
+    }
+
+    /// Lets a later request raise it again.
+    pub(crate) fn forget(&self, alert: &Alert) {
+        self.raised.invalidate(&alert.name);
+    }
+
+    /// For the one task that sends them.
+    pub(crate) fn take_receiver(&self) -> Option<mpsc::Receiver<Alert>> {
+        self.receiver.lock().take()
+    }
+}
+
+impl Level {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Warning => "budget.warning",
+            Self::Exhausted => "budget.exhausted",
+        }
+    }
+}
+
+const QUEUED: usize = 1_024;
+const REMEMBERED: u64 = 100_000;
+const MONTH: Duration = Duration::from_secs(32 * 86_400);

@@ -1,0 +1,76 @@
+//! The accounts that no key has: those of token holders, and of the end users that a trusted key names.
+//!
+//! They appear with their first request. The list lets their counters be restored like those of keys, and bounds their number.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+
+use crate::active_config::auth::Account;
+
+/// By the ID of the key or token holder.
+#[derive(Default)]
+pub(crate) struct Users(Mutex<HashMap<Arc<str>, OfKey>>);
+
+#[derive(Default)]
+struct OfKey {
+    /// Each with the time of the last request, in Unix seconds.
+    users: HashMap<Box<str>, (Arc<User>, u64)>,
+    swept_at: u64,
+}
+
+pub(crate) struct User {
+    pub(crate) account: Arc<Account>,
+    /// The account of the key that this one was made from.
+    base: Arc<Account>,
+    /// Set when the quota store knows what the user has spent before.
+    pub(crate) restored: OnceCell<()>,
+}
+
+impl Users {
+    /// The user, unless they are new or their key's account is no longer `base`.
+    pub(crate) fn get(&self, key: &str, user: &str, base: &Arc<Account>, now: u64) -> Option<Arc<User>> {
+        let mut all = self.0.lock();
+        let (known, seen) = all.get_mut(key)?.users.get_mut(user)?;
+        *seen = now;
+        Arc::ptr_eq(&known.base, base).then(|| Arc::clone(known))
+    }
+
+    /// Adds a user. `None` if the key has had `most` others within a day.
+    pub(crate) fn add(&self, (key, user): (&Arc<str>, &str), [base, account]: [Arc<Account>; 2], most: u32, now: u64) -> Option<Arc<User>> {
+        let mut all = self.0.lock();
+        let of_key = all.entry(Arc::clone(key)).or_default();
+        let is_full = |of_key: &OfKey| of_key.users.len() >= most as usize && !of_key.users.contains_key(user);
+        if is_full(of_key) && now >= of_key.swept_at + SWEEP_AFTER {
+            of_key.sweep(now);
+        }
+        if is_full(of_key) {
+            return None;
+        }
+        let new = Arc::new(User { account, base, restored: OnceCell::new() });
+        of_key.users.insert(user.into(), (Arc::clone(&new), now));
+        Some(new)
+    }
+
+    /// The accounts that were used within a day, each with the ID of its key. Forgets the others.
+    pub(crate) fn active(&self, now: u64) -> Vec<(Arc<str>, Arc<Account>)> {
+        let mut all = self.0.lock();
+        all.retain(|_, of_key| {
+            of_key.sweep(now);
+            !of_key.users.is_empty()
+        });
+        all.iter().flat_map(|(key, of_key)| of_key.users.values().map(|(user, _)| (Arc::clone(key), Arc::clone(&user.account)))).collect()
+    }
+}
+
+impl OfKey {
+    fn sweep(&mut self, now: u64) {
+        self.users.retain(|_, (_, seen)| now < *seen + DAY);
+        self.swept_at = now;
+    }
+}
+
+const DAY: u64 = 86_400;
+const SWEEP_AFTER: u64 = 60;

@@ -1,0 +1,222 @@
+//! What the detectors find, and that a stream gives the same text however it is cut.
+
+#![allow(clippy::unwrap_used)]
+
+use bytes::{Bytes, BytesMut};
+use serde_json::{Value, json};
+use tidegate_guardrails::{Action, Builtin, Detector, Redactor, Rule, Scanner, StreamFilter};
+use tidegate_wire::{Api, Framing};
+
+fn rules(action: Action) -> Vec<Rule> {
+    let own = Detector::Pattern { name: "project".into(), regex: r"\bProjekt Ü\d+\b".to_owned() };
+    let detectors = Builtin::ALL.map(Detector::Builtin).into_iter().chain([own]);
+    detectors.map(|detector| Rule { guardrail: "all".into(), detector, action }).collect()
+}
+
+/// Put together here, so that no secret scanner takes this file for a leak.
+fn values() -> Vec<(&'static str, String)> {
+    let tail = "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8";
+    let pem = |end: &str| format!("-----BEGIN RSA PRIVATE {0}-----\n{tail}{tail}\n{tail}=={end}", "KEY");
+    let mut values: Vec<_> =
+        ["sk-ant-api03-", "sk-", "ghp_", "hf_", "sk_live_", "xoxb-1"].map(|prefix| ("api_key", format!("{prefix}{tail}"))).into();
+    values.extend([("api_key", format!("AKIA{}", "ABCDEFGH12345678")), ("private_key", pem("\n-----END RSA PRIVATE KEY-----"))]);
+    let plain = [
+        ("card_number", "4111 1111 1111 1111"),
+        ("card_number", "5555555555554444"),
+        ("card_number", "3782-822463-10005"),
+        ("iban", "DE89 3704 0044 0532 0130 00"),
+        ("iban", "BE68539007547034"),
+        ("email", "first.last+tag@mail.example.co.uk"),
+        ("phone", "+49 30 901820"),
+        ("phone", "+1 (415) 555-0132"),
+        ("phone", "+44 (0)20 7946 0958"),
+        ("phone", "(415) 555-0132"),
+        ("phone", "415-555-0132"),
+        ("project", "Projekt Ü42"),
+    ];
+    values.extend(plain.map(|(detector, value)| (detector, value.to_owned())));
+    values
+}
+
+fn masked(scanner: &Scanner, text: &str) -> String {
+    Redactor::new([1; 32]).edit(scanner, text, 0).unwrap_or_else(|| text.to_owned())
+}
+
+#[test]
+fn each_value_is_masked_whole_and_restored() {
+    let (scanner, restoring) = (Scanner::new(&rules(Action::Mask)).unwrap(), Scanner::restoring(&[]).unwrap());
+    for (detector, value) in values() {
+        for (before, after) in [("", ""), ("ü: ", ". Next"), ("\"", "\""), ("id 4000 ", ", EUR")] {
+            let (text, mut redactor) = (format!("{before}{value}{after}"), Redactor::new([1; 32]));
+            let edited = redactor.edit(&scanner, &text, 0).unwrap_or_else(|| panic!("nothing found in {text}"));
+            let placeholder = edited.strip_prefix(before).and_then(|rest| rest.strip_suffix(after)).unwrap_or_else(|| panic!("{edited}"));
+            assert_eq!(placeholder, masked(&scanner, &value), "{text}");
+            assert_eq!(placeholder.len(), "TG__".len() + detector.replace('_', "").len() + 12, "{text}: {edited}");
+            assert_eq!(&*redactor.findings()[0].detector, detector);
+            redactor.turn_to_response();
+            assert_eq!(redactor.edit(&restoring, &edited, 0), Some(text));
+        }
+    }
+}
+
+#[test]
+fn a_value_after_an_escaped_line_break_is_found() {
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    for (_, value) in values().into_iter().filter(|(detector, _)| *detector != "project") {
+        assert_eq!(masked(&scanner, &format!(r"line\n{value}")), format!(r"line\n{}", masked(&scanner, &value)));
+    }
+}
+
+#[test]
+fn an_iban_ends_before_the_next_word() {
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    assert_eq!(masked(&scanner, "BE68 5390 0754 7034 BIC"), masked(&scanner, "BE68 5390 0754 7034") + " BIC");
+}
+
+#[test]
+fn look_alikes_pass() {
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    let texts = [
+        "4111 1111 1111 1112",
+        "0.4111111111111111",
+        "1766779200000000",
+        "DE89 3704 0044 0532 0130 01",
+        "git@github.com:org/repo",
+        "logo@2x.png",
+        "pkg@1.2.3",
+        "sk-learn-pipeline-example-name",
+        "x+123456789",
+        "+1.23456789",
+        "2026-12-26T10:00:00+01:00",
+        "const HEADER: &str = \"-----BEGIN PRIVATE KEY-----\"; const FOOTER: &str = \"-----END PRIVATE KEY-----\";",
+    ];
+    texts.iter().for_each(|text| assert_eq!(masked(&scanner, text), *text));
+}
+
+#[test]
+fn only_the_placeholders_of_this_request_and_key_are_restored() {
+    let (scanner, restoring) = (Scanner::new(&rules(Action::Mask)).unwrap(), Scanner::restoring(&[]).unwrap());
+    let placeholder = masked(&scanner, "a@example.com");
+    assert_eq!(Redactor::new([1; 32]).edit(&restoring, &placeholder, 0), None);
+    assert_ne!(Redactor::new([2; 32]).edit(&scanner, "a@example.com", 0), Some(placeholder));
+}
+
+#[test]
+fn a_rule_that_reports_does_not_hide_one_that_blocks() {
+    let rule = |builtin, action| Rule { guardrail: "g".into(), detector: Detector::Builtin(builtin), action };
+    let scanner = Scanner::new(&[rule(Builtin::Email, Action::Report), rule(Builtin::CardNumber, Action::Block)]).unwrap();
+    let mut redactor = Redactor::new([1; 32]);
+    redactor.edit(&scanner, "pay.5555555555554444@example.com", 0);
+    assert_eq!((redactor.findings().len(), &*redactor.blocked().unwrap().detector), (2, "card_number"));
+}
+
+#[test]
+fn overlapping_spans_of_a_service_become_one_placeholder() {
+    let (mut redactor, text) = (Redactor::new([1; 32]), "Ann Lee, TG_EMAIL_0123456789AB");
+    let spans = [(4..7, "LAST".into()), (0..5, "PERSON".into()), (12..17, "PERSON".into()), (5..99, "BEYOND".into())];
+    let edited = redactor.edit_spans(&"g".into(), Action::Mask, text, &spans[..3]).unwrap();
+    assert!(edited.starts_with("TG_PERSON_") && edited[22..] == text[7..], "{edited}");
+    assert_eq!(redactor.edit_spans(&"g".into(), Action::Mask, text, &spans[3..]), None);
+}
+
+#[test]
+fn unusable_patterns_are_rejected_with_the_reason() {
+    for (regex, reason) in [("(", "unclosed group"), ("a*", "empty text"), (r"\w{900}{900}", "too large")] {
+        let detector = Detector::Pattern { name: "own".into(), regex: regex.to_owned() };
+        let error = Scanner::new(&[Rule { guardrail: "g".into(), detector, action: Action::Mask }]).unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+/// An event of `api` with a delta of text or of arguments, and the JSON pointer to that delta.
+fn event(api: Api, is_json: bool, delta: &str) -> (Value, &'static str) {
+    match (api, is_json) {
+        (Api::Chat, false) => (json!({"choices": [{"index": 0, "delta": {"content": delta}}]}), "/choices/0/delta/content"),
+        (Api::Chat, true) => (
+            json!({"choices": [{"index": 0, "delta": {"tool_calls": [{"index": 0, "function": {"arguments": delta}}]}}]}),
+            "/choices/0/delta/tool_calls/0/function/arguments",
+        ),
+        (Api::Messages, false) => (json!({"type": "content_block_delta", "index": 0, "delta": {"text": delta}}), "/delta/text"),
+        (Api::Messages, true) => {
+            (json!({"type": "content_block_delta", "index": 1, "delta": {"partial_json": delta}}), "/delta/partial_json")
+        }
+        (Api::Responses, false) => (json!({"type": "response.output_text.delta", "output_index": 0, "delta": delta}), "/delta"),
+        (Api::Responses, true) => (json!({"type": "response.function_call_arguments.delta", "output_index": 1, "delta": delta}), "/delta"),
+        (Api::Completions, _) => (json!({"choices": [{"index": 0, "text": delta}]}), "/choices/0/text"),
+        _ => (json!({"candidates": [{"content": {"parts": [{"text": delta}]}}]}), "/candidates/0/content/parts/0/text"),
+    }
+}
+
+/// The deltas that the client gets, and how many of them came before the stream's end.
+fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool, deltas: &[&str]) -> (Vec<String>, usize) {
+    let (mut filter, mut out) = (StreamFilter::new(api, Framing::Events), BytesMut::new());
+    for delta in deltas {
+        filter.push(&Bytes::from(format!("data: {}\n\n", event(api, is_json, delta).0)), scanner, redactor, &mut out).unwrap();
+    }
+    let early = str::from_utf8(&out).unwrap().matches("\n\n").count();
+    filter.finish(scanner, redactor, &mut out);
+    let delta =
+        |event: &str| serde_json::from_str::<Value>(&event[6..]).unwrap().pointer(self::event(api, is_json, "").1).cloned().unwrap();
+    (str::from_utf8(&out).unwrap().split_terminator("\n\n").map(|event| delta(event).as_str().unwrap().to_owned()).collect(), early)
+}
+
+fn redactor_of_response(scanner: &Scanner) -> (Redactor, String) {
+    let mut redactor = Redactor::new([1; 32]);
+    let placeholder = redactor.edit(scanner, &values()[7].1, 0).unwrap();
+    redactor.turn_to_response();
+    (redactor, placeholder)
+}
+
+#[test]
+fn a_stream_cut_at_any_character_gives_the_same_output() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let placeholder = redactor_of_response(&scanner).1;
+    let all: Vec<String> = values().into_iter().map(|(_, value)| value).collect();
+    let text = format!("Grüße 😀 {placeholder}\n{} 0.4111111111111111 \"end\" a@example.com", all.join("; "));
+    let expected = redactor_of_response(&scanner).0.edit(&scanner, &text, 0).unwrap();
+    assert!(expected.contains("BEGIN RSA") && !expected.contains("a@example.com"));
+    let arguments =
+        json!({"text": text, "card": 5_555_555_555_554_444_u64}).to_string().replace('😀', r"\ud83d\ude00").replace('@', r"\u0040");
+    let card = masked(&scanner, "5555555555554444");
+
+    for (source, is_json) in [(&text, false), (&arguments, true)] {
+        let check = |api, deltas: &[&str]| {
+            let out = filtered(&scanner, &mut redactor_of_response(&scanner).0, api, is_json, deltas).0;
+            assert_eq!(out.len(), deltas.len());
+            match is_json {
+                false => assert_eq!(out.concat(), expected, "{api:?} {deltas:?}"),
+                true => assert_eq!(out.concat(), json!({"text": expected, "card": card}).to_string(), "{api:?} {deltas:?}"),
+            }
+        };
+        source.char_indices().for_each(|(at, _)| check(Api::Chat, &[&source[..at], &source[at..]]));
+        let apis = [Api::Chat, Api::Messages, Api::Responses, Api::Gemini, Api::Completions];
+        for api in apis.into_iter().take(if is_json { 3 } else { 5 }) {
+            check(api, &source.split_inclusive(|_| true).collect::<Vec<_>>());
+            let mut random = fastrand::Rng::with_seed(7);
+            (0..10).for_each(|_| check(api, &source.split_inclusive(|_| random.u8(..6) == 0).collect::<Vec<_>>()));
+        }
+    }
+}
+
+#[test]
+fn plain_text_waits_for_one_delta_at_most() {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    let (deltas, early) = filtered(&scanner, &mut Redactor::new([1; 32]), Api::Chat, false, &["The", " quick", " fox", ",\n", "runs"]);
+    assert_eq!((deltas.join("|"), early), ("|The |quick |fox,\n|runs".to_owned(), 4));
+}
+
+#[test]
+fn a_text_ends_when_a_tool_call_begins() {
+    let (scanner, mut redactor) = (Scanner::restoring(&rules(Action::Mask)).unwrap(), Redactor::new([1; 32]));
+    let (mut filter, mut out) = (StreamFilter::new(Api::Messages, Framing::Events), BytesMut::new());
+    let events = format!("data: {}\n\ndata: {}\n\n", event(Api::Messages, false, "Look").0, event(Api::Messages, true, "{").0);
+    filter.push(&events.clone().into(), &scanner, &mut redactor, &mut out).unwrap();
+    assert_eq!(out, events);
+}
+
+#[test]
+fn no_part_of_a_blocked_value_is_sent() {
+    let (scanner, mut redactor) = (Scanner::restoring(&rules(Action::Block)).unwrap(), Redactor::new([1; 32]));
+    let (deltas, _) = filtered(&scanner, &mut redactor, Api::Chat, false, &["Use, ", "5555 5555 ", "5555 44", "44, then", " pay."]);
+    assert_eq!((deltas.concat().as_str(), redactor.blocked().is_some()), ("Use, ", true));
+}

@@ -1,0 +1,68 @@
+//! The strings of a document that its API does not list as texts. A check that must see everything reads them too.
+
+use std::collections::HashSet;
+
+use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
+
+use super::{Entry, TextForm, TextInfo, TextRole, Texts};
+
+impl Texts {
+    /// Adds all other strings as [`TextRole::Other`], except signatures, base64 data, and the fields that only the gateway reads.
+    #[must_use]
+    pub fn with_other_strings(mut self) -> Self {
+        let plain = self.entries.iter().filter(|entry| entry.within.is_none()).map(|entry| entry.span.start);
+        let listed: HashSet<usize> = plain.chain(self.embedded.iter().map(|(string, _)| string.start)).collect();
+        let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true };
+        let mut add = |span: Span| {
+            if !listed.contains(&span.start) {
+                self.entries.push(Entry { span, within: None, info, replacement: None });
+            }
+        };
+        for root in &self.roots {
+            // The document was checked, so this cannot fail.
+            let _ = strings(&mut Cursor::resume(&self.document, *root), b"", &OF_GATEWAY, &mut add);
+        }
+        self
+    }
+}
+
+/// Consumes the value of the field `name`. The recursion is as deep as the JSON.
+fn strings(cursor: &mut Cursor<'_>, name: &[u8], skipped: &[&str], add: &mut impl FnMut(Span)) -> Result<(), ScanError> {
+    let document = cursor.bytes();
+    match cursor.kind()? {
+        Kind::Object => {
+            let mut object = cursor.enter_object()?;
+            while let Some(key) = cursor.next_key(&mut object)? {
+                let name = key.inner.of(document);
+                if is_one_of(name, skipped) { cursor.skip().map(drop)? } else { strings(cursor, name, &[], add)? }
+            }
+        }
+        Kind::Array => {
+            let mut array = cursor.enter_array()?;
+            while cursor.next_element(&mut array)? {
+                strings(cursor, name, &[], add)?;
+            }
+        }
+        Kind::String => Some(cursor.skip()?).filter(|span| !is_opaque(name, span.unquoted().of(document))).into_iter().for_each(add),
+        Kind::Number | Kind::Bool | Kind::Null => _ = cursor.skip()?,
+    }
+    Ok(())
+}
+
+fn is_opaque(name: &[u8], text: &[u8]) -> bool {
+    let start = &text[..text.len().min(MIN_DATA)];
+    let is_data_url = start.starts_with(b"data:") && memchr::memmem::find(start, b";base64,").is_some();
+    let is_base64 = || start.len() == MIN_DATA && start.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/\\-_.:".contains(byte));
+    is_data_url || is_one_of(name, &SIGNATURES) || (is_one_of(name, &DATA) && is_base64())
+}
+
+fn is_one_of(name: &[u8], names: &[&str]) -> bool {
+    names.iter().any(|known| known.as_bytes() == name)
+}
+
+/// Top-level fields that no provider receives as they are.
+const OF_GATEWAY: [&str; 6] = ["model", "models", "provider", "preset", "session_id", "user"];
+const SIGNATURES: [&str; 5] = ["signature", "thoughtSignature", "thought_signature", "encrypted_content", "encrypted_index"];
+const DATA: [&str; 8] = ["data", "file_data", "b64_json", "partial_image_b64", "result", "audio", "delta", "embedding"];
+/// Shorter values are listed, because they may be keys.
+const MIN_DATA: usize = 256;
