@@ -138,7 +138,7 @@ const PEPPER: &str = "keys_pepper";
 
 fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &str) -> EntryDigests {
     let meaning = |entry: &T| EntryDigest { digest: hash(format_args!("{entry:?}")), prices: [Rate::ZERO; 2] };
-    entries.iter().map(|entry| (name(entry).as_str().into(), meaning(entry))).collect()
+    entries.iter().map(|entry| (name(entry).into(), meaning(entry))).collect()
 }
 
 /// Debug output hides secrets, so their digest is added to it: a rotated credential is a change.
