@@ -107,7 +107,7 @@ async fn run(link: &RedisLink, command: &redis::Cmd) -> Result<redis::Value, Str
 }
 
 fn key(name: &Name) -> String {
-    format!("s:{}", blake3::Hash::from(*name).to_hex())
+    format!("tidegate:stored:{}", blake3::Hash::from(*name).to_hex())
 }
 
 fn random<const N: usize>() -> Result<[u8; N], String> {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidegate_edge::config::{
     AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls,
-    MeshConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel, StorageConfig,
-    UpstreamHttp, WorkerConfig, WorkspaceConfig,
+    MeshConfig, ModelConfig, OrganisationConfig, Policies, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel,
+    ServiceConfig, ServiceKind, StorageConfig, UpstreamHttp, WorkerConfig, WorkspaceConfig,
 };
 use tidegate_edge::{Edge, Services, StartError};
 use tidegate_ledger::{PriceTable, Rate};
@@ -25,6 +25,7 @@ use crate::raw::RawUpstream;
 pub struct Topology {
     providers: Vec<ProviderDraft>,
     models: Vec<ModelConfig>,
+    policies: Policies,
     /// Changeable before the start.
     pub limits: Limits,
     /// Changeable before the start.
@@ -113,6 +114,7 @@ impl Topology {
         Self {
             providers: Vec::new(),
             models: vec![model("m")],
+            policies: Policies::default(),
             limits: Limits { drain: Duration::from_secs(10), ..Limits::default() },
             defaults: Defaults::default(),
             settings: Settings::default(),
@@ -178,6 +180,15 @@ impl Topology {
         self.provider(slug, |draft| draft.provider = Box::new(move |provider| provider.info.base_url.clone_from(&url)))
     }
 
+    /// Adds a receiver of budget alerts.
+    #[must_use]
+    pub fn webhook(mut self, slug: &str, receiver: &RawUpstream) -> Self {
+        let mut provider = config_without_providers(&[slug]).providers.remove(0);
+        provider.info.base_url = receiver.url();
+        self.policies.services.push(ServiceConfig { kind: ServiceKind::Webhook, provider });
+        self
+    }
+
     /// Starts everything.
     pub async fn start(self) -> Mesh {
         self.try_start().await.expect("the edge starts")
@@ -209,7 +220,7 @@ impl Topology {
             keys: std::iter::once(self.key).chain(self.more_keys).collect(),
             keys_pepper: None,
             presets: self.presets,
-            policies: Default::default(),
+            policies: self.policies,
             issuers: Vec::new(),
             defaults: self.defaults,
             settings: self.settings,
@@ -396,7 +407,7 @@ pub(crate) fn config_without_providers(slugs: &[&str]) -> MeshConfig {
         keys: Vec::new(),
         keys_pepper: None,
         presets: Vec::new(),
-        policies: Default::default(),
+        policies: Policies::default(),
         issuers: Vec::new(),
         defaults: topology.defaults,
         settings: topology.settings,

@@ -119,7 +119,7 @@ impl ReadSource for EdgeSource {
 }
 
 async fn explain(State(edge): State<EdgeSource>, path: Result<Path<RequestId>>) -> OpsResult<Explanation> {
-    Ok(Json(requests::explain(&edge.shared, &path?.0.id)?))
+    Ok(Json(edge.explain(&path?.0.id).await?))
 }
 
 async fn usage(State(edge): State<EdgeSource>, query: Result<Query<UsageQuery>>) -> OpsResult<UsageReport> {

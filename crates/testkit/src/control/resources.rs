@@ -28,6 +28,8 @@ pub struct Body {
     pub global_requests_per_minute: Option<u64>,
     /// Of an organisation: US dollars, ever, that its keys share in all regions.
     pub global_spend_total: Option<f64>,
+    /// Its global limits count each user alone.
+    pub per_user: bool,
     /// Of the mesh's defaults (named `mesh`): the regions that share limits.
     pub quota_regions: Vec<String>,
     /// Of an organisation: what it pays on top, parts per million.
@@ -50,7 +52,10 @@ impl Body {
         let global = self.global_requests_per_minute.map(rate);
         let budget =
             self.global_spend_total.map(|usd| Limit::new(Scope::Organisation, Dimension::Spend(Window::Total), (usd * 1e6).round() as u64));
-        regional.into_iter().chain(global.into_iter().chain(budget).map(|limit| Limit { global: true, ..limit })).collect()
+        regional
+            .into_iter()
+            .chain(global.into_iter().chain(budget).map(|limit| Limit { global: true, per_user: self.per_user, ..limit }))
+            .collect()
     }
 }
 

@@ -18,6 +18,7 @@ mod listening;
 mod management;
 mod objects;
 mod observability;
+mod policy;
 mod pressure;
 mod quota;
 mod quota_provider;

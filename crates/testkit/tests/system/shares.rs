@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tidegate_edge::config::{ControlEndpoint, StoreConfig};
+use tidegate_edge::config::{ControlEndpoint, Rules, StoreConfig};
 use tidegate_proto::Kind;
 use tidegate_quota::{RedisOptions, RedisTopology};
 use tidegate_testkit::control::{Body, Following, FollowingEdge, until};
+use tidegate_testkit::raw::RawUpstream;
 use tidegate_testkit::{Caller, Topology, chat};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -131,7 +132,11 @@ const REGIONS: [&str; 2] = ["eu", "us"];
 impl World {
     /// Two regions of `each` edges, in which keys of `acme` share what this body says.
     async fn new(each: usize, acme: Body, price: &str) -> Self {
-        let mut following = Topology::new().provider("a", |_| {}).under_control();
+        Self::with(each, acme, price, Topology::new()).await
+    }
+
+    async fn with(each: usize, acme: Body, price: &str, topology: Topology) -> Self {
+        let mut following = topology.provider("a", |_| {}).under_control();
         let node = &following.node;
         node.put(&[(Kind::Endpoint, "a/m", Body { price: Some(price.to_owned()), ..Body::default() })]);
         node.put(&[(Kind::Defaults, "mesh", Body { quota_regions: REGIONS.map(str::to_owned).to_vec(), ..Body::default() })]);
@@ -454,5 +459,41 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
     println!("${spent:.2} of ${BUDGET} spent, and in two outages of one region's Redis ${outages:.2?} more, at most ${PART} each");
     assert!(outages.iter().all(|beyond| *beyond <= PART + 1e-9), "{outages:?}");
     assert!(outages.iter().sum::<f64>() > PART, "the second one adds to the first: {outages:?}");
+    world.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_global_budget_per_user_holds_across_regions_and_alerts_once() {
+    let hook = RawUpstream::bind().await;
+    let rules = Rules { trust_user: Some(true), alerts: vec!["hook".to_owned()], ..Rules::default() };
+    let topology = Topology::new().with(|topology| topology.defaults.rules = rules).webhook("hook", &hook);
+    let world = World::with(2, Body { global_spend_total: Some(4.0), per_user: true, ..Body::default() }, "10000", topology).await;
+    let ask = async |caller: &Caller, user: &str| {
+        let mut request = chat("m", "Hi");
+        (request["user"], request["max_tokens"]) = (json!(user), json!(10));
+        caller.post(CHAT, &request).await
+    };
+    let (mut spent, mut open, began) = (0.0, world.callers(), Instant::now());
+    while let Some((region, caller)) = open.pop() {
+        assert!(began.elapsed() < Duration::from_secs(90), "the budget did not run out: ${spent}");
+        let response = ask(&caller, "ann").await;
+        spent += response.json()["usage"]["cost"].as_f64().unwrap_or_default();
+        if response.status != 402 {
+            open.insert(0, (region, caller));
+        }
+    }
+    assert!((2.0..=4.0).contains(&spent), "${spent}");
+    let (_, caller) = &world.callers()[0];
+    while ask(caller, "bob").await.status != 200 {
+        assert!(began.elapsed() < Duration::from_secs(100), "another user is not served");
+    }
+
+    let mut call = hook.accept().await;
+    call.answer("200 OK", "", "ok").await;
+    let alert: Value = serde_json::from_slice(&call.body).expect("JSON");
+    assert_eq!(json!([alert["type"], alert["data"]["user"], alert["data"]["region"]]), json!(["budget.exhausted", "ann", null]));
+    let count =
+        |result| world.edges.iter().map(|(_, edge)| edge.metric("tidegate_edge_policy_events_total", &[("result", result)])).sum::<f64>();
+    until(|| (count("sent") == 1.0 && count("sent_elsewhere") == 3.0).then_some(())).await;
     world.shutdown().await;
 }

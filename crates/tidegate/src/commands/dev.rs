@@ -28,7 +28,7 @@ use tidegate_config::file::LogFormatName;
 use tidegate_console::demo::TENANTS;
 use tidegate_edge::config::{
     AccessLogConfig, CertificateFiles, Defaults, EdgeConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls, MeshConfig,
-    QuotaConfig, RuntimeModel, WorkerConfig,
+    Policies, QuotaConfig, Rules, RuntimeModel, StorageConfig, WorkerConfig,
 };
 use tidegate_edge::{Edge, Services};
 use tidegate_quota::{Dimension, Limit, Scope, Window};
@@ -166,9 +166,13 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         keys,
         keys_pepper: None,
         presets: Vec::new(),
-        policies: Default::default(),
+        policies: Policies::default(),
         issuers: Vec::new(),
-        defaults: Defaults { model: Some(DEFAULT_MODEL.to_owned()), ..Defaults::default() },
+        defaults: Defaults {
+            model: Some(DEFAULT_MODEL.to_owned()),
+            rules: Rules { store_responses: Some(true), ..Rules::default() },
+            ..Defaults::default()
+        },
         settings: Settings::default(),
     };
     let services = Services { routes: control::routes(&simulated, |_, _| {}), ..Services::default() };
@@ -281,7 +285,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
         // Sums are kept in memory only: they are gone when the process ends.
         ledger: LedgerConfig::default(),
         quota: QuotaConfig::default(),
-        storage: Default::default(),
+        storage: StorageConfig::default(),
     }
 }
 

@@ -30,7 +30,10 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
     let Some(decision) = explanation["text"].as_str() else {
         bail!("this is not an explanation of a generation: it has no `text`");
     };
-    output.text(summary(&explanation["generation"]));
+    match &explanation["generation"] {
+        Value::Null => output.line("The request was rejected before routing."),
+        generation => output.text(summary(generation)),
+    }
     for note in explanation["policies"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         output.line(format_args!("policy: {note}"));
     }

@@ -24,7 +24,9 @@ pub(super) fn choose(request: &mut ModelRequest<'_>) -> Result<bool, EdgeError> 
     request.identify_conversation(Some(&class));
     let previous = request.conversation.and_then(|key| state.endpoint_by_id(request.worker.shared.affinity.get(key)?));
     let previous = previous.map(|endpoint| state.endpoint(endpoint).model());
-    models.sort_by_cached_key(|model| (!is_healthy(request, *model), Some(*model) != previous, price(request, *model)));
+    models.sort_by_cached_key(|&model| {
+        (lacking_context(request, model), !is_healthy(request, model), Some(model) != previous, price(request, model))
+    });
     let reason = if Some(models[0]) == previous { "the conversation's model, then by price" } else { "healthy ones first, by price" };
     request.note(format!("class {class}: {} ({reason})", slugs(&state, &models).join(", ")));
     request.worker.shared.metrics.policy("class", name, &state.model(models[0]).slug);
@@ -65,6 +67,13 @@ fn capable(request: &ModelRequest<'_>, class: &str, members: &[String]) -> Resul
     let routable: Models = routable.collect();
     // If none is, routing says why.
     Ok(if routable.is_empty() { models } else { routable })
+}
+
+/// The estimated tokens that do not fit. Routing leaves a doubtful case to the provider; a class has better choices.
+fn lacking_context(ModelRequest { state, call, .. }: &ModelRequest<'_>, model: ModelIndex) -> u32 {
+    let needs = needs_of(call);
+    let longest = state.snapshot.endpoints_of(model).iter().map(|endpoint| state.endpoint(*endpoint).context_length).max();
+    needs.prompt_tokens.saturating_add(needs.expected_output).saturating_sub(longest.unwrap_or_default())
 }
 
 fn is_healthy(ModelRequest { state, received, .. }: &ModelRequest<'_>, model: ModelIndex) -> bool {

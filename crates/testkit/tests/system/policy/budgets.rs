@@ -1,0 +1,105 @@
+//! Limits over groups and per user, the switch to a cheaper model, and alerts.
+
+use serde_json::{Value, json};
+use tidegate_testkit::Caller;
+use tidegate_testkit::raw::RawUpstream;
+
+use super::{CHAT, World, chat, until, with};
+use crate::region::Redis;
+
+/// Sends the request until it is rejected, and returns how often it was served.
+async fn until_spent(caller: &Caller, request: &Value) -> usize {
+    for served in 0..100 {
+        if caller.post(CHAT, request).await.status == 402 {
+            return served;
+        }
+    }
+    panic!("the budget never ran out");
+}
+
+#[tokio::test]
+async fn a_spent_budget_of_a_group_removes_its_models_from_the_choice() {
+    let world = World::new();
+    let budget = json!({ "spend_per_day": 0.15, "models": ["test/g*"] });
+    let keys = json!({ "ann": { "limits": [budget] }, "bob": { "limits": [with(budget.clone(), json!({ "fallback": "test/chat" }))] } });
+    let edge = world.edge(json!({ "keys": keys })).await;
+    assert!(until_spent(&edge.key("ann"), &chat("test/gpt", "Hi")).await > 0);
+    let listed = edge.key("ann").post(CHAT, &with(chat("test/gpt", "Hi"), json!({ "models": ["test/gemini", "test/claude"] }))).await;
+    assert_eq!(listed.json()["model"], "test/claude");
+    assert_eq!(listed.header("x-tidegate-fallback"), "limit=spend_day; from=test/gpt; to=test/claude");
+
+    let mut models = Vec::new();
+    for _ in 0..30 {
+        models.push(edge.key("bob").post(CHAT, &chat("test/gpt", "Hi")).await.json()["model"].clone());
+    }
+    models.dedup();
+    assert_eq!(models, ["test/gpt", "test/chat"]);
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn each_user_has_a_budget_across_edges_and_only_a_trusted_key_names_users() {
+    let (world, redis) = (World::new(), Redis::start().await);
+    let config = json!({
+        "quota": { "redis": { "address": format!("127.0.0.1:{}", redis.port), "call_timeout": "5s" } },
+        "workspaces": { "lab": { "limits": [{ "spend_per_day": 0.15, "per_user": true }] } },
+        "keys": { "ann": { "rules": { "trust_user": true, "max_users": 2 } } },
+    });
+    let edges = [world.edge(config.clone()).await, world.edge(config).await];
+    let by = |user: &str| with(chat("test/gpt", "Hi"), json!({ "user": user }));
+    assert!(until_spent(&edges[0].key("ann"), &by("one")).await > 0);
+    // What a slice of the first edge still holds is no more than one request.
+    assert!(until_spent(&edges[1].key("ann"), &by("one")).await <= 1);
+    let statuses = [edges[1].key("ann").post(CHAT, &by("two")).await.status, edges[1].key("ann").post(CHAT, &by("three")).await.status];
+    assert_eq!(statuses, [200, 429]);
+
+    assert!(until_spent(&edges[0].key("bob"), &by("one")).await > 0, "an untrusted key is a user of its own");
+    assert!(until_spent(&edges[0].key("bob"), &by("another")).await <= 1);
+    for edge in edges {
+        edge.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn edges_send_each_alert_once_and_sign_it() {
+    let (world, redis, hook) = (World::new(), Redis::start().await, RawUpstream::bind().await);
+    let secret = |name: &str, text: &str| {
+        std::fs::write(world.folder.path().join(name), text).expect("a file");
+        json!({ "name": name, "secret": format!("file:{}", world.folder.path().join(name).display()) })
+    };
+    let credentials = [secret("signing", "whsec_c2VjcmV0"), secret("path", "T0/B0")];
+    let config = json!({
+        "quota": { "redis": { "address": format!("127.0.0.1:{}", redis.port), "call_timeout": "5s" } },
+        "providers": { "slack": { "service": "webhook", "base_url": format!("http://{}/services", hook.addr()), "credentials": credentials } },
+        "workspaces": { "lab": { "limits": [{ "spend_per_day": 0.15, "warn_at": 50 }], "rules": { "alerts": ["slack"] } } },
+    });
+    let edges = [world.edge(config.clone()).await, world.edge(config).await];
+    for edge in &edges {
+        until_spent(&edge.key("ann"), &chat("test/gpt", "Hi")).await;
+    }
+    let mut kinds = Vec::new();
+    for _ in 0..2 {
+        let mut call = hook.accept().await;
+        call.answer("200 OK", "connection: close\r\n", "ok").await;
+        let header = |name: &str| call.head.lines().find_map(|line| line.strip_prefix(name)).expect("a header");
+        let body = String::from_utf8_lossy(&call.body);
+        let signed = format!("{}.{}.{body}", header("webhook-id: "), header("webhook-timestamp: "));
+        let signature =
+            base64::Engine::decode(&base64::engine::general_purpose::STANDARD, header("webhook-signature: v1,")).expect("base64");
+        aws_lc_rs::hmac::verify(&aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, b"secret"), signed.as_bytes(), &signature)
+            .expect("valid");
+        assert!(
+            call.head.starts_with("POST /services/T0/B0 ") && !call.head.contains("whsec") && body.contains("of workspace `lab`"),
+            "{body}"
+        );
+        kinds.push(serde_json::from_str::<Value>(&body).expect("JSON")["type"].to_string());
+    }
+    kinds.sort();
+    assert_eq!(kinds, ["\"budget.exhausted\"", "\"budget.warning\""]);
+    // Both edges saw the budget run out.
+    let metrics = async || edges[0].operations("/metrics").await + &edges[1].operations("/metrics").await;
+    until(async || metrics().await.contains("sent_elsewhere").then_some(())).await;
+    for edge in edges {
+        edge.stop().await;
+    }
+}

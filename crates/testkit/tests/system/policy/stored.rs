@@ -1,0 +1,105 @@
+//! Stored responses of the Responses API.
+
+use http::Method;
+use serde_json::{Value, json};
+use tidegate_provider_sim::Script;
+use tidegate_testkit::{Caller, Event};
+
+use super::{World, with};
+use crate::region::Redis;
+
+const RESPONSES: &str = "/v1/responses";
+
+fn storing(storage: Value) -> Value {
+    json!({ "organisations": { "acme": { "rules": { "store_responses": true } } }, "storage": storage })
+}
+
+/// The final response of a stream.
+async fn streamed(caller: &Caller, request: Value) -> Value {
+    let events = caller.stream(RESPONSES, &with(request, json!({ "stream": true }))).await.collect().await;
+    events.iter().filter_map(Event::data).next_back().expect("an event")["response"].clone()
+}
+
+#[tokio::test]
+async fn another_edge_and_provider_continue_a_conversation() {
+    let (world, redis) = (World::new(), Redis::start().await);
+    let config = storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }));
+    let edges = [world.edge(config.clone()).await, world.edge(config).await];
+    world.sims["gpt"].push_script(Script::text("Noted: teal."));
+    let first = streamed(&edges[0].key("ann"), json!({ "model": "test/gpt", "instructions": "Be brief.", "input": "I like teal." })).await;
+    assert!(first["store"] == true && world.sent("gpt").contains(r#""store":false"#), "{first}");
+
+    let request = json!({ "model": "test/claude", "previous_response_id": first["id"], "input": "Which color?" });
+    let second = edges[1].key("ann").post(RESPONSES, &request).await.json();
+    let sent = world.sent("claude");
+    assert!(
+        ["I like teal.", "Noted: teal.", "Which color?"].iter().all(|text| sent.contains(text)) && !sent.contains("Be brief"),
+        "{sent}"
+    );
+    assert_eq!(second["previous_response_id"], first["id"]);
+
+    let reference = json!({ "type": "item_reference", "id": first["output"][0]["id"] });
+    let referring =
+        json!({ "model": "test/chat", "input": [{ "role": "user", "content": "Hi" }, reference, { "role": "user", "content": "So?" }] });
+    assert_eq!(edges[1].key("ann").post(RESPONSES, &referring).await.status, 200);
+    assert!(world.sent("chat").contains("Noted: teal."));
+
+    let path = format!("{RESPONSES}/{}", second["id"].as_str().expect("an ID"));
+    assert_eq!(edges[0].key("ann").get(&path).await.json(), second);
+    let items = edges[0].key("ann").get(&format!("{path}/input_items?limit=2")).await.json();
+    assert_eq!(json!([items["data"][0]["content"][0]["text"], items["has_more"]]), json!(["Which color?", true]));
+    for other in ["bob", "eve"].map(|key| edges[0].key(key)) {
+        let statuses = [other.get(&path).await, other.post(RESPONSES, &request).await, other.post(RESPONSES, &referring).await];
+        assert_eq!(statuses.map(|response| response.status), [404, 400, 400]);
+    }
+    assert_eq!(edges[1].key("ann").send(Method::DELETE, &path, "".into()).await.json()["deleted"], true);
+    assert_eq!(edges[0].key("ann").get(&path).await.status, 404);
+
+    drop(redis);
+    let unstored = edges[0].key("ann").post(RESPONSES, &json!({ "model": "test/chat", "input": "Hi" })).await;
+    assert_eq!((unstored.header("x-tidegate-changed"), &unstored.json()["store"]), ("store", &json!(false)));
+    assert_eq!(edges[0].key("ann").post(RESPONSES, &request).await.status, 503);
+    for edge in edges {
+        edge.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_stored_when_declined_too_large_or_under_zero_data_retention() {
+    let world = World::new();
+    let edge =
+        world.edge(with(storing(json!({ "entry_bytes": "4KiB" })), json!({ "keys": { "bob": { "preferences": { "zdr": true } } } }))).await;
+    let request = json!({ "model": "test/claude", "input": "Hi" });
+    let cases = [
+        ("ann", json!({}), true),
+        ("ann", json!({ "store": false }), false),
+        ("ann", json!({ "input": "long ".repeat(1_000) }), false),
+        ("ann", json!({ "provider": { "zdr": true } }), false),
+        ("bob", json!({}), false),
+    ];
+    for (key, more, is_stored) in cases {
+        let response = streamed(&edge.key(key), with(request.clone(), more)).await;
+        let status = edge.key(key).get(&format!("{RESPONSES}/{}", response["id"].as_str().expect("an ID"))).await.status;
+        assert_eq!((&response["store"], status), (&json!(is_stored), if is_stored { 200 } else { 404 }));
+    }
+    let rejected = edge.key("bob").post(RESPONSES, &with(request, json!({ "store": true }))).await;
+    assert!(rejected.status == 400 && rejected.text().contains("zero data retention"));
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn while_it_is_off_the_error_names_the_setting() {
+    let world = World::new();
+    let edge = world.edge(json!({})).await;
+    let asks = [
+        json!({ "store": true }),
+        json!({ "previous_response_id": "resp_1" }),
+        json!({ "input": [{ "type": "item_reference", "id": "1" }] }),
+    ];
+    for more in asks {
+        let response = edge.key("ann").post(RESPONSES, &with(json!({ "model": "test/chat", "input": "Hi" }), more)).await;
+        assert!(response.status == 400 && response.text().contains("rules.store_responses"), "{}", response.text());
+    }
+    assert!(edge.key("ann").get("/v1/responses/resp_1").await.text().contains("rules.store_responses"));
+    edge.stop().await;
+}
