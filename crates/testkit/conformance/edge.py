@@ -203,7 +203,7 @@ class Process:
 
 
 @contextmanager
-def started(command: list[str], environment: dict[str, str]) -> Iterator[Process]:
+def started(command: list[str], environment: dict[str, str] | None) -> Iterator[Process]:
     """Runs a command until the block is left."""
     with (
         tempfile.NamedTemporaryFile(suffix=".log") as log,

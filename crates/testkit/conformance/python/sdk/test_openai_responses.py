@@ -70,7 +70,7 @@ def test_an_answer_has_the_form_that_was_asked_for(client: openai.OpenAI, model:
 def test_errors_are_the_sdks_own(client: openai.OpenAI, model: str):
     with pytest.raises(openai.BadRequestError) as refused:
         client.responses.create(model=model, input=QUESTION, previous_response_id="resp_1")
-    assert refused.value.param == "previous_response_id" and "whole conversation" in refused.value.message
+    assert refused.value.param == "previous_response_id" and "there is no response" in refused.value.message
 
     with pytest.raises(openai.AuthenticationError):
         client.with_options(api_key="sk-wrong").responses.create(model=model, input=QUESTION)
