@@ -446,6 +446,20 @@ redis:
   # /etc/tidegate/redis/tls.key}`.
   tlsSecretName: ""
 
+# == Storage of responses ==
+storage:
+  # -- Secret with a random text under `secret`. It encrypts stored and cached responses, and keeps the placeholders of guardrails the same on all
+  # edges. Use the same one in all regions.
+  secretName: ""
+  # -- Run a second Redis for stored and cached responses. It has no persistence, and evicts the least recently used entries when it is full.
+  bundled: false
+  # -- Memory for the entries of the bundled Redis, in MiB.
+  memoryMiB: 256
+  # -- Your own Redis for stored and cached responses, in the format of `redis.external`. It must be another one than that. With
+  # `password: env:STORAGE_REDIS_PASSWORD`, the password comes from `password` in that Secret.
+  # @type redis
+  external: {}
+
 # == Demo ==
 demo:
   # -- Install a demo that needs no provider account: simulated providers, the model `tidal/harbor`, an API key and the console.

@@ -23,7 +23,7 @@ from helm3 import helm3, helm_command
 
 HERE = Path(__file__).parent
 # Secrets that whoever installs the chart brings, by the files of values that name them.
-BROUGHT = {"tidegate-redis", "redis-authority", "provider-keys", "llm", "public", "sealing"}
+BROUGHT = {"tidegate-redis", "tidegate-storage", "redis-authority", "provider-keys", "llm", "public", "sealing"}
 
 
 def pods(manifests: list[Manifest]) -> Iterator[tuple[str, Manifest]]:
@@ -231,6 +231,7 @@ REFUSED = [
     ({"identity": {"source": "cert-manager"}}, "identity.issuerRef"),
     ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "clients could not connect"),
     ({"edge": {"autoscaling": {"kind": "keda", "min": 30}}}, "no number of edges is allowed"),
+    ({"storage": {"bundled": True}}, "set storage.secretName"),
     ({"redis": {"secretName": "password"}}, "say where it is in redis.external"),
     ({"console": {"enabled": True, "ingress": {"enabled": True}}}, "set the https address that browsers open"),
     ({"console": {"enabled": True, "url": "http://localhost.example.org"}}, "console.url is http://localhost.example.org"),

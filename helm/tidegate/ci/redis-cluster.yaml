@@ -9,3 +9,6 @@ edge:
   tls: { source: secret, secretName: public }
   gateway: { route: HTTPRoute, parentRefs: [{ name: public }], hosts: [llm.example.org] }
 networkPolicy: { enabled: true }
+storage:
+  secretName: tidegate-storage
+  external: { address: "responses.data:6390", password: "env:STORAGE_REDIS_PASSWORD" }

@@ -105,6 +105,9 @@
 {{- if and (or .Values.redis.secretName .Values.redis.tlsSecretName) (not .Values.redis.external) -}}
 {{- fail "redis.secretName and redis.tlsSecretName are for your own Redis: say where it is in redis.external" -}}
 {{- end -}}
+{{- if and (or .Values.storage.bundled .Values.storage.external) (not .Values.storage.secretName) -}}
+{{- fail "responses are stored encrypted: run `kubectl create secret generic storage --from-literal=secret=$(openssl rand -hex 32)`, and set storage.secretName=storage" -}}
+{{- end -}}
 {{- if and (ne .Values.edge.autoscaling.kind "none") (gt (int .Values.edge.autoscaling.min) (int .Values.edge.autoscaling.max)) -}}
 {{- fail (printf "edge.autoscaling.min is %d and edge.autoscaling.max is %d: no number of edges is allowed" (int .Values.edge.autoscaling.min) (int .Values.edge.autoscaling.max)) -}}
 {{- end -}}

@@ -32,19 +32,20 @@ spec:
     # Control nodes of other regions.
     - ports: [{ port: 7202 }]
     {{- end }}
-    {{- if .Values.redis.external }}
+    {{- range $redis := compact (list .Values.redis.external .Values.storage.external) }}
     {{- /* Sentinels name a primary, which has the usual port as a rule. */}}
-    {{- $ports := ternary (list "6379") list (hasKey .Values.redis.external "sentinels") }}
-    {{- range concat (list (default "" .Values.redis.external.address)) (default list .Values.redis.external.sentinels) (default list .Values.redis.external.cluster) }}
+    {{- $ports := ternary (list "6379") list (hasKey $redis "sentinels") }}
+    {{- range concat (list (default "" $redis.address)) (default list $redis.sentinels) (default list $redis.cluster) }}
     {{- with regexFind "[0-9]+$" . }}{{- $ports = append $ports . }}{{- end }}
     {{- end }}
     - ports:
         {{- range uniq $ports }}
         - { port: {{ . }} }
         {{- end }}
-    {{- else if .Values.redis.trial }}
+    {{- end }}
+    {{- with include "tidegate.redis.bundled" . | fromYaml | keys | sortAlpha }}
     - to:
-        {{- include "tidegate.pods" (dict "root" . "components" (list "redis")) | nindent 8 }}
+        {{- include "tidegate.pods" (dict "root" $ "components" .) | nindent 8 }}
       ports: [{ port: 6379 }]
     {{- end }}
     {{- with dig "telemetry" "otlp_endpoint" "" .Values.edge.config | regexFind "[0-9]+$" }}
@@ -102,21 +103,21 @@ spec:
     - ports: [{ port: 443 }, { port: 6443 }]
     {{- end }}
 {{- end }}
-{{- if and .Values.edge.enabled .Values.redis.trial (not .Values.redis.external) }}
+{{- range $component, $_ := include "tidegate.redis.bundled" . | fromYaml }}
 ---
 # Edges only: it has no password.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  {{- include "tidegate.metadata" (dict "root" . "component" "redis" "name" (printf "%s-redis" $fullname)) | nindent 2 }}
+  {{- include "tidegate.metadata" (dict "root" $ "component" $component "name" (printf "%s-%s" $fullname $component)) | nindent 2 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "tidegate.selector" (dict "root" . "component" "redis") | nindent 6 }}
+      {{- include "tidegate.selector" (dict "root" $ "component" $component) | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
     - from:
-        {{- include "tidegate.pods" (dict "root" . "components" (list "edge")) | nindent 8 }}
+        {{- include "tidegate.pods" (dict "root" $ "components" (list "edge")) | nindent 8 }}
       ports: [{ port: redis }]
 {{- end }}
 {{- end }}

@@ -48,5 +48,15 @@
 {{- $address := printf "%s:6379" (include "tidegate.host" (dict "root" . "name" (printf "%s-redis" (include "tidegate.fullname" .)))) -}}
 {{- $_ := set $config "quota" (dict "redis" (dict "address" $address)) -}}
 {{- end -}}
+{{- if .Values.storage.secretName -}}
+{{- $storage := dict "secret" "env:STORAGE_SECRET" -}}
+{{- if .Values.storage.external -}}
+{{- $_ := set $storage "redis" .Values.storage.external -}}
+{{- else if .Values.storage.bundled -}}
+{{- $address := printf "%s:6379" (include "tidegate.host" (dict "root" . "name" (printf "%s-storage" (include "tidegate.fullname" .)))) -}}
+{{- $_ := set $storage "redis" (dict "address" $address) -}}
+{{- end -}}
+{{- $_ := set $config "storage" (deepCopy $storage) -}}
+{{- end -}}
 {{- toYaml (mergeOverwrite $config (deepCopy $edge.config)) -}}
 {{- end -}}

@@ -48,6 +48,14 @@ containers:
       - name: TIDEGATE__QUOTA__REDIS__USERNAME
         valueFrom: { secretKeyRef: { name: {{ $root.Values.redis.secretName }}, key: username, optional: true } }
       {{- end }}
+      {{- with $root.Values.storage.secretName }}
+      - name: STORAGE_SECRET
+        valueFrom: { secretKeyRef: { name: {{ . }}, key: secret } }
+      {{- if $root.Values.storage.external }}
+      - name: STORAGE_REDIS_PASSWORD
+        valueFrom: { secretKeyRef: { name: {{ . }}, key: password, optional: true } }
+      {{- end }}
+      {{- end }}
       {{- with $edge.extraEnv }}
       {{- toYaml . | nindent 6 }}
       {{- end }}

@@ -1,6 +1,7 @@
-{{- if and .Values.redis.trial (not .Values.redis.external) .Values.edge.enabled }}
-{{- $name := printf "%s-redis" (include "tidegate.fullname" .) }}
-{{- $context := dict "root" . "component" "redis" "name" $name }}
+{{- range $component, $server := include "tidegate.redis.bundled" . | fromYaml }}
+{{- with $ }}
+{{- $context := dict "root" . "component" $component "name" (printf "%s-%s" (include "tidegate.fullname" .) $component) }}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -25,16 +26,15 @@ spec:
       containers:
         - name: redis
           image: {{ with .Values.global.imageRegistry }}{{ . }}/{{ $.Values.redis.image | splitList "/" | rest | join "/" }}{{ else }}{{ .Values.redis.image }}{{ end }}
-          # Counters only: edges raise them again to what the ledger knows.
-          args: [valkey-server, --save, "", --appendonly, "no", --maxmemory-policy, noeviction, --protected-mode, "no"]
+          args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"]
           ports: [{ name: redis, containerPort: 6379 }]
           readinessProbe: { tcpSocket: { port: redis }, periodSeconds: 2 }
           livenessProbe: { tcpSocket: { port: redis }, periodSeconds: 10 }
           securityContext:
             {{- include "tidegate.containerSecurity" . | nindent 12 }}
           resources:
-            requests: { cpu: 50m, memory: 64Mi }
-            limits: { memory: 256Mi }
+            requests: { cpu: 50m, memory: {{ int (default 64 $server.entries) }}Mi }
+            limits: { memory: {{ int $server.limit }}Mi }
           volumeMounts: [{ name: data, mountPath: /data }]
       volumes: [{ name: data, emptyDir: {} }]
 ---
@@ -46,4 +46,5 @@ spec:
   selector:
     {{- include "tidegate.selector" $context | nindent 4 }}
   ports: [{ name: redis, port: 6379, targetPort: redis }]
+{{- end }}
 {{- end }}
