@@ -134,6 +134,7 @@ mod tests {
             let section = match kind {
                 Kind::Credential | Kind::Override => continue,
                 Kind::Defaults | Kind::Routing => kind.to_string(),
+                Kind::Class => "classes".to_owned(),
                 _ => format!("{kind}s"),
             };
             let mut found = BTreeSet::new();
