@@ -143,6 +143,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         workers: crate::serve::threads(arguments.workers),
         tidegate: binary.as_deref(),
         without: &[],
+        more_config: "",
         scenarios: measure::SCENARIOS,
         valgrind: None,
     };

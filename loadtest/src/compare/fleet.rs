@@ -130,6 +130,8 @@ pub(crate) struct LaunchContext<'a> {
     pub(crate) tidegate: Option<&'a Path>,
     /// Parts that Tidegate is to do without.
     pub(crate) without: &'a [Part],
+    /// Appended to Tidegate's configuration file.
+    pub(crate) more_config: &'a str,
     /// Every scenario that a model is needed for.
     pub(crate) scenarios: &'a [Scenario],
     /// Valgrind, when every contender is to be run under callgrind; its profile is [`PROFILE`] in the contender's folder.
@@ -305,7 +307,7 @@ impl LaunchContext<'_> {
             without: self.without,
         });
         let file = folder.join("tidegate.yaml");
-        std::fs::write(&file, text).with_context(|| format!("write {}", file.display()))?;
+        std::fs::write(&file, text + self.more_config).with_context(|| format!("write {}", file.display()))?;
         let mut command = Command::new(program);
         command.args(["edge", "--config"]).arg(file).env(tidegate::UPSTREAM_KEY_VARIABLE, PEER_KEY);
         Ok(command)

@@ -64,6 +64,9 @@ pub(crate) struct Arguments {
     /// What Tidegate is to do without, separated by commas: what a part costs is the difference.
     #[arg(long, value_enum, value_delimiter = ',')]
     without: Vec<Part>,
+    /// YAML to append to Tidegate's configuration, to count a feature that is off by default: `defaults: {rules: {cache: always}}`.
+    #[arg(long, value_name = "YAML")]
+    with_config: Option<String>,
     /// Simulate caches too, and print what a request's reads and writes of data miss: a first one of 32 KiB, and a last one of so many
     /// bytes (1 MiB when no number is given: what a core has for itself). One core of valgrind's runs all threads, so that what cores
     /// take from each other is not in it.
@@ -123,6 +126,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         workers: crate::serve::threads(None),
         tidegate: Some(&binary),
         without: &arguments.without,
+        more_config: arguments.with_config.as_deref().unwrap_or_default(),
         scenarios: SCENARIOS,
         valgrind: None,
     };

@@ -95,6 +95,7 @@ fn exercise(binary: &Path, out: &Path) -> Result<()> {
         workers: crate::serve::threads(None),
         tidegate: Some(binary),
         without: &[],
+        more_config: "",
         scenarios: SCENARIOS,
         valgrind: None,
     };
