@@ -192,6 +192,8 @@ edge:
   # -- Annotations of the ServiceAccount, for workload identity.
   # @type map of string
   serviceAccountAnnotations: {}
+  # -- Mount the ServiceAccount's token, which an issuer with `jwks: kubernetes` needs.
+  automountServiceAccountToken: false
   # -- Node selector of the pods.
   # @type map of string
   nodeSelector: {}

@@ -147,6 +147,38 @@ def test_a_running_edge_serves_the_renewed_certificate(release):
 
 
 @pytest.mark.whole
+def test_a_service_account_signs_in_and_its_response_outlives_the_edge(release):
+    namespace = release.namespace
+    namespace.put_secret("storage", {"secret": "the same on every edge"})
+    issuer = json.loads(namespace.kubectl("get", "--raw=/.well-known/openid-configuration"))["issuer"]
+    mapping = {"claims": {"sub": "system:serviceaccount:*:default"}, "workspace": "lab", "policy": {"rules": {"store_responses": True}}}
+    mesh = {
+        "workspaces": {"lab": {"organisation": "acme"}},
+        "issuers": {"cluster": {"issuer": issuer, "audiences": ["tidegate"], "jwks": "kubernetes", "mappings": [mapping]}},
+    }
+    more = {"mesh": mesh, "edge": {"automountServiceAccountToken": True}, "storage": {"secretName": "storage", "bundled": True}}
+    release.write_values(merged(VALUES, more))
+    release.install(*WAIT)
+    release.settle()
+    token, other = (namespace.kubectl("create", "token", "default", f"--audience={name}").strip() for name in ("tidegate", "other"))
+    release.client(token).wait_until_served()
+    assert release.client(other).chat().startswith("401")
+
+    def respond(**fields):
+        with contextlib.closing(HTTPConnection(*namespace.expose("tidegate-edge", "http"), timeout=TIMEOUT)) as edge:
+            body = json.dumps({"model": "tidal/harbor", "input": "Hi", **fields})
+            edge.request("POST", "/v1/responses", body, {"authorization": f"Bearer {token}"})
+            return json.load(edge.getresponse())
+
+    first = respond()
+    namespace.kubectl("rollout", "restart", "deployment/tidegate-edge")
+    release.settle()
+    release.client(token).wait_until_served()
+    second = respond(previous_response_id=first["id"])
+    assert second["usage"]["input_tokens"] > first["usage"]["total_tokens"], second
+
+
+@pytest.mark.whole
 def test_an_edge_does_not_follow_a_new_cluster_of_the_same_name(release):
     namespace, client = release.namespace, release.client()
     client.wait_until_served()
@@ -154,7 +186,7 @@ def test_an_edge_does_not_follow_a_new_cluster_of_the_same_name(release):
     namespace.kubectl("patch", "service", "tidegate-control-sync", '--patch={"spec": {"selector": {"cut": "off"}}}')
     namespace.kubectl("delete", "pvc", "data-tidegate-control-0", "--wait=false")
     namespace.kubectl("delete", "pod", "tidegate-control-0")
-    wait_for("an empty cluster exists", lambda: "founded the cluster" in namespace.attempt("kubectl", "logs", "tidegate-control-0").stdout)
+    wait_for("an empty cluster exists", lambda: "bootstrapped the cluster" in namespace.attempt("kubectl", "logs", "tidegate-control-0").stdout)
     namespace.kubectl("patch", "service", "tidegate-control-sync", '--patch={"spec": {"selector": {"cut": null}}}')
     wait_for("the edge is refused", lambda: "follows another cluster named" in namespace.kubectl("logs", "deployment/tidegate-edge"))
     assert client.chat() is None

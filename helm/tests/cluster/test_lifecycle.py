@@ -128,7 +128,7 @@ def test_edges_serve_while_all_control_volumes_are_lost_and_restored(release):
 
     def asks_for_a_backup():
         log = namespace.attempt("kubectl", "logs", "tidegate-control-0").stdout
-        assert "founded the cluster" not in log
+        assert "bootstrapped the cluster" not in log
         return "restore a backup" in log
 
     with under_load(release, writes=False):

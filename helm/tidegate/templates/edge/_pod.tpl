@@ -4,7 +4,7 @@
 {{- $root := .root -}}
 {{- $edge := $root.Values.edge -}}
 serviceAccountName: {{ .name }}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ $edge.automountServiceAccountToken }}
 enableServiceLinks: false
 # Unready first, then running streams end, then a little for what is written last.
 terminationGracePeriodSeconds: {{ add (int $edge.drainSeconds) (int $edge.unreadySeconds) 15 }}
