@@ -246,7 +246,7 @@ async fn front(State(listener): State<Arc<Listener>>, request: Request, next: Ne
         };
     }
     if let Some(error) = response.extensions().get::<AdminError>() {
-        tracing::debug!(%method, %path, status = error.status.as_u16(), code = error.code, message = %error.message, "admin request refused");
+        tracing::debug!(%method, %path, status = error.status.as_u16(), code = error.code, message = %error.message, "admin request rejected");
     }
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response

@@ -267,7 +267,7 @@ impl Lowering<'_> {
         if !raw.anonymous && file.control.is_none() && !self.is_part && !has_keys {
             self.warning(
                 place,
-                "no keys and no anonymous access: every request will be refused",
+                "no keys and no anonymous access: every request will be rejected",
                 "make a key with `tidegate key new`, or set `defaults.anonymous: true` on a loopback listener",
             );
         }

@@ -80,7 +80,7 @@ fn a_file_that_says_nothing_is_refused_and_one_that_says_little_gets_defaults() 
     assert_eq!(config.edge.operations.unwrap().to_string(), "127.0.0.1:9090");
     assert_eq!(config.mesh.defaults.max_attempts, 3);
     assert_eq!(report.errors(), 0);
-    for warning in ["every request will be refused", "every model will return 404"] {
+    for warning in ["every request will be rejected", "every model will return 404"] {
         assert!(report.problems.iter().any(|problem| problem.message.contains(warning)), "{warning}");
     }
 }

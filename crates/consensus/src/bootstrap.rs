@@ -144,7 +144,7 @@ impl Consensus {
                         reasons.push(format!("{peer} does not lead"));
                         hints.extend(address.filter(|address| !hints.contains(address)));
                     }
-                    Ok(Outcome::Refused(reason)) => return Err(InitError::Join(format!("{peer} refuses: {reason}"))),
+                    Ok(Outcome::Refused(reason)) => return Err(InitError::Join(format!("{peer} rejects it: {reason}"))),
                     Err(reason) => reasons.push(format!("{peer}: {reason}")),
                 }
             }
@@ -251,7 +251,7 @@ impl Consensus {
         let request = v1::RaftJoinRequest { node: Some(self.node.instance.to_proto()), cluster_id };
         let mut client = self.node.peer(peer);
         let response = answer(client.join(request)).await?;
-        response.outcome.ok_or_else(|| "an answer without content".to_owned())
+        response.outcome.ok_or_else(|| "an empty response".to_owned())
     }
 }
 
@@ -273,7 +273,7 @@ async fn answer<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::
     match tokio::time::timeout(ANSWER, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err(format!("no answer within {} s", ANSWER.as_secs())),
+        Err(_) => Err(format!("no response within {} s", ANSWER.as_secs())),
     }
 }
 

@@ -17,7 +17,7 @@ pub enum ProposeError {
         leader: Option<Member>,
     },
     /// Nothing was proposed, for a reason that is not a matter of who leads.
-    #[error("proposal refused: {0}")]
+    #[error("proposal rejected: {0}")]
     Refused(String),
     /// Nothing was proposed, and never can be: one entry cannot hold it.
     #[error("{bytes} bytes in one entry; the most is {most}")]
@@ -64,7 +64,7 @@ pub enum ChangeError {
         leader: Option<Member>,
     },
     /// The change makes no sense, or not now; the text says why.
-    #[error("membership change refused: {0}")]
+    #[error("membership change rejected: {0}")]
     Refused(String),
     /// Not done in time; it may still happen.
     #[error("membership change not finished: {0}")]

@@ -124,7 +124,7 @@ impl Running {
                 Err(_) => break,
             }
         }
-        Err(ChangeError::Unfinished(format!("nobody of {targets:?} has taken over within {} s", TRANSFER.as_secs())))
+        Err(ChangeError::Unfinished(format!("none of {targets:?} has become leader within {} s", TRANSFER.as_secs())))
     }
 
     /// Tells a voter to take over, and waits until there is a leader of a later term than this one.

@@ -40,7 +40,7 @@ pub struct Gathered {
     /// Edges that have followed a node within the last day, did not say that they stop, and now follow none of the nodes that answered. Each with its
     /// last known status.
     pub lost: Vec<EdgeStatus>,
-    /// Names of control nodes that did not answer: their edges are not among `edges`.
+    /// Names of control nodes that did not respond: their edges are not among `edges`.
     pub unreachable: Vec<String>,
     /// The other control nodes that answered, by node id, with the highest feature level that each reports.
     pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,

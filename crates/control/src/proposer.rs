@@ -146,7 +146,7 @@ impl Proposer {
         match reply.outcome {
             Some(reply::Outcome::Applied(applied)) => Ok(applied),
             Some(reply::Outcome::Refused(refused)) => Err(SubmitError::Refused(refused)),
-            None => Err(SubmitError::Unknown("the answer of the state is empty".to_owned())),
+            None => Err(SubmitError::Unknown("the state machine's response is empty".to_owned())),
         }
     }
 
@@ -179,7 +179,7 @@ impl Proposer {
             Err(status) if status.code() == tonic::Code::Unavailable => {
                 return Outcome::NoLeader(format!("the leader at {address} cannot be reached: {}", status.message()));
             }
-            Err(status) => return Outcome::Unknown(format!("the leader at {address} did not answer: {}", status.message())),
+            Err(status) => return Outcome::Unknown(format!("the leader at {address} did not respond: {}", status.message())),
         };
         match outcome {
             Some(proposed::Outcome::Committed(committed)) => Outcome::Done(committed.index, committed.reply.unwrap_or_default()),
@@ -187,7 +187,7 @@ impl Proposer {
             Some(proposed::Outcome::Refused(why)) => Outcome::Stopped(why),
             Some(proposed::Outcome::Unknown(why)) => Outcome::Unknown(why),
             Some(proposed::Outcome::Outdated(node)) => Outcome::Outdated(node),
-            None => Outcome::Unknown(format!("{address} answered something that this version does not know")),
+            None => Outcome::Unknown(format!("{address} returned something that this version does not know")),
         }
     }
 

@@ -57,7 +57,7 @@ impl Peers {
         let call = async { RelayClient::new(self.channel(address)).propose(request).await };
         match tokio::time::timeout(CALL, call).await {
             Ok(answer) => answer.map(Response::into_inner),
-            Err(_elapsed) => Err(Status::deadline_exceeded("no answer in time")),
+            Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
         }
     }
 
@@ -65,7 +65,7 @@ impl Peers {
         let call = async { RelayClient::new(self.channel(address)).change_cluster(change).await };
         match tokio::time::timeout(CHANGE, call).await {
             Ok(answer) => answer.map(Response::into_inner),
-            Err(_elapsed) => Err(Status::deadline_exceeded("no answer in time")),
+            Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
         }
     }
 }

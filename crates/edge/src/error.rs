@@ -207,13 +207,13 @@ impl EdgeError {
             Self::MethodNotAllowed { allowed } => Fault {
                 status: 405,
                 allow: Some(allowed),
-                ..Fault::of(ErrorType::InvalidRequest, format!("This path answers {allowed} only."))
+                ..Fault::of(ErrorType::InvalidRequest, format!("This path accepts only {allowed}."))
             },
             // With this status, Codex goes on over HTTP at once; with any other, it tries five more times.
             Self::NoWebSockets { allowed } => Fault {
                 status: 426,
                 allow: Some(allowed),
-                ..Fault::of(ErrorType::InvalidRequest, format!("There are no WebSockets here. This path answers {allowed} only."))
+                ..Fault::of(ErrorType::InvalidRequest, format!("There are no WebSockets here. This path accepts only {allowed}."))
             },
             Self::NoModel => Fault {
                 param: Some("model".to_owned()),

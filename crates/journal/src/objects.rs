@@ -151,7 +151,7 @@ impl Sender {
         let left = match tokio::time::timeout(LAST_TRIES, sending).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "no answer in time".to_owned(),
+            Err(_) => "no response in time".to_owned(),
         };
         tracing::warn!(error = left, bucket = self.bucket, "the last records did not reach the object store; the next start sends them");
     }

@@ -84,7 +84,7 @@ fn bound(bucket: &Arc<Bucket>, policy: StoreDown, topology: Topology) -> Bound {
     let whole = |units: u64| units.saturating_mul(regions);
     let store_down = match (limit.shadow, policy) {
         (true, _) => {
-            words.push("Shadow: counted and reported, never refused.".to_owned());
+            words.push("Shadow: counted and reported, never rejected.".to_owned());
             None
         }
         // A store in the process is never away.

@@ -469,7 +469,7 @@ impl Gate {
                     self.metrics.up.set(1);
                     self.back.notify_waiters();
                     self.doubt.notify_one();
-                    tracing::info!("the quota store answers again");
+                    tracing::info!("the quota store responds again");
                 }
             }
             // It answered; only this organisation's spend is unknown.

@@ -234,7 +234,7 @@ impl QuotaStore for RedisStore {
                     self.edges.store(edges.unwrap_or(0), Ordering::Relaxed);
                 }
                 // No error is returned, because `changed` is reported only once and must not be lost.
-                Err(error) => tracing::debug!(%error, "no sign of life was left at the quota store"),
+                Err(error) => tracing::debug!(%error, "the heartbeat did not reach the quota store"),
             }
             Ok(changed)
         })
@@ -248,7 +248,7 @@ impl QuotaStore for RedisStore {
         Box::pin(async move {
             // When this call fails, the server forgets this edge ten seconds later.
             if let Err(error) = self.call_in_background("leave", &self.scripts.alive(self.name, false)).await {
-                tracing::debug!(%error, "the quota store was not told that this edge ends");
+                tracing::debug!(%error, "the quota store was not told that this edge exits");
             }
             Ok(())
         })

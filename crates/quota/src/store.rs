@@ -145,7 +145,7 @@ pub struct SpentEntry {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// No answer in time.
-    #[error("the quota store gave no answer to `{operation}` within {millis} ms")]
+    #[error("the quota store did not respond to `{operation}` within {millis} ms")]
     Timeout {
         /// What was asked.
         operation: &'static str,

@@ -79,9 +79,9 @@ impl Exclusion {
             Exclusion::OutputLength => "output limit too low",
             Exclusion::Inputs => "input modality not accepted",
             Exclusion::Parameters => "parameter not supported",
-            Exclusion::Refusing => "refuses a field of the request",
+            Exclusion::Refusing => "rejects a field of the request",
             Exclusion::Steering => "others support the tools, format or verbosity asked for",
-            Exclusion::TightContext => "others have room for prompt and answer",
+            Exclusion::TightContext => "others have room for prompt and output",
         }
     }
 
@@ -330,7 +330,7 @@ fn constraint(snapshot: &Snapshot, intent: &Intent, reason: Exclusion, excluded:
             served.sort_unstable();
             served.dedup();
             let asked = intent.preferences.data_regions.join("` and `");
-            ("provider.data_region", format!("nobody serves this model within `{asked}`, only in {}", served.join(", ")))
+            ("provider.data_region", format!("no provider serves this model within `{asked}`, only in {}", served.join(", ")))
         }
         Exclusion::Quantization => ("provider.quantizations", "no provider serves this model in an accepted quantization".to_owned()),
         Exclusion::MaxPrice => ("provider.max_price", "every provider of this model charges more".to_owned()),

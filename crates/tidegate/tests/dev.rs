@@ -31,7 +31,7 @@ fn the_program_alone_serves_and_tells_when_a_provider_goes_down() {
 
     fault(operations, "gulfstream", "status=503");
     dev.until("0.00 s  gulfstream goes down");
-    dev.until("s  a request that fails there is answered elsewhere");
+    dev.until("s  a request that fails there fails over");
     assert_eq!(dev.stop(), Some(0));
 }
 

@@ -67,10 +67,10 @@ fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
     // Whoever leads now says once that it is gone, and once that it is back.
     let (name, successor) = (format!("control-{killed}"), format!("control-{}", leader(&mesh)));
     let logged = |what: &str| mesh.said(&successor).lines().filter(|line| line.contains(what) && line.contains(&name)).count();
-    until("the loss to be told", || logged("a control node does not answer") > 0);
-    assert_eq!((logged("a control node does not answer"), logged("the control node answers again")), (1, 0), "{}", mesh.said(&successor));
+    until("the loss to be told", || logged("a control node does not respond") > 0);
+    assert_eq!((logged("a control node does not respond"), logged("the control node responds again")), (1, 0), "{}", mesh.said(&successor));
     mesh.start(&name);
-    until("the return to be told", || logged("the control node answers again") > 0);
+    until("the return to be told", || logged("the control node responds again") > 0);
     let back = until("the killed node back as a follower", || {
         mesh.status(killed).is_some_and(|status| status["node"]["role"] == "follower" && status["node"]["revision"].as_u64() > Some(0))
     });
@@ -164,7 +164,7 @@ fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
     assert_eq!(mesh.ask(edge, &mesh.key).status, 200);
 
     let gone = apply("without.yaml", &["--delete", "workspace/dev", "--delete", "organisation/acme"]);
-    let logged = "\n    keys that belong to it, and are refused then: 1\n";
+    let logged = "\n    its keys, which will be rejected: 1\n";
     assert!(["organisation acme", "workspace dev"].iter().all(|owner| gone.contains(&format!("- {owner}{logged}"))), "{gone}");
     until("its keys refused", || mesh.ask(edge, &mesh.key).status == 403);
 

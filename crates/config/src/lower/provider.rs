@@ -206,7 +206,7 @@ impl Lowering<'_> {
                 return None;
             }
             Host::Internal if !raw.allow_private_addresses => {
-                let message = "an internal address, which is refused so that nobody can be made to call it";
+                let message = "an internal address, which is rejected to prevent SSRF";
                 self.error(place, message, "set `allow_private_addresses: true` if this provider is yours");
                 return None;
             }

@@ -76,7 +76,7 @@ impl Running {
         match tokio::time::timeout(timeout, client.read_index(request)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner().index),
             Ok(Err(status)) => Err(ReadError::NoLeader(format!("node {}: {}", leader.id, status.message()))),
-            Err(_) => Err(ReadError::NoLeader(format!("node {} has not answered within {timeout:?}", leader.id))),
+            Err(_) => Err(ReadError::NoLeader(format!("node {} has not responded within {timeout:?}", leader.id))),
         }
     }
 }

@@ -123,7 +123,7 @@ impl<C: Types> Writer<C> {
 
     fn commit(&mut self, changes: &[Change]) -> io::Result<()> {
         if self.failed {
-            return Err(io::Error::other("the log has failed before; the process must be started anew"));
+            return Err(io::Error::other("the log has failed before; the process must be restarted"));
         }
         let started = Instant::now();
         let outcome = self.shared.database.commit(changes).map_err(|error| with_remedy(&error));

@@ -143,15 +143,15 @@ impl Links {
         let reason = match outcome {
             Outcome::Answered => {
                 if let Some(silent) = contact.answered(lane, now, timeout) {
-                    tracing::info!(node = target, name, address, silent_s = silent.as_secs(), "the control node answers again");
+                    tracing::info!(node = target, name, address, silent_s = silent.as_secs(), "the control node responds again");
                 }
                 return;
             }
             Outcome::Failed(reason) => reason,
-            Outcome::TimedOut => "no answer in time",
+            Outcome::TimedOut => "no response in time",
         };
         if let Some(silent) = contact.failed(lane, now, timeout) {
-            tracing::warn!(node = target, name, address, silent_s = silent.as_secs(), reason, "a control node does not answer");
+            tracing::warn!(node = target, name, address, silent_s = silent.as_secs(), reason, "a control node does not respond");
         }
     }
 

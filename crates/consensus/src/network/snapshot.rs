@@ -121,7 +121,7 @@ impl Connection {
         replies: &mut Streaming<v1::RaftSnapshotReply>,
     ) -> Result<v1::raft_snapshot_reply::Body, StreamingError<Tokio>> {
         let reply = self.in_time(timeout, replies.message()).await?;
-        let missing = || StreamingError::Network(NetworkError::from_string("the receiver of the snapshot has said nothing"));
+        let missing = || StreamingError::Network(NetworkError::from_string("the receiver of the snapshot did not respond"));
         reply.and_then(|reply| reply.body).ok_or_else(missing)
     }
 }

@@ -110,7 +110,7 @@ impl Machine {
 
 /// An entry of a newer version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("entry {index} was written by a newer version: {what}; upgrade this node, it goes on from there")]
+#[error("entry {index} was written by a newer version: {what}; upgrade this node to continue")]
 pub(crate) struct Unknown {
     index: u64,
     what: String,

@@ -112,10 +112,10 @@ impl Admin {
         };
         let key = key.filter(sent).ok_or_else(|| refused("The API key is not known to the control plane."))?;
         if key.disabled {
-            return Err(refused("The API key is disabled. Ask whoever manages keys to enable it."));
+            return Err(refused("The API key is disabled. Ask an administrator to enable it."));
         }
         if !holds(key.expires_at) {
-            return Err(refused("The API key has expired. Ask whoever manages keys for a new one."));
+            return Err(refused("The API key has expired. Ask an administrator for a new one."));
         }
         if key.role() != KeyRole::Management {
             let message = "This API key calls models; managing keys takes a management key.";

@@ -282,7 +282,7 @@ impl Conversation {
                     Err(_closed) => break,
                 },
                 () = sleep_until(stalled), if slot.is_none() => {
-                    tracing::warn!(edge = %self.introduction.edge, "an edge has taken nothing for a minute; its stream ends");
+                    tracing::warn!(edge = %self.introduction.edge, "an edge has read nothing for a minute; closing its stream");
                     break;
                 }
                 () = follower.mail.notified(), if slot.is_some() => {}
@@ -335,7 +335,7 @@ impl Conversation {
             }
         }
         followers.leave(&follower, self.clock.unix_millis());
-        tracing::info!(edge = %self.introduction.edge, "an edge left");
+        tracing::info!(edge = %self.introduction.edge, "an edge disconnected");
     }
 
     fn hear(&self, follower: &Arc<crate::publisher::Follower>, message: EdgeMessage) {
@@ -351,7 +351,7 @@ impl Conversation {
                     stage = %nack.stage,
                     %resource,
                     reason = %nack.reason,
-                    "an edge refuses what was agreed"
+                    "an edge rejects the configuration"
                 );
                 followers.refused(follower, nack, now_ms);
             }

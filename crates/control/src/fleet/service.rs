@@ -153,7 +153,7 @@ impl FleetService {
             Taken::New => "new",
             Taken::Repeated => "repeated",
             Taken::Refused(reason) => {
-                tracing::debug!(edge, reason, "health report refused");
+                tracing::debug!(edge, reason, "health report rejected");
                 "refused"
             }
         };

@@ -81,11 +81,11 @@ pub fn step(rollout: &Rollout, edges: &[EdgeView], now_ms: u64, bake: Duration) 
         let (index, reason) = edge.refused.as_ref()?;
         (*index >= rollout.revision).then_some((edge, reason))
     }) {
-        return revert(rollout, format!("edge `{}` refused it: {reason}", edge.name));
+        return revert(rollout, format!("edge `{}` rejected it: {reason}", edge.name));
     }
     // Requests of callers are compared first, because no retry hides an answer that failed by the edge's own fault. Attempts come second, because
     // retries elsewhere hide a provider that fails.
-    let requests = worse(&with, &without, |edge| edge.requests).map(|worse| (worse, "requests of callers"));
+    let requests = worse(&with, &without, |edge| edge.requests).map(|worse| (worse, "client requests"));
     if let Some((worse, what)) = requests.or_else(|| Some((worse(&with, &without, |edge| edge.attempts)?, "attempts at providers"))) {
         return revert(rollout, format!("{:.1} % more {what} fail on edges that have it", worse * 100.0));
     }

@@ -76,7 +76,7 @@ fn one_refusal_takes_it_back_at_once() {
 fn more_failures_take_it_back_but_only_with_enough_of_them() {
     type Set = fn(&mut EdgeView, Outcomes);
     let judged: [(&str, Set); 2] = [
-        ("requests of callers", |edge, outcomes| edge.requests = outcomes),
+        ("client requests", |edge, outcomes| edge.requests = outcomes),
         ("attempts at providers", |edge, outcomes| edge.attempts = outcomes),
     ];
     for (what, set) in judged {

@@ -19,7 +19,7 @@ pub(super) async fn leave(consensus: &Consensus, peers: &Peers, limit: Duration)
     match timeout(limit, taken_out(consensus, peers)).await {
         Ok(Ok(())) => tracing::info!(node = own, "left the cluster"),
         Ok(Err(why)) => tracing::warn!(node = own, why, "stay a member of the cluster"),
-        Err(_) => tracing::warn!(node = own, timeout_s = limit.as_secs(), "nobody has taken this node out of its cluster in time"),
+        Err(_) => tracing::warn!(node = own, timeout_s = limit.as_secs(), "this node was not removed from its cluster in time"),
     }
 }
 

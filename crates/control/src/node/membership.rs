@@ -70,12 +70,12 @@ fn next_step(wish: &AutoJoin, answers: &[PeerAnswer], remembered: Option<&str>, 
     }
     if !silent.is_empty() {
         return NextStep::Wait(format!(
-            "the cluster is founded when every peer has said that it belongs to none; no answer from {}",
+            "the cluster is bootstrapped when every peer has reported that it belongs to none; no response from {}",
             silent.join(", ")
         ));
     }
     if waited < wish.bootstrap_delay {
-        return NextStep::Wait("nobody belongs to a cluster; edges that remember one have a moment to say so".to_owned());
+        return NextStep::Wait("no peer belongs to a cluster; waiting briefly for edges that remember one".to_owned());
     }
     NextStep::Bootstrap
 }
@@ -141,7 +141,7 @@ async fn take_step(consensus: &Consensus, upgrades: &Upgrades, wish: &AutoJoin, 
         // This node has the log of its cluster, which only the other members can continue.
         NextStep::Bootstrap if was_removed => return Some("the node was removed from its cluster, and no peer belongs to it".to_owned()),
         NextStep::Bootstrap => upgrades.bootstrap(consensus, &wish.cluster_id).await.map(|()| {
-            tracing::info!(cluster = wish.cluster_id, "founded the cluster");
+            tracing::info!(cluster = wish.cluster_id, "bootstrapped the cluster");
         }),
         NextStep::Wait(why) => return Some(why),
     };
@@ -210,7 +210,7 @@ mod tests {
         let remembers = Ok(PeerMembership::None { remembered: Some("mesh".into()) });
         let table = [
             ("not the founder", wish(false), vec![says("a", none())], None, LONG, "another node is to found it"),
-            ("silence", wish(true), vec![says("a", none()), says("b", Err("no answer within 5 s"))], None, LONG, "no answer from b"),
+            ("silence", wish(true), vec![says("a", none()), says("b", Err("no response within 5 s"))], None, LONG, "no answer from b"),
             ("another cluster", wish(true), vec![says("a", member("old"))], None, LONG, "a belongs to cluster `old`"),
             ("an edge here", wish(true), vec![says("a", none())], Some("mesh"), LONG, "edges follow cluster `mesh`"),
             ("an edge elsewhere", wish(true), vec![says("a", remembers)], None, LONG, "edges follow cluster `mesh`"),

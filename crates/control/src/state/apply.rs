@@ -156,7 +156,7 @@ pub(super) fn expect_revision(draft: &Draft<'_>, expected: Option<u64>) -> Resul
     let revision = draft.state.revision;
     match expected {
         Some(expected) if expected != revision => {
-            let message = format!("revision {expected} was expected, the state is at revision {revision}: read it again and decide anew");
+            let message = format!("revision {expected} was expected, the state is at revision {revision}: read it again and retry");
             Err(refuse(RefusalCode::Conflict, message))
         }
         Some(_) | None => Ok(()),

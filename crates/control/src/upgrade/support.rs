@@ -25,7 +25,7 @@ impl Support {
     /// What keeps the cluster from `target`, each with what to do. Learners count too, because they read the same log.
     pub(super) fn blockers(&self, target: FeatureLevel) -> Vec<String> {
         let nodes = self.nodes.iter().filter_map(|NodeSupport { id, name, level }| match level {
-            None => Some(format!("control node `{name}` does not answer: start it, or remove it with `tidegate control remove {id}`")),
+            None => Some(format!("control node `{name}` does not respond: start it, or remove it with `tidegate control remove {id}`")),
             Some(level) if *level < target => Some(format!("control node `{name}` supports feature levels up to {level}: upgrade it")),
             Some(_) => None,
         });
@@ -98,7 +98,7 @@ mod tests {
                 &[0, 3],
                 &[0],
                 3,
-                &["`c1` does not answer: start it, or remove it with `tidegate control remove 1`", "edge `e0` (version 0.1.0)"],
+                &["`c1` does not respond: start it, or remove it with `tidegate control remove 1`", "edge `e0` (version 0.1.0)"],
             ),
             (&[3], &[0; 7], 3, &["`e4` (version 0.1.0) and 2 more must be upgraded"]),
             (&[2, 3], &[0], 2, &[]),

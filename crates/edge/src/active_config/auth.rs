@@ -118,14 +118,14 @@ impl AuthFailure {
         match self {
             Self::Missing => "No API key given. Send it as `Authorization: Bearer <key>`.",
             Self::Unknown => "The API key is not known here. Check it for typing errors, or ask for a new one.",
-            Self::Disabled => "The API key is disabled. Ask whoever manages keys to enable it.",
-            Self::Expired => "The API key has expired. Ask whoever manages keys for a new one.",
+            Self::Disabled => "The API key is disabled. Ask an administrator to enable it.",
+            Self::Expired => "The API key has expired. Ask an administrator for a new one.",
             Self::Undecided => "This edge cannot tell at the moment whether the API key is valid. Try again shortly.",
             Self::Revoked => "The API key of this request was revoked.",
             Self::Management => "This API key manages other keys; it cannot call models.",
             Self::Inference => "This API key calls models; managing keys takes a management key.",
             Self::Ownerless => {
-                "The organisation, the workspace or a guardrail of this API key does not exist. Ask whoever manages keys to correct that."
+                "The organisation, the workspace or a guardrail of this API key does not exist. Ask an administrator to correct that."
             }
             Self::Token(reason) => reason,
             Self::Unmapped => "The token is valid, but its claims give no access to this gateway. Ask the operator for a mapping.",
@@ -307,7 +307,7 @@ impl Caller {
         let Some(refusal) = &account.refusal else { return Ok(account) };
         refusal.logged.call_once(|| {
             let (key, error) = (self.counted_as(), &refusal.reason);
-            tracing::warn!(%key, error, "this key is refused: its owner or a guardrail is missing");
+            tracing::warn!(%key, error, "this key is rejected: its owner or a guardrail is missing");
         });
         Err(AuthFailure::Ownerless)
     }

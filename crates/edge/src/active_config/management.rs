@@ -28,13 +28,13 @@ pub(crate) enum ManageError {
     #[error("This gateway has no control plane: its keys stand in its configuration file.")]
     NoControlPlane,
     /// The control node is older than this edge.
-    #[error("The control node that this edge follows is too old to manage keys for callers. Upgrade it.")]
+    #[error("The control node that this edge follows is too old to manage keys for clients. Upgrade it.")]
     TooOld,
     /// Nothing was done.
     #[error("No control node can be reached at the moment, so keys cannot be managed. Try again shortly.")]
     Away,
     /// It may have been done.
-    #[error("The control node did not answer in time; whether it was done is not known. Look before asking again.")]
+    #[error("The control node did not respond in time, and the change may have been applied. Check before you retry.")]
     Unknown,
 }
 

@@ -212,7 +212,7 @@ const STATE_AGE: Family = gauge(
 const CREDENTIAL_OUT: Family = gauge(
     "tidegate_edge_credential_out",
     &["credential", "provider", "reason"],
-    "1 while a provider refuses the credential for this reason; absent while it works.",
+    "1 while a provider rejects the credential for this reason; absent while it works.",
 );
 const PRICES_AGE: Family = gauge("tidegate_edge_prices_age_seconds", &["provider"], "Time since the provider's prices were last checked.");
 const RETIRES_IN: Family = gauge("tidegate_edge_model_remaining_seconds", &["model"], "Time until the model retires; negative afterwards.");

@@ -387,7 +387,7 @@ pub(crate) static LIST_KEYS: Operation = Operation {
 pub(crate) static CREATE_KEY: Operation = Operation {
     id: "createKey",
     summary: "Make a key",
-    description: "A key for calling models. Its text is in this answer and nowhere else.",
+    description: "A key for calling models. Its secret appears only in this response.",
     key: true,
     parameters: &["Idempotency-Key"],
     request: Some("NewKey"),
@@ -413,7 +413,7 @@ pub(crate) static GET_KEY: Operation = Operation {
 pub(crate) static EDIT_KEY: Operation = Operation {
     id: "editKey",
     summary: "Change a key",
-    description: "What is absent stays as it is. A disabled key is refused, and can be enabled again.",
+    description: "What is absent stays as it is. A disabled key is rejected, and can be enabled again.",
     key: true,
     parameters: &["hash", "Idempotency-Key"],
     request: Some("EditedKey"),
@@ -426,7 +426,7 @@ pub(crate) static EDIT_KEY: Operation = Operation {
 pub(crate) static DELETE_KEY: Operation = Operation {
     id: "deleteKey",
     summary: "Revoke a key for good",
-    description: "Running answers go on; nothing new is served.",
+    description: "Running requests finish; new ones are rejected.",
     key: true,
     parameters: &["hash", "Idempotency-Key"],
     request: None,
@@ -526,7 +526,7 @@ impl Operation {
                 json!({ "schema": { "type": "object", "required": ["data"], "properties": { "data": { "type": "string" } } } });
         }
         let mut responses = json!({});
-        responses[self.success.to_string()] = json!({ "description": "The answer.", "headers": self.headers(), "content": content });
+        responses[self.success.to_string()] = json!({ "description": "The response.", "headers": self.headers(), "content": content });
         for status in self.errors {
             responses[status.to_string()] = json!({
                 "description": reason(*status),
@@ -580,7 +580,7 @@ impl Operation {
                 "description": "Fields of the request that were left out or replaced, because the provider that served does not take them.",
                 "schema": { "type": "string" },
             },
-            "x-tidegate-unknown": { "description": "Members of the request that nobody here knows.", "schema": { "type": "string" } },
+            "x-tidegate-unknown": { "description": "Unknown fields of the request.", "schema": { "type": "string" } },
             "X-Generation-Id": { "description": "Id of the generation.", "schema": { "type": "string" } },
         })
     }
@@ -598,7 +598,7 @@ fn reason(status: u16) -> &'static str {
         415 => "The request body is compressed with something other than `gzip` or `zstd`.",
         422 => "The provider understood the request and cannot process it.",
         429 => "Too many requests; see `Retry-After`.",
-        502 => "The provider answered badly or is down.",
+        502 => "The provider returned an invalid response or is down.",
         503 => "Nobody can serve this now; see `Retry-After`.",
         504 => "Time was up.",
         _ => "Something went wrong inside.",

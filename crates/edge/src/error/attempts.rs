@@ -121,7 +121,7 @@ impl FailedAttempts {
             }
             .available("temporarily_unavailable", self.models.clone())
         } else {
-            Fault { retry_after, ..Fault::of(ErrorType::ProviderUnavailable, "No provider gave a usable answer.") }
+            Fault { retry_after, ..Fault::of(ErrorType::ProviderUnavailable, "No provider returned a usable response.") }
         };
         fault = fault.adjust(|availability| {
             for tried in &self.tried {

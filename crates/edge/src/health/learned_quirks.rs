@@ -38,7 +38,7 @@ impl LearnedQuirks {
         self.learnt.fetch_add(1, Ordering::Relaxed);
         drop(endpoints);
         let instead = if lesson.left_out { "left out for a day" } else { "such requests go elsewhere for a day" };
-        tracing::warn!(endpoint = %target.name, field, instead, "an endpoint refuses a field that it is said to take");
+        tracing::warn!(endpoint = %target.name, field, instead, "an endpoint rejects a field that it should accept");
     }
 
     /// The quirks of `target` with what was learnt of it; `None` when nothing was.

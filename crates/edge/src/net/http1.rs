@@ -78,7 +78,7 @@ where
             poll_fn(|context| connection.poll_handled(context, handled.as_mut(), upload.as_deref())).await
         };
         let Some(reply) = reply else {
-            tracing::debug!("the caller left while a request was served");
+            tracing::debug!("the client disconnected during a request");
             return;
         };
         let leftover = if upload.is_some_and(|upload| !upload.is_done()) { Leftover::Body } else { Leftover::Nothing };

@@ -33,7 +33,7 @@ impl<S> GuardedIo<S> {
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.write_stall)));
         match timer.as_mut().poll(context) {
             Poll::Pending => Poll::Pending,
-            Poll::Ready(()) => Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the caller took no bytes for too long"))),
+            Poll::Ready(()) => Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client stopped reading"))),
         }
     }
 }

@@ -42,7 +42,7 @@ impl MemoryWatch {
     fn set(&self, short: bool) {
         if self.0.swap(short, Ordering::Relaxed) != short {
             if short {
-                tracing::warn!("memory is short: new requests are refused with 503 until some is given back");
+                tracing::warn!("memory is low: new requests are rejected with 503 until some is freed");
             } else {
                 tracing::info!("memory is no longer short");
             }

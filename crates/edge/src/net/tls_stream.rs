@@ -168,7 +168,7 @@ impl<S: Session> TlsStream<S> {
                 return Poll::Ready(Ok(()));
             }
             if ready!(self.poll_receive(context, &mut ReadBuf::new(&mut [])))? == 0 {
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other side left during the handshake")));
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the peer disconnected during the handshake")));
             }
         }
     }

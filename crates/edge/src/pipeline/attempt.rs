@@ -146,7 +146,7 @@ pub(crate) async fn run(
 /// Reserves from those limits of the caller that apply to a single attempt, for the one that `generation` has just taken up.
 pub(crate) async fn reserve(generation: &mut Generation) -> Result<(), Box<AttemptFailure>> {
     let Err(refused) = generation.reserve_attempt().await else { return Ok(()) };
-    let failure = seen(FailureKind::RateLimited, "a limit of the caller has no room for it");
+    let failure = seen(FailureKind::RateLimited, "a limit of the client has no room for it");
     Err(Box::new(AttemptFailure { refused: Some(refused), ..*failed(AttemptEnd::OverLimit, failure) }))
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     let provider = &state.target(attempt.endpoint).provider;
     if let Some(reason) = state.health.trouble(attempt.credential).filter(|reason| known != Some(*reason)) {
         let (provider, credential) = (&provider.info.slug, state.credential_name(attempt.credential));
-        tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider refuses a credential: correct or replace it");
+        tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider rejects a credential: correct or replace it");
     }
     failures.push(&provider.name, attempt.model, failed);
 }
@@ -229,7 +229,7 @@ pub(crate) fn prepare(
 /// The first token took longer than this attempt is given.
 pub(crate) fn timed_out(attempt: &AttemptPlan) -> Box<AttemptFailure> {
     let waited = attempt.first_token_timeout.as_secs_f64();
-    failed(AttemptEnd::FirstTokenTimeout, seen(FailureKind::Timeout, format!("no answer within {waited:.1} s")))
+    failed(AttemptEnd::FirstTokenTimeout, seen(FailureKind::Timeout, format!("no response within {waited:.1} s")))
 }
 
 /// Sends, and reads up to the first token (a stream) or the end (a whole answer).
@@ -278,7 +278,7 @@ fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
         }
         SendError::Broken(error) => {
             tracing::debug!(%error, endpoint = %target.name, "the connection broke");
-            failed(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection broke before an answer came"))
+            failed(AttemptEnd::Server(502), seen(FailureKind::Cut, "the connection closed before the response"))
         }
     }
 }
@@ -305,7 +305,7 @@ async fn open_stream(
             if ended.is_ok() && reader.facts().finish_reason.is_some() && reader.facts().usage.is_some() {
                 break true;
             }
-            let failure = ended.err().unwrap_or_else(|| seen(FailureKind::Empty, "the answer was empty"));
+            let failure = ended.err().unwrap_or_else(|| seen(FailureKind::Empty, "the response was empty"));
             let end = if failure.kind == FailureKind::Cut { AttemptEnd::Server(502) } else { AttemptEnd::Empty };
             return Err(with_details(failure, end, rate));
         };
@@ -321,7 +321,7 @@ async fn open_stream(
             break progress.finished;
         }
         if progress.finished && reader.facts().finish_reason.is_none() {
-            return Err(with_details(seen(FailureKind::Empty, "the answer was empty"), AttemptEnd::Empty, rate));
+            return Err(with_details(seen(FailureKind::Empty, "the response was empty"), AttemptEnd::Empty, rate));
         }
         if progress.finished {
             break true;
@@ -344,12 +344,12 @@ async fn read_whole(
     let bytes = match collect(body, limit).await {
         Ok(bytes) => bytes,
         Err(Collect::TooLarge) => {
-            let failure = seen(FailureKind::Malformed, format!("the answer is larger than {limit} bytes"));
+            let failure = seen(FailureKind::Malformed, format!("the response is larger than {limit} bytes"));
             return Err(with_details(failure, AttemptEnd::Malformed, rate));
         }
         Err(Collect::Broken(error)) => {
-            tracing::debug!(%error, endpoint = %target.name, "the answer broke off");
-            return Err(with_details(seen(FailureKind::Cut, "the answer broke off"), AttemptEnd::Server(502), rate));
+            tracing::debug!(%error, endpoint = %target.name, "the response was cut off");
+            return Err(with_details(seen(FailureKind::Cut, "the response was cut off"), AttemptEnd::Server(502), rate));
         }
     };
     let at = Timestamp(shared.clock.micros());
@@ -360,7 +360,7 @@ async fn read_whole(
     })?;
     let facts = completion.facts();
     if !facts.content_seen && facts.finish_reason.is_none() {
-        return Err(with_details(seen(FailureKind::Empty, "the answer was empty"), AttemptEnd::Empty, rate));
+        return Err(with_details(seen(FailureKind::Empty, "the response was empty"), AttemptEnd::Empty, rate));
     }
     let details = AttemptDetails {
         status: Some(200),

@@ -94,7 +94,7 @@ pub(crate) fn refused(state: &RoutingState, requested: &str, why: &NoRoute, regi
         "requested": requested,
         "strategy": "direct",
         "region": region,
-        "summary": format!("refused with {}: none of {} endpoints can serve the request", why.code.status(), why.excluded.len()),
+        "summary": format!("rejected with {}: none of {} endpoints can serve the request", why.code.status(), why.excluded.len()),
         "attempt": 0,
         "is_byok": false,
         "endpoints": { "total": 0, "available": [] },

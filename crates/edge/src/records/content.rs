@@ -143,7 +143,7 @@ fn write_all(directory: &Path, stored: &Receiver<Stored>, dropped: &IntCounter) 
                 dropped.inc();
                 if !std::mem::replace(&mut failing, true) {
                     let error = named("content directory", directory, &error);
-                    tracing::error!(%error, "prompts and answers cannot be stored; they are lost until it works again");
+                    tracing::error!(%error, "prompts and responses cannot be stored; they are lost until it works again");
                 }
             }
         }

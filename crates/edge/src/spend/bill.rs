@@ -67,7 +67,7 @@ impl<'a> Delivered<'a> {
     }
 
     /// Tokens, and whether they are an estimate. If the provider reports no usage, the bytes that went over the wire are counted. If it reports
-    /// usage only at the end and the answer broke off before, it has delivered at least those bytes.
+    /// usage only at the end and the response was cut off before, it has delivered at least those bytes.
     fn usage(&self) -> (Usage, bool) {
         let by_bytes = self.output_bytes.div_ceil(BYTES_PER_TOKEN);
         match self.reported {

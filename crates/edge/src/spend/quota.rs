@@ -200,7 +200,7 @@ impl Quotas {
             self.metrics.noticed("shadow", bucket.limit.dimension.as_str());
             if self.metrics.may_say(&bucket.key) {
                 let limit = &bucket.limit;
-                tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, "a shadow limit would have refused this request");
+                tracing::warn!(key = %caller.name, scope = %limit.scope, limit = %limit.dimension, "a shadow limit would have rejected this request");
             }
         }
         for entry in reservation.warnings() {

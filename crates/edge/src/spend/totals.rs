@@ -83,6 +83,6 @@ fn owner(caller: &Caller) -> String {
 }
 
 fn unavailable(error: StoreError) -> TotalsUnavailable {
-    tracing::debug!(%error, "the region's ledger gave no answer");
+    tracing::debug!(%error, "the region's ledger did not respond");
     TotalsUnavailable
 }

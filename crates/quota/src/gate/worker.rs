@@ -126,7 +126,7 @@ impl GateWorker {
             tracing::warn!("the quota store did not take all settlements before the process ended: the usage journal has them");
         }
         if let Err(error) = gate.store.close().await {
-            tracing::warn!(%error, "the quota store was not closed well");
+            tracing::warn!(%error, "the quota store was not closed cleanly");
         }
     }
 }

@@ -50,7 +50,7 @@ impl RatesFile {
         found.unwrap_or_else(|why| {
             let aside = neighbour(&self.path, "unusable");
             let kept = fs::rename(&self.path, &aside).map_or_else(|error| format!("not kept: {error}"), |()| aside.display().to_string());
-            tracing::warn!(file = %self.path.display(), %why, %kept, "the rates of an earlier process cannot be read: they begin anew");
+            tracing::warn!(file = %self.path.display(), %why, %kept, "the rates of an earlier process cannot be read: they are reset");
             Vec::new()
         })
     }
@@ -77,7 +77,7 @@ impl RatesFile {
         match written {
             Ok(()) if state.failing => tracing::info!(file = %self.path.display(), "the file of the rates can be written again"),
             Err(error) if !state.failing => {
-                tracing::warn!(file = %self.path.display(), %error, "how far rates are used up cannot be written: after a restart they begin anew");
+                tracing::warn!(file = %self.path.display(), %error, "how far rates are used up cannot be written: after a restart they are reset");
             }
             Ok(()) | Err(_) => {}
         }

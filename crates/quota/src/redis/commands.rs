@@ -51,7 +51,7 @@ impl Reply {
             }
             3 => Ok(None),
             4 => Err(StoreError::SpendUnknown { organisation: ask.limits.subject.organisation.clone() }),
-            other => Err(strange(operation, &format!("unknown answer {other}"))),
+            other => Err(strange(operation, &format!("unknown response {other}"))),
         }
     }
 
@@ -61,7 +61,7 @@ impl Reply {
             2 => Ok(Settled::Repeated),
             3 => Ok(Settled::Restored),
             4 => Ok(Settled::Expired),
-            other => Err(strange("settle", &format!("unknown answer {other}"))),
+            other => Err(strange("settle", &format!("unknown response {other}"))),
         }
     }
 

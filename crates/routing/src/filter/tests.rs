@@ -76,7 +76,7 @@ fn each_need_removes_what_cannot_meet_it() {
         one.needs.prompt_tokens = 7_500;
         one.needs.max_output = Some(600);
     };
-    assert_eq!(with(tight), "plain", "others have room for prompt and answer");
+    assert_eq!(with(tight), "plain", "others have room for prompt and output");
     let mut required = intent(&world, r#"{"require_parameters":true}"#);
     required.needs.parameters = seed;
     assert_eq!(kept(&world, &required), "plain");

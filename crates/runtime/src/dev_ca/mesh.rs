@@ -51,7 +51,7 @@ pub struct Issued {
 #[derive(Debug, thiserror::Error)]
 pub enum MeshCaError {
     /// There is an authority already.
-    #[error("{} exists already; issue from it with `tidegate certs issue`, choose another folder, or give --replace to start a new mesh (certificates of the old CA are then no longer trusted)", .0.display())]
+    #[error("{} exists already; issue from it with `tidegate certs issue`, choose another directory, or give --replace to start a new mesh (certificates of the old CA are then no longer trusted)", .0.display())]
     Exists(PathBuf),
     /// There is no authority.
     #[error("no CA in {}: {}; make one with `tidegate certs ca --out {}`", dir.display(), source, dir.display())]

@@ -28,7 +28,7 @@ pub(super) enum Reason {
     Region,
     /// It was the other side that refused.
     Peer,
-    /// No common protocol, or no answer in time.
+    /// No common protocol, or no response in time.
     Protocol,
 }
 

@@ -81,7 +81,7 @@ async fn a_revision_that_callers_suffer_from_is_taken_back() {
         }
         assert!(refused < 20_000, "nobody takes it back: {:?}", state.rollouts().running());
     };
-    assert!(reverted.note.contains("requests of callers"), "{reverted:?}");
+    assert!(reverted.note.contains("client requests"), "{reverted:?}");
     let answered = following.sim("a").stats();
     assert!(answered.by_status.keys().all(|status| *status == 200) && answered.requests > attempts, "{answered:?}");
     for (name, edge) in edges {

@@ -303,7 +303,7 @@ pub(super) fn show(plan: &Value, longest: usize, output: &mut Output) {
         output.line(format_args!("{sign} {} {name}", text("kind")));
         let mut orphaned = plan["orphaned"].as_array().into_iter().flatten();
         if let Some(owner) = orphaned.find(|owner| owner["kind"] == change["kind"] && owner["name"] == change["name"]) {
-            output.line(format_args!("    keys that belong to it, and are refused then: {}", owner["keys"]));
+            output.line(format_args!("    its keys, which will be rejected: {}", owner["keys"]));
         }
         if position == 1 {
             for changed in values::between(&change["before"], &change["after"]) {
@@ -366,7 +366,7 @@ fn finish(done: &Value, plane: &ControlPlane, output: &mut Output) {
 /// Asks, on a terminal only.
 pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {
     if !std::io::stdin().is_terminal() {
-        bail!("nobody can be asked here: give `--yes`, or `--dry-run` to see the plan only");
+        bail!("cannot ask for confirmation without a terminal: give `--yes`, or `--dry-run` to see the plan only");
     }
     output.note_text("Do this? [y/N] ");
     let _ = std::io::stderr().flush();
@@ -412,7 +412,7 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     super::overrides::sentences(&answer).for_each(|forced| output.note(forced));
     for node in answer["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        output.note(format_args!("control node {node} did not answer: its edges are not listed"));
+        output.note(format_args!("control node {node} did not respond: its edges are not listed"));
     }
     Ok(ExitCode::SUCCESS)
 }

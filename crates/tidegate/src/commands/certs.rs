@@ -166,7 +166,7 @@ fn dev(args: &DevCertsArgs, now: u64, output: &mut Output) -> anyhow::Result<Exi
     let authority = match MeshCa::open(&args.out) {
         Ok(authority) if authority.trust() == args.trust => authority,
         Ok(other) => bail!(
-            "the authority in {} is of {}, not of {}; give `--trust {}` or choose another folder",
+            "the CA in {} is of {}, not of {}; give `--trust {}` or choose another directory",
             args.out.display(),
             other.trust(),
             args.trust,

@@ -38,7 +38,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
                 let more = if unknown.len() > SHOWN { ", …" } else { "" };
                 let some = unknown[..unknown.len().min(SHOWN)].join(", ");
                 output.line(format_args!(
-                    "not looked up: what {} of them refuse, so that requests go out as they were asked: {some}{more}",
+                    "{} endpoints have no known parameter restrictions, and get requests unchanged: {some}{more}",
                     unknown.len()
                 ));
             }

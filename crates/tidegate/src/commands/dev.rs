@@ -134,7 +134,7 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         None => user_data("dev")?,
     };
     let certificates =
-        DevCa::ensure(&data).context("no place for the development certificates; give a folder that can be written with --data-dir")?;
+        DevCa::ensure(&data).context("no place for the development certificates; name a writable directory with --data-dir")?;
     let key = stored_key(&data)?;
     // The demo traffic has a key of its own: the daily budget of the other key is for the person at the terminal.
     let demo_key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
@@ -340,7 +340,7 @@ fn stored_key(data: &Path) -> anyhow::Result<ApiKey> {
         Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
     }
     let key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
-    write_private(&path, key.expose()).with_context(|| format!("write {}; choose another folder with --data-dir", path.display()))?;
+    write_private(&path, key.expose()).with_context(|| format!("write {}; choose another directory with --data-dir", path.display()))?;
     Ok(key)
 }
 

@@ -190,7 +190,7 @@ impl Reloader {
             return self.done(edge, "applied", restart);
         }
         if changes.is_empty() {
-            tracing::info!("the configuration says what it said before");
+            tracing::info!("the configuration is unchanged");
             return self.done(edge, "unchanged", restart);
         }
         if let Some(objection) = loss::objection(&self.running.mesh, &new.mesh, &new.process.may_remove) {
@@ -212,7 +212,7 @@ impl Reloader {
     }
 
     fn refuse(&self, edge: &Edge, reason: String) {
-        tracing::error!(%reason, "the new configuration is refused; the old one goes on");
+        tracing::error!(%reason, "the new configuration is rejected; the previous one stays in use");
         self.reloads.count("refused");
         self.tell(edge, FileDifference { refused: Some(reason), restart: Vec::new() });
     }

@@ -39,8 +39,8 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     output.line(decision.trim_end());
     match explanation["reproducible"].as_bool() {
-        Some(true) => output.line("decided anew from the same snapshot, health and seed: the same choices"),
-        Some(false) => output.line("decided anew from the same snapshot, health and seed: DIFFERENT choices; please report this"),
+        Some(true) => output.line("replayed from the same snapshot, health and seed: the same choices"),
+        Some(false) => output.line("replayed from the same snapshot, health and seed: DIFFERENT choices; please report this"),
         None => {}
     }
     Ok(ExitCode::SUCCESS)
@@ -72,10 +72,10 @@ fn ask(url: &str, id: &str) -> anyhow::Result<String> {
     match operations::get(url, &format!("/explain/{id}"))? {
         (http::StatusCode::OK, text) => Ok(text),
         (http::StatusCode::NOT_FOUND, _) => bail!(
-            "the edge at {url} does not know generation {id}: another edge served it, or it was forgotten (`generations` in the \
+            "the edge at {url} does not know generation {id}: another edge served it, or its record has expired (`generations` in the \
              configuration)"
         ),
-        (other, _) => bail!("the edge at {url} answered {other}"),
+        (other, _) => bail!("the edge at {url} returned {other}"),
     }
 }
 

@@ -66,7 +66,7 @@ fn is_well(row: &Value) -> bool {
 fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
     match row["host_answers"].as_bool() {
-        Some(true) => format!("{state} (host answers)"),
+        Some(true) => format!("{state} (host responds)"),
         Some(false) => format!("{state} (host silent)"),
         None => state.to_owned(),
     }
@@ -110,7 +110,7 @@ fn render(table: &Value) -> String {
         let text = |field: &str| out[field].as_str().unwrap_or("-");
         let reason = super::status::refusal(text("reason"));
         head.push_str(&format!(
-            "\n{} refuses the credential `{}` to {} edges: {reason}",
+            "\n{} rejects the credential `{}` to {} edges: {reason}",
             text("provider"),
             text("credential"),
             out["edges"]
@@ -120,7 +120,7 @@ fn render(table: &Value) -> String {
         let text = |field: &str| refusal[field].as_str().unwrap_or("-");
         let what = super::status::avoided(refusal["left_out"] == true);
         let (endpoint, field, edges) = (text("endpoint"), text("field"), &refusal["edges"]);
-        head.push_str(&format!("\n{endpoint} refuses `{field}` to {edges} edges: {what} (docs/models.md)"));
+        head.push_str(&format!("\n{endpoint} rejects `{field}` to {edges} edges: {what} (docs/models.md)"));
     }
     for forced in super::overrides::sentences(table) {
         head.push_str(&format!("\n{forced}"));
@@ -215,7 +215,7 @@ mod tests {
     fn a_refused_credential_stands_above_the_table() {
         let out = json!([{ "provider": "acme", "credential": "main", "reason": "credit_exhausted", "edges": 2 }]);
         let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "credentials_out": out }));
-        assert!(text.contains("\nacme refuses the credential `main` to 2 edges: no credit is left"), "{text}");
+        assert!(text.contains("\nacme rejects the credential `main` to 2 edges: no credit is left"), "{text}");
     }
 
     #[test]

@@ -234,7 +234,7 @@ fn revoked(id: &str, answer: &Value, waited: bool, plane: &ControlPlane, output:
             ));
         }
         for node in answer["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            output.note(format_args!("control node {node} did not answer for its edges"));
+            output.note(format_args!("control node {node} did not report its edges"));
         }
     } else {
         output.line(format_args!("key {id} is revoked (revision {})", answer["revision"]));

@@ -74,7 +74,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
 
 /// A warning if the store does not answer now, so that each edge decides alone; otherwise empty.
 fn store_now(now: &Value) -> &'static str {
-    if now["store_answers"] == false { "The store gives no answer now: each edge decides alone.\n" } else { "" }
+    if now["store_answers"] == false { "The quota store is not responding: each edge decides alone.\n" } else { "" }
 }
 
 /// The shared limits of a key that only the control plane knows, as an edge shows them.
@@ -133,7 +133,7 @@ fn share_line(unit: Unit, share: &Value, region: &str) -> String {
         return format!("Now in region {region}: not assigned; {} is reserved.", number("floor"));
     };
     let lease = share["lease_left_seconds"].as_f64().unwrap_or(0.0);
-    let away = if share["home_away"] == true { " The control plane has not answered for 15 s." } else { "" };
+    let away = if share["home_away"] == true { " The control plane has not responded for 15 s." } else { "" };
     if !share["left_elsewhere"].is_null() {
         return format!(
             "Now in region {region}: lent {} since the period began, told {age:.1} s ago, for {lease:.0} s; {} is neither spent nor lent elsewhere.{away}",
@@ -325,7 +325,7 @@ mod tests {
         let share_line = share_line(Unit::Count, &share, "eu");
         assert_eq!(
             share_line,
-            "Now in region eu: 5 of 60, told 20.0 s ago, for 0.0 s, then 2. The control plane has not answered for 15 s."
+            "Now in region eu: 5 of 60, told 20.0 s ago, for 0.0 s, then 2. The control plane has not responded for 15 s."
         );
     }
 }

@@ -104,7 +104,7 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
             }
             Err(error) => {
                 good = false;
-                (json!({ "error": format!("{error:#}") }), vec![format!("  no answer: {error:#}")])
+                (json!({ "error": format!("{error:#}") }), vec![format!("  no response: {error:#}")])
             }
         };
         if args.json {
@@ -122,7 +122,7 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
 
 fn ask(url: &str) -> anyhow::Result<(Value, Edge)> {
     let (status, text) = operations::get(url, "/status")?;
-    anyhow::ensure!(status.is_success(), "it answered {status}: is this the operations port of an edge?");
+    anyhow::ensure!(status.is_success(), "it returned {status}: is this the operations port of an edge?");
     let answer: Value = serde_json::from_str(&text).context("the response is not JSON")?;
     let edge = Edge::deserialize(&answer).context("the response is from another version")?;
     Ok((answer, edge))
@@ -131,9 +131,9 @@ fn ask(url: &str) -> anyhow::Result<(Value, Edge)> {
 impl Edge {
     fn lines(&self) -> Vec<String> {
         let problems = self.problems();
-        let state = if problems.is_empty() { "well" } else { "not well" };
+        let state = if problems.is_empty() { "healthy" } else { "unhealthy" };
         let mut lines = vec![format!(
-            "  {state}: region {}, version {}, revision {}, {} under way, limits counted in {}",
+            "  {state}: region {}, version {}, revision {}, {} in flight, limits counted in {}",
             self.region,
             self.version,
             self.revision,
@@ -148,19 +148,19 @@ impl Edge {
         if self.counters.store != "redis" && self.counters.edges > 1 {
             let edges = self.counters.edges;
             lines.push(format!(
-                "  {edges} edges of this region count in memory: each lets in whole limits, unless they share a `quota.redis`"
+                "  {edges} edges of this region count in memory: each allows the full limits, unless they share a `quota.redis`"
             ));
         }
         lines.extend(self.refusals.iter().map(|refusal| {
             let Refusal { endpoint, field, left_out, seconds_left } = refusal;
             let what = avoided(*left_out);
-            format!("  {endpoint} refuses `{field}`: {what} for another {} h (docs/models.md)", seconds_left.div_ceil(3600))
+            format!("  {endpoint} rejects `{field}`: {what} for another {} h (docs/models.md)", seconds_left.div_ceil(3600))
         }));
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
         lines.extend(reminder.map(|reminder| format!("  {reminder}")));
         if !self.ledger.journal {
-            lines.push("  no journal: what was used is forgotten when this edge ends (`ledger.directory`)".to_owned());
+            lines.push("  no journal: usage is lost when this edge exits (`ledger.directory`)".to_owned());
         }
         lines
     }
@@ -170,10 +170,10 @@ impl Edge {
         let mut problems: Vec<String> = self.unready.iter().map(|reason| format!("takes no traffic: {reason}")).collect();
         if let Some(reason) = &self.file.refused {
             let since = since(self.file.refused_since);
-            problems.push(format!("its configuration file is refused{since}, and what was read before goes on: {reason}"));
+            problems.push(format!("its configuration file is rejected{since}, and the previous one stays in use: {reason}"));
         }
         if !self.file.restart.is_empty() {
-            problems.push(format!("its configuration file has other {} than run: a restart takes that over", self.file.restart.join(", ")));
+            problems.push(format!("changes of {} in its configuration file need a restart", self.file.restart.join(", ")));
         }
         if !self.counters.answers {
             let waiting = self.counters.settlements_waiting;
@@ -202,21 +202,21 @@ impl Edge {
                 0 => "the next request tries it again".to_owned(),
                 seconds => format!("tried again in {seconds} s, or with the next change of the configuration"),
             };
-            format!("{} refuses the credential `{}`: {what}; {again}", out.provider, out.credential)
+            format!("{} rejects the credential `{}`: {what}; {again}", out.provider, out.credential)
         }));
         if let Some(plane) = &self.control_plane {
             let lost = since(plane.lost_since);
             match plane.confirmed_seconds_ago {
                 None => problems.push(format!("the control plane was never heard{lost}")),
                 Some(age) if age > QUIET => {
-                    problems.push(format!("the control plane was last heard {age} s ago{lost}: what it said last goes on"));
+                    problems.push(format!("the control plane was last heard {age} s ago{lost}: the last configuration stays in use"));
                 }
                 Some(_) => {}
             }
             if plane.refused_since.is_some() {
                 let since = since(plane.refused_since);
                 problems.push(format!(
-                    "it refuses what the control plane declares{since}, and goes on with what it had: `tidegate edges` says why"
+                    "it rejects the control plane's configuration{since}, and keeps the previous one: `tidegate edges` says why"
                 ));
             }
         }
@@ -232,10 +232,10 @@ fn since(unix_seconds: Option<u64>) -> String {
 pub(super) fn refusal(reason: &str) -> &str {
     match reason {
         "credit_exhausted" => "no credit is left, or its spending limit is reached",
-        "unauthorized" => "it is wrong, expired or withdrawn",
+        "unauthorized" => "it is wrong, expired or revoked",
         "account_disabled" => "the account is closed or suspended",
-        "key_leaked" => "it was found in public and withdrawn",
-        "wrong_region" => "the provider does not serve this place",
+        "key_leaked" => "it was leaked and is revoked",
+        "wrong_region" => "the provider does not serve this region",
         other => other,
     }
 }
@@ -262,7 +262,7 @@ mod tests {
             });
             Edge::deserialize(&answer).unwrap().lines()
         };
-        let well = "  well: region eu, version 0.1.0, revision 7, 1 request under way, limits counted in Redis";
+        let well = "  healthy: region eu, version 0.1.0, revision 7, 1 request in flight, limits counted in Redis";
         assert_eq!(edge(true, &[], Value::Null), [well]);
         assert_eq!(edge(true, &[], json!({ "confirmed_seconds_ago": 3 })), [well]);
         let mut refused = json!({
@@ -272,7 +272,7 @@ mod tests {
         assert!(Edge::deserialize(&refused).unwrap().problems().is_empty(), "an edge of an older version");
         refused["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
         let lines = Edge::deserialize(&refused).unwrap().lines();
-        assert!(lines[1].contains("acme refuses the credential `old`: it was found in public") && lines[1].contains("90 s"), "{lines:?}");
+        assert!(lines[1].contains("acme rejects the credential `old`: it was found in public") && lines[1].contains("90 s"), "{lines:?}");
         let mut differs = json!({
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 1,
             "file": { "refused": "tidegate.yaml:3:1: unknown key `regoin`", "restart": ["listeners", "quota"] },
@@ -295,6 +295,6 @@ mod tests {
         let lines = Edge::deserialize(&learnt).unwrap().lines();
         assert_eq!(lines[1], "  a/b@groq refuses `store`: it is left out for another 23 h (docs/models.md)");
         assert_eq!(ill.len(), 4, "{ill:?}");
-        assert!(ill[0].starts_with("  not well:") && ill[1].contains("12 settlements wait") && ill[3].contains("90 s ago"), "{ill:?}");
+        assert!(ill[0].starts_with("  unhealthy:") && ill[1].contains("12 settlements wait") && ill[3].contains("90 s ago"), "{ill:?}");
     }
 }

@@ -65,12 +65,12 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
     for url in urls {
         let (status, text) = operations::get(url, path)?;
         if status != http::StatusCode::OK {
-            bail!("the edge at {url} answered {status}: {text}");
+            bail!("the edge at {url} returned {status}: {text}");
         }
         // Where a region has a ledger, all its edges give the same sums: only the first answer counts.
         if region_of(&text).is_none_or(|region| regions.insert(region)) {
             let report = serde_json::from_str(&text).context("the response is not JSON");
-            report.and_then(|report| rows.add(&report, args)).with_context(|| format!("read the answer of {url}"))?;
+            report.and_then(|report| rows.add(&report, args)).with_context(|| format!("read the response of {url}"))?;
         }
     }
     Ok(rows)
@@ -133,7 +133,7 @@ struct Totals {
 impl Rows {
     fn add(&mut self, answer: &Value, args: &UsageArgs) -> anyhow::Result<()> {
         let names = self.names(args);
-        for row in answer["rows"].as_array().context("the answer has no rows")? {
+        for row in answer["rows"].as_array().context("the response has no rows")? {
             let text = |name: &str| row[name].as_str().unwrap_or_default().to_owned();
             let mut key = vec![text("period")];
             key.extend(names.iter().map(|name| text(name)));

@@ -49,7 +49,7 @@ fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
         None => 0,
         Some(token) => token
             .parse()
-            .map_err(|_| EdgeError::BadParameter { name: "pageToken", reason: "it is not the `nextPageToken` of an answer" })?,
+            .map_err(|_| EdgeError::BadParameter { name: "pageToken", reason: "it is not the `nextPageToken` of a response" })?,
     };
     let size = size(reading, "pageSize", GOOGLES_PAGE)?;
     let models: Vec<Value> = found.iter().skip(start).take(size).map(|model| googles(reading, *model)).collect();

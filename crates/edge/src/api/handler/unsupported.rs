@@ -21,7 +21,7 @@ const KNOWN: [(&[&str], &str); 11] = [
     (&["/complete"], "Send the prompt as a message of the user to POST /v1/chat/completions."),
     (
         &["/responses", "/chat/completions", "/conversations", "/threads", "/assistants"],
-        "This gateway keeps no conversations: send the whole of it with each request, and keep the answers yourself.",
+        "This gateway keeps no conversations: send the whole conversation with each request.",
     ),
     (
         &["/files", "/uploads", "/containers", "/vector_stores", "/skills"],

@@ -39,7 +39,7 @@ fn arrival_ms(id: &str) -> Option<u64> {
 
 pub(super) fn explain(shared: &Shared, id: &str) -> Result<Explanation> {
     let found = shared.generations.get(id, Timestamp(shared.clock.micros()));
-    let found = found.ok_or_else(|| AdminError::not_found("no such generation on this edge, or it was forgotten"))?;
+    let found = found.ok_or_else(|| AdminError::not_found("no such generation on this edge, or its record has expired"))?;
     let (snapshot, decision, record) = (&found.state().snapshot, found.decision(), found.record());
     Ok(Explanation {
         request: record.as_ref().map(RequestSummary::from).unwrap_or_default(),

@@ -337,7 +337,7 @@ impl Link {
         self.shared().problems.control_lost.holds(self.shared().clock.unix_seconds());
         let (label, wait) = match ended {
             Ended::Lost(reason) => {
-                tracing::warn!(%address, %reason, "lost the control node; everything goes on as it was");
+                tracing::warn!(%address, %reason, "lost the control node; the last configuration stays in use");
                 ("lost", self.nodes.failed())
             }
             Ended::Away { after, reason, hints } => {
@@ -347,7 +347,7 @@ impl Link {
                 ("sent_away", after)
             }
             Ended::Diverged(divergence) => {
-                tracing::error!(%address, %divergence, "this edge and the control node do not hold the same; asking for everything anew");
+                tracing::error!(%address, %divergence, "this edge's state differs from the control node's; requesting a snapshot");
                 ("diverged", self.nodes.failed())
             }
             Ended::OtherCluster(other) => {

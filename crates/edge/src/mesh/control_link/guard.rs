@@ -31,7 +31,7 @@ impl BootGuard {
             return Ok(());
         }
         Err(format!(
-            "the process that tried revision {} ended within a minute; it is refused until what it changed is changed again ({})",
+            "the process that tried revision {} exited within a minute; it is rejected until what it changed is changed again ({})",
             trial.index,
             named(&trial.changes)
         ))

@@ -30,7 +30,7 @@ pub(super) enum OpenError {
     #[error("control node {address}: {reason}")]
     Unreachable { address: String, reason: String },
     /// The node can be reached and refuses this edge.
-    #[error("control node {address} refuses this edge: {reason}")]
+    #[error("control node {address} rejects this edge: {reason}")]
     Refused { address: String, reason: String },
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn open(dial: Arc<dyn Dial>, endpoint: ControlEndpoint, hello: 
     match timeout(OPEN_TIMEOUT, client.follow(ReceiverStream::new(queue))).await {
         Ok(Ok(response)) => Ok(Stream { endpoint, channel, incoming: response.into_inner(), outgoing }),
         Ok(Err(status)) => Err(of_status(address, &status)),
-        Err(_elapsed) => Err(OpenError::Unreachable { address, reason: format!("no answer within {} s", OPEN_TIMEOUT.as_secs()) }),
+        Err(_elapsed) => Err(OpenError::Unreachable { address, reason: format!("no response within {} s", OPEN_TIMEOUT.as_secs()) }),
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
     }
     while let Some(ended) = asked.join_next().await {
         let Ok((answers, origin, endpoints)) = ended else { continue };
-        tracing::debug!(provider = %origin.provider, answers, "asked a provider for its models: endpoints are down, and nobody asks for them");
+        tracing::debug!(provider = %origin.provider, answers, "probed a provider's model list, because its endpoints are down and have no traffic");
         shared.metrics.host_probe(&origin.provider, answers);
         for index in endpoints {
             state.health.host_probed(index, answers);

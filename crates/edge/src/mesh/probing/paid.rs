@@ -112,7 +112,7 @@ impl Paid {
                     return (id, Found::Nothing);
                 }
             };
-            tracing::debug!(endpoint = %target.name, found = found.as_str(), "asked an endpoint that was down, as nobody else does");
+            tracing::debug!(endpoint = %target.name, found = found.as_str(), "probed an endpoint that is down and has no traffic");
             worker.shared.metrics.paid_probe(&target.provider.info.slug, found.as_str());
             (id, found)
         };

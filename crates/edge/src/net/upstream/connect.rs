@@ -121,7 +121,7 @@ async fn first_connected(addresses: Vec<SocketAddr>) -> Result<TcpStream, String
 async fn attempt(address: SocketAddr) -> Result<TcpStream, String> {
     match tokio::time::timeout(PER_ADDRESS, TcpStream::connect(address)).await {
         Ok(connected) => connected.map_err(|error| format!("{address}: {error}")),
-        Err(_) => Err(format!("{address}: no answer within {PER_ADDRESS:?}")),
+        Err(_) => Err(format!("{address}: no response within {PER_ADDRESS:?}")),
     }
 }
 

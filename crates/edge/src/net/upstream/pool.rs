@@ -25,7 +25,7 @@ pub(crate) enum SendError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// The connection broke before the response head.
-    #[error("the connection broke before an answer came: {0}")]
+    #[error("the connection closed before the response: {0}")]
     Broken(#[from] Broken),
 }
 

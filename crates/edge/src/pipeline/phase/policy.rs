@@ -50,7 +50,7 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
 fn unknown(call: &Call, state: &RoutingState) -> Result<Option<HeaderValue>, EdgeError> {
     let Some(first) = call.unknown().first() else { return Ok(None) };
     if state.config.defaults.refuse_unknown {
-        let message = format!("`{first}` is not known here, and this gateway refuses what it does not know");
+        let message = format!("`{first}` is unknown, and this gateway rejects unknown fields and tools");
         return Err(RequestError::invalid(first, message).into());
     }
     let mut names = String::new();

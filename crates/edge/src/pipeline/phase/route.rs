@@ -76,7 +76,7 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
         endpoints().filter_map(|endpoint| Some((endpoint, missing_price(asked, state.target(endpoint), state)?))).collect();
     if let Some((_, (field, what))) = missing.first().filter(|_| missing.len() == endpoints().count()) {
         let message =
-            format!("`{field}`: `{what}` has no price for this model, and this gateway refuses what it cannot price. Leave it out");
+            format!("`{field}`: `{what}` has no price for this model, and this gateway rejects what it cannot price. Leave it out");
         return Err(RequestError::invalid(*field, message).into());
     }
     Ok(missing.into_iter().map(|(endpoint, (field, _))| (endpoint, field)).collect())

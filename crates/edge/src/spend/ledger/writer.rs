@@ -453,7 +453,7 @@ fn begun(opening: &Opening) -> BegunEntry {
     })
 }
 
-/// The bill so far, as if the answer broke off now.
+/// The bill so far, as if the response was cut off now.
 fn delivered(open: &Open) -> Option<DeliveredEntry> {
     let (opening, seen) = (&open.begun.opening, open.seen.as_ref()?);
     let target = opening.context.state.target(seen.endpoint);

@@ -69,7 +69,7 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             ),
             reason: LOCAL_PART,
             limit_source: source(limit),
-            remedy: "Try again shortly: the rest of the budget can be spent when its counters answer again.",
+            remedy: "Try again shortly: the rest of the budget can be spent when the quota store responds again.",
         },
         RefusalKind::Funds => Explanation {
             message: format!("{whose} has {what} of {amount}, and what is left of it does not cover this request."),
@@ -78,17 +78,15 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
             remedy: match limit.funding {
                 _ if refusal.remaining > 0 => "Set a smaller `max_tokens`, or try again when other requests have ended.",
                 Funding::Prepaid => "Add credits.",
-                Funding::Postpaid if refusal.retry_after.is_some() => {
-                    "Wait for the next period, or ask whoever manages the budget to raise it."
-                }
-                Funding::Postpaid => "Ask whoever manages the budget to raise it.",
+                Funding::Postpaid if refusal.retry_after.is_some() => "Wait for the next period, or ask an administrator to raise it.",
+                Funding::Postpaid => "Ask an administrator to raise it.",
             },
         },
         RefusalKind::Rate if refusal.too_big => Explanation {
             message: format!("{whose} is limited to {amount} {what}, which lets nothing in."),
             reason: "weight_exceeds_limit",
             limit_source: source(limit),
-            remedy: "Ask whoever manages the limit to raise it.",
+            remedy: "Ask an administrator to raise it.",
         },
         RefusalKind::Rate if refusal.mode == Mode::Local => Explanation {
             message: format!(
@@ -117,7 +115,7 @@ fn named(limit: &Limit) -> (String, &'static str) {
         Dimension::RequestsPerMinute => (count, "requests per minute"),
         Dimension::TokensPerMinute(TokenKind::Both) => (count, "tokens per minute"),
         Dimension::TokensPerMinute(TokenKind::Input) => (count, "prompt tokens per minute"),
-        Dimension::TokensPerMinute(TokenKind::Output) => (count, "answer tokens per minute"),
+        Dimension::TokensPerMinute(TokenKind::Output) => (count, "output tokens per minute"),
         Dimension::Concurrent => (count, "requests at the same time"),
         Dimension::FreeRequestsPerDay => (count, "requests to free models per day"),
         Dimension::Spend(window) => {

@@ -112,7 +112,7 @@ fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
         text(&node, "revision"),
         text(&node, "applied"),
     ));
-    for (key, what) in [("refusing", "refuses commands"), ("fatal", "has stopped")] {
+    for (key, what) in [("refusing", "rejects commands"), ("fatal", "has stopped")] {
         if let Some(why) = node[key].as_str() {
             output.note(format_args!("{what}: {why}"));
         }

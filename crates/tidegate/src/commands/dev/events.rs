@@ -35,7 +35,7 @@ impl EventLog {
         }
         if !self.down.is_empty() && !self.rescue_shown && pulse.failovers > self.at_beginning.failovers {
             self.rescue_shown = true;
-            lines.push("a request that fails there is answered elsewhere".to_owned());
+            lines.push("a request that fails there fails over".to_owned());
         }
         for provider in &self.down - &down {
             let (requests, failed) = (pulse.requests - self.at_beginning.requests, pulse.failed - self.at_beginning.failed);
@@ -49,7 +49,7 @@ impl EventLog {
                 }
                 lines.push(format!("{provider} is avoided{}", self.others(provider, pulse)));
             } else if standing.answered > before.answered && !down.contains(provider) && self.missed.remove(provider) {
-                lines.push(format!("{provider} answers again"));
+                lines.push(format!("{provider} has recovered"));
             }
         }
         self.before = pulse.clone();
@@ -89,7 +89,7 @@ mod tests {
         let looks = [
             (10, 50, 1, [30, 15, 5], false, false, None),
             (12, 50, 1, [30, 15, 5], false, true, Some("     0.00 s  kelp goes down")),
-            (13, 53, 3, [30, 17, 6], false, true, Some("     1.00 s  a request that fails there is answered elsewhere")),
+            (13, 53, 3, [30, 17, 6], false, true, Some("     1.00 s  a request that fails there fails over")),
             (14, 55, 5, [30, 19, 6], true, true, Some("     2.00 s  kelp is avoided: gulf and salt answer")),
             (15, 60, 5, [30, 23, 7], true, true, None),
             (20, 80, 5, [30, 40, 10], true, false, Some("     8.00 s  kelp works again: of 30 requests meanwhile 0 failed")),

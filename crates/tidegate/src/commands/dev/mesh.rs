@@ -74,9 +74,9 @@ pub(super) fn run(args: &MeshArgs, global: &Global, output: &mut Output) -> anyh
         Some(folder) => folder.clone(),
         None => user_data("mesh")?,
     };
-    std::fs::create_dir_all(&folder).with_context(|| format!("make the folder {}", folder.display()))?;
+    std::fs::create_dir_all(&folder).with_context(|| format!("create the directory {}", folder.display()))?;
     // The files of the processes hold paths, which must be valid wherever a process is started.
-    let folder = std::fs::canonicalize(&folder).with_context(|| format!("find the folder {}", folder.display()))?;
+    let folder = std::fs::canonicalize(&folder).with_context(|| format!("find the directory {}", folder.display()))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(super::BACKGROUND_THREADS)
         .thread_name("tidegate-dev")
@@ -260,7 +260,7 @@ impl Mesh<'_> {
             if let Some(ended) = self.processes.ended().first() {
                 let log = log_of(&self.plan.folder, &ended.name);
                 bail!(
-                    "{} has ended ({}): {}\nAll it said: {}",
+                    "{} has exited ({}): {}\nIts log: {}",
                     ended.name,
                     ended.status,
                     last_words(&self.plan.folder, &ended.name),
@@ -268,7 +268,7 @@ impl Mesh<'_> {
                 );
             }
             if since.elapsed() > START_TIMEOUT {
-                bail!("waited {} s in vain until {what}; the logs are in {}", START_TIMEOUT.as_secs(), self.plan.folder.display());
+                bail!("timed out after {} s waiting until {what}; the logs are in {}", START_TIMEOUT.as_secs(), self.plan.folder.display());
             }
             self.waiter.pause(LOOK)?;
         }
@@ -316,7 +316,7 @@ impl Mesh<'_> {
 
     fn welcome(&self, key: &str, console: &str, took: Duration, output: &mut Output) {
         output.line(format_args!("\n  A mesh of two regions is up after {:.1} s.\n", took.as_secs_f64()));
-        output.line("  region  process       answers at                  operations port");
+        output.line("  region  process       listens at                  operations port");
         for (node, region) in self.plan.nodes() {
             let (name, operations) = (format!("control-{node}"), self.plan.node_operations(node));
             output.line(format_args!("  {region:<6}  {name:<12}  {:<26}  http://127.0.0.1:{operations}", self.plan.admin(node)));

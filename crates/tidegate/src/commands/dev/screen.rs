@@ -55,7 +55,7 @@ pub(super) fn welcome(welcome: &Welcome<'_>) -> io::Result<()> {
     let _ = writeln!(text, "    curl {http}/v1/chat/completions \\");
     let _ = writeln!(text, "      -H \"Authorization: Bearer $TIDEGATE_KEY\" \\");
     let _ = writeln!(text, "      -d '{{\"model\":\"{model}\",\"messages\":[{{\"role\":\"user\",\"content\":\"Hi\"}}]}}'");
-    let _ = writeln!(text, "    {} explain <the id of an answer> --url {ops}", super::program());
+    let _ = writeln!(text, "    {} explain <generation ID> --url {ops}", super::program());
     let _ = writeln!(text, "\n  Ctrl-C lets running requests finish and stops. What happens:\n");
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;

@@ -11,16 +11,12 @@ pub(super) fn objection(old: &MeshOutline, new: &MeshOutline, allowed: &[Removab
     let asked = |what| allowed.contains(&what);
     let serving = old.endpoints().len();
     if serving > 0 && new.endpoints().is_empty() && !asked(Removable::Endpoints) {
-        return Some(format!(
-            "it has no endpoint at all, while {serving} serve; `may_remove: [endpoints]` in the file says that this is meant"
-        ));
+        return Some(format!("it has no endpoint at all, while {serving} serve; `may_remove: [endpoints]` in the file allows this"));
     }
     let (lost, all) = (lost_keys(old, new), old.keys.len());
     let most = lost > 0 && lost * 2 > all && (lost > 1 || new.declared_keys().is_empty());
     if most && !asked(Removable::Keys) {
-        return Some(format!(
-            "{lost} of {all} keys that are in use would be refused; `may_remove: [keys]` in the file says that this is meant"
-        ));
+        return Some(format!("{lost} of {all} keys that are in use would be rejected; `may_remove: [keys]` in the file allows this"));
     }
     let (key, restriction) = lifted_restriction(old, new).filter(|_| !asked(Removable::Restrictions))?;
     Some(format!(

@@ -57,7 +57,7 @@ fn replayed(text: &str) -> anyhow::Result<(String, bool)> {
         all_same &= same;
         let (then, now) = (explanation.name(then), explanation.name(now));
         let mark = if same { "same" } else { "DIFFERENT" };
-        lines.push_str(&format!("choice {}  recorded {then}, decided anew {now}: {mark}\n", choice.number));
+        lines.push_str(&format!("choice {}  recorded {then}, replayed {now}: {mark}\n", choice.number));
     }
     lines.push_str(if all_same {
         "the same choices from the same settings, health and seed\n"

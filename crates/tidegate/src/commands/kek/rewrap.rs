@@ -90,7 +90,7 @@ fn rewrap(keyring: &Keyring, wrapped: &Wrapped) -> anyhow::Result<Value> {
     // Wrapping anew needs only the data key, so the rest can be empty.
     let sealed = Sealed { kek_id: wrapped.kek.clone(), wrapped_dek, nonce: Vec::new(), ciphertext: Vec::new() };
     let current = keyring.current().context("the key file holds no key")?;
-    let anew = keyring.rewrap(place, &sealed, current.public()).with_context(|| format!("wrap the data key of `{name}` anew"))?;
+    let anew = keyring.rewrap(place, &sealed, current.public()).with_context(|| format!("rewrap the data key of `{name}`"))?;
     Ok(json!({
         "provider": wrapped.provider,
         "credential": wrapped.credential,

@@ -136,7 +136,7 @@ fn good(status: StatusCode, answer: Value, what: &str) -> anyhow::Result<Value> 
     if status.is_success() {
         return Ok(answer);
     }
-    let why = answer["message"].as_str().map_or_else(|| format!("the API server answered {status}"), str::to_owned);
+    let why = answer["message"].as_str().map_or_else(|| format!("the API server returned {status}"), str::to_owned);
     bail!("{what}: {why}")
 }
 

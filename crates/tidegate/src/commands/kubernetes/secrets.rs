@@ -48,7 +48,7 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
     let server = ApiServer::of(&args.cluster, CALL)?;
     let now = Clock::start().unix_seconds();
     // Certificates are made as files, in a folder that nobody else can read and that is deleted when the command ends.
-    let folder = tempfile::tempdir().context("make a folder for certificates")?;
+    let folder = tempfile::tempdir().context("create a directory for certificates")?;
     let authority = authority(&server, args, folder.path(), now, output)?;
     for (role, hosts) in [(Role::Control, &[][..]), (Role::Edge, &args.edge_host), (Role::Admin, &[])] {
         let member = format!("{}-{role}", args.cluster.name);

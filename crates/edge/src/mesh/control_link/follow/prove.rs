@@ -107,7 +107,7 @@ impl Link {
             if let Some(store) = &store
                 && let Err(error) = store.begin_trial(&note)
             {
-                tracing::error!(%error, "a trial cannot be noted; a revision that ends this process would be tried again");
+                tracing::error!(%error, "a trial cannot be noted; a revision that crashes this process would be tried again");
             }
             let previous = shared.state.load_full();
             let candidate = Candidate { cluster_id: &cluster_id, index: note.index, mesh: &tried };
@@ -127,7 +127,7 @@ impl Link {
                 }
                 self.route_by(Arc::new(state), Arc::unwrap_or_clone(mesh), index);
                 if is_owners_only {
-                    tracing::info!(index, "using the organisations and workspaces of a revision that is otherwise refused");
+                    tracing::info!(index, "using the organisations and workspaces of a revision that is otherwise rejected");
                 } else {
                     self.refuses_nothing();
                     self.guard.clear();
@@ -154,7 +154,7 @@ impl Link {
                     tracing::error!(%error, "a trial cannot be noted");
                 }
                 if is_owners_only {
-                    tracing::error!(reason = %refusal.reason, "the organisations and workspaces of the refused revision cannot be used either");
+                    tracing::error!(reason = %refusal.reason, "the organisations and workspaces of the rejected revision cannot be used either");
                 } else {
                     self.refuse(index, mesh.digest(), &refusal);
                 }
@@ -195,7 +195,7 @@ impl Link {
             resource = ?refusal.resource.as_ref().map(|id| format!("{} `{}`", id.kind, id.name)),
             reason = %refusal.reason,
             more = refusal.more,
-            "a revision is refused; the one before goes on"
+            "a revision is rejected; the previous one stays in use"
         );
         self.shared().metrics.refused_revision(refusal.stage.as_str());
         self.refused = Some(Refused { digest, nack, owners_tried: false });

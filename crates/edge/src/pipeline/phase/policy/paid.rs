@@ -33,7 +33,7 @@ fn check_tool(tool: &ServerTool, caller: &Caller, state: &RoutingState) -> Resul
             return Err(denied("tools", format!("This API key may not use the tool `{name}`: {reason}. Leave it out.")));
         }
         ToolCost::Unknown if state.config.defaults.refuse_unknown => {
-            let message = format!("the tool `{name}` is not known here, and this gateway refuses what it does not know");
+            let message = format!("the tool `{name}` is unknown, and this gateway rejects unknown fields and tools");
             return Err(RequestError::invalid("tools", message).into());
         }
         ToolCost::PerUse(_) | ToolCost::ImageModel | ToolCost::Model if denies_paid => {

@@ -87,7 +87,7 @@ impl Plan {
 
     /// Writes what Prometheus and Grafana need to show this mesh.
     pub(super) fn write_monitoring(&self) -> anyhow::Result<()> {
-        std::fs::create_dir_all(self.path("dashboards")).context("make the folder of dashboards")?;
+        std::fs::create_dir_all(self.path("dashboards")).context("create the dashboards directory")?;
         for board in dashboards::boards() {
             self.file(&format!("dashboards/{}", board.file()), &board.json())?;
         }
