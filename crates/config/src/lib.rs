@@ -9,6 +9,7 @@ pub mod catalog;
 mod de;
 mod escape;
 pub mod file;
+pub mod import;
 pub mod lower;
 mod mapping;
 mod mask;

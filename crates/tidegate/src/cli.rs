@@ -15,9 +15,11 @@ use crate::commands::console::ConsoleCommand;
 use crate::commands::control::ControlArgs;
 use crate::commands::dev::DevArgs;
 use crate::commands::health::HealthArgs;
+use crate::commands::import::ImportCommand;
 use crate::commands::kek::KekCommand;
 use crate::commands::keys::KeysCommand;
 use crate::commands::kubernetes::KubernetesCommand;
+use crate::commands::login::{LoginArgs, SessionArgs};
 use crate::commands::overrides::{DrainArgs, PinArgs};
 use crate::commands::rankings::RankingsArgs;
 use crate::commands::top::TopArgs;
@@ -86,6 +88,15 @@ pub(crate) enum Command {
     Health(HealthArgs),
     /// List live edges and their configuration revisions.
     Edges(EdgesArgs),
+    /// Convert the configuration and keys of another gateway.
+    #[command(subcommand)]
+    Import(ImportCommand),
+    /// Sign in to a gateway with your company account.
+    Login(LoginArgs),
+    /// Print a short-lived token for the gateway that you signed in to.
+    Token(SessionArgs),
+    /// Sign out of a gateway, and revoke the refresh token.
+    Logout(SessionArgs),
     /// Validate a configuration file.
     Check(CheckArgs),
     /// Print the JSON Schema of configuration files.

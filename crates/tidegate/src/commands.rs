@@ -12,10 +12,12 @@ pub(crate) mod dev;
 mod edge;
 mod explain;
 pub(crate) mod health;
+pub(crate) mod import;
 pub(crate) mod kek;
 mod key;
 pub(crate) mod keys;
 pub(crate) mod kubernetes;
+pub(crate) mod login;
 mod operations;
 pub(crate) mod overrides;
 mod quota;
@@ -51,6 +53,10 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Pin(args) => overrides::pin(&args, output),
         Command::Health(args) => health::run(&args, output),
         Command::Edges(args) => apply::edges(&args, output),
+        Command::Import(command) => import::run(&command, output),
+        Command::Login(args) => login::login(&args, output),
+        Command::Token(args) => login::token(&args, output),
+        Command::Logout(args) => login::logout(&args, output),
         Command::Check(args) => check::run(&args, output),
         Command::Schema { of } => schema::run(of, output),
         Command::Catalog(CatalogCommand::Import(args)) => catalog::import(&args, output),

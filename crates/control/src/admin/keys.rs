@@ -8,13 +8,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_admin::{AdminError, Created, Json, Path, Query, Result};
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, KeySecret, RevokeKeys, RotateKey, command};
-use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES};
+use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES, parse_imported_digest};
 
 use super::Admin;
 use super::declared::canonical;
-use super::request::{Consistency, ReasonOnly, Write};
+use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use super::views::{KeySpec, Written};
 use crate::edges::Confirmed;
 use crate::state::{Id, State, organisation_in};
@@ -104,6 +104,11 @@ pub(super) struct NewKey {
     env: Env,
     #[serde(default)]
     role: Role,
+    /// Imports a key of LiteLLM instead of generating one: `sha256:` and the 64 hex digits of its digest. Repeating it changes nothing.
+    digest: Option<String>,
+    /// Creates the key in the disabled state.
+    #[serde(default)]
+    disabled: bool,
     /// Unix seconds.
     expires_at: Option<u64>,
     #[serde(default)]
@@ -134,7 +139,7 @@ pub(super) struct IssuedKey {
     #[serde(flatten)]
     written: Written,
     id: String,
-    /// The key itself. It is not stored, so a replayed response does not have it.
+    /// The key itself. It is not stored, so a replayed response does not have it. Neither does that of an import.
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
 }
@@ -155,22 +160,60 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     let policy = admin.policy(body.policy).await?;
     let state = admin.read(context.consistency).await?;
     belongs(&state, &body.organisation, &body.workspace)?;
-    let text = ApiKey::from_random(body.env.into(), &random()?);
+    let imported = body.digest.as_deref().map(|digest| imported_secret(digest, &state)).transpose()?;
+    let text = ApiKey::from_random(body.env.into(), &imported.as_ref().map_or_else(random, |secret| Ok(seed_of(secret)))?);
+    let is_import = imported.is_some();
     let key = Key {
+        disabled: body.disabled,
         public_id: text.public_id().to_owned(),
         name: body.name,
         organisation: body.organisation,
         workspace: body.workspace,
-        secrets: vec![admin.secret(&text)],
+        secrets: vec![imported.unwrap_or_else(|| admin.secret(&text))],
         expires_at: body.expires_at.unwrap_or_default(),
         role: KeyRole::from(body.role).into(),
         policy,
         ..Key::default()
     };
+    if is_import {
+        return import(&admin, &context, key, &state).await.map(Created);
+    }
     let create = CreateKey { key: Some(key), expected_revision: None };
     let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
     let (id, is_stored) = (applied.name.clone(), applied.name == text.public_id());
     Ok(Created(IssuedKey::new(applied, id, &text, is_stored)))
+}
+
+/// Creates a key whose text only its holder knows, unless it is there already.
+async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) -> Result<IssuedKey> {
+    let id = key.public_id.clone();
+    let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy);
+    let applied = match present(state, &id).map(|(stored, _)| settings(stored) == settings(key.clone())) {
+        Ok(true) => Applied { revision: state.revision(), ..Applied::default() },
+        Ok(false) => {
+            let message = format!("it exists as `{id}` with other settings, which were kept: edit that key to change them");
+            return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
+        }
+        Err(_) => admin.write(context, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None })).await?,
+    };
+    Ok(IssuedKey { written: (&applied).into(), id, key: None })
+}
+
+fn imported_secret(digest: &str, state: &State) -> Result<KeySecret> {
+    let not_imported = || AdminError::bad_request("only a `digest` of the form `sha256:HEX` can be imported: create a new key instead");
+    let digest = parse_imported_digest(digest).ok_or_else(not_imported)?;
+    // Older edges would not recognize the key.
+    if state.feature_level() < FeatureLevel::V3 {
+        return Err(AdminError::bad_request("an imported key needs feature level 3: finalize the upgrade first"));
+    }
+    Ok(KeySecret { digest: digest.to_vec().into(), label: "sk-…".to_owned(), ..KeySecret::default() })
+}
+
+/// The bytes from which an imported key's id is made, so that the same key always gets the same id. Their secret part is not used.
+fn seed_of(secret: &KeySecret) -> [u8; RANDOM_BYTES] {
+    let mut seed = [0; RANDOM_BYTES];
+    blake3::Hasher::new_derive_key("tidegate imported key id").update(&secret.digest).finalize_xof().fill(&mut seed);
+    seed
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]

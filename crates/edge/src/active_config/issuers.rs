@@ -41,7 +41,7 @@ pub(crate) struct SigningKeys {
     /// When the last fetch began, and when the last successful one did, in Unix seconds.
     tried_at: AtomicU64,
     pub(crate) fetched_at: AtomicU64,
-    /// A token named a key that is not here.
+    /// A token may be signed with a key that is not here.
     is_wanted: AtomicBool,
 }
 
@@ -119,6 +119,9 @@ impl SigningKeys {
     fn verify(&self, token: &str, now: u64) -> Result<(), AuthFailure> {
         let invalid = AuthFailure::Token("The token's signature is invalid.");
         let header = jsonwebtoken::decode_header(token).map_err(|_| invalid)?;
+        if header.alg.family() == AlgorithmFamily::Hmac {
+            return Err(AuthFailure::Token("The token is signed with a shared secret (HMAC). Only public-key signatures are accepted."));
+        }
         let keys = self.keys.load();
         let mut named = keys.iter().filter(|(id, _)| header.kid.is_none() || *id == header.kid).peekable();
         if named.peek().is_none() {
@@ -133,7 +136,12 @@ impl SigningKeys {
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
         (validation.validate_exp, validation.validate_aud) = (false, false);
-        named.any(|(_, key)| jsonwebtoken::decode::<Value>(token, key, &validation).is_ok()).then_some(()).ok_or(invalid)
+        if named.any(|(_, key)| jsonwebtoken::decode::<Value>(token, key, &validation).is_ok()) {
+            return Ok(());
+        }
+        // An issuer that uses no key IDs, or always the same one, may have a new key.
+        self.is_wanted.store(true, Ordering::Relaxed);
+        Err(invalid)
     }
 
     /// Whether to fetch them now. If so, the fetch counts as begun.

@@ -10,7 +10,8 @@ use super::Cli;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["dev", "ask", "console"]),
     ("Run", &["edge", "control", "kubernetes"]),
-    ("Configure", &["check", "diff", "apply", "history", "rollback", "catalog", "schema"]),
+    ("Configure", &["check", "diff", "apply", "history", "rollback", "catalog", "import", "schema"]),
+    ("Sign in", &["login", "token", "logout"]),
     ("Keys and certificates", &["keys", "key", "certs", "kek"]),
     ("Monitor and operate", &["status", "health", "edges", "top", "explain", "drain", "pin"]),
     ("Usage and limits", &["usage", "rankings", "quota"]),

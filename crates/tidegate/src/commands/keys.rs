@@ -1,5 +1,7 @@
 //! `tidegate keys …`: callers' keys of the control plane.
 
+mod import;
+
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -17,6 +19,16 @@ use crate::output::{Output, moment, table};
 pub(crate) enum KeysCommand {
     /// Create an API key. It is printed once, to standard output.
     Create(CreateArgs),
+    /// Create the keys that `tidegate import` wrote into a file. Keys that exist are not changed.
+    Import {
+        /// Configuration file. Apply it first, so that the keys' organizations and workspaces exist.
+        #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+        file: std::path::PathBuf,
+        #[command(flatten)]
+        reason: Reason,
+        #[command(flatten)]
+        plane: ControlPlane,
+    },
     /// List keys.
     List {
         /// Only keys of this workspace.
@@ -121,6 +133,7 @@ pub(crate) struct CreateArgs {
 pub(super) fn run(command: &KeysCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
     match command {
         KeysCommand::Create(args) => create(args, output),
+        KeysCommand::Import { file, reason, plane } => import::run(file, reason, plane, output),
         KeysCommand::List { workspace, limit, plane } => list(workspace.as_deref(), *limit, plane, output),
         KeysCommand::Show { id, plane } => {
             let answer = AdminClient::new(plane)?.get(&path(id, ""))?;

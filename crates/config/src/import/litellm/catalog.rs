@@ -1,0 +1,86 @@
+//! Finds the shipped catalog's endpoint, with its prices and capabilities, for a model as LiteLLM names it.
+
+use std::collections::HashMap;
+
+use serde_json::{Value, json};
+use tidegate_catalog::Listings;
+
+use super::providers::Account;
+use crate::catalog::{Selection, model_of};
+use crate::file::File;
+use crate::lower::cloud::{AZURE, BEDROCK, FOUNDRY};
+
+/// The endpoints of the vendors and regions that were asked for so far.
+#[derive(Default)]
+pub(super) struct Catalog(HashMap<(&'static str, Option<String>), Vec<Offer>>);
+
+/// A model at a vendor.
+#[derive(Clone)]
+pub(super) struct Offer {
+    pub(super) endpoint: Value,
+    /// Of its model; null for text.
+    pub(super) output_modalities: Value,
+    /// At Azure, the data zone in which the price holds.
+    zone: String,
+}
+
+impl Catalog {
+    pub(super) fn offers(&mut self, account: &Account) -> &[Offer] {
+        self.0.entry((account.vendor, account.region.clone())).or_insert_with(|| load(account))
+    }
+
+    /// The offer of exactly this model, or else that of another snapshot of it.
+    pub(super) fn find(&mut self, account: &Account, name: &str) -> Option<Offer> {
+        let is_azure = [AZURE, FOUNDRY].contains(&account.vendor);
+        let (zone, name) = name.split_once('/').filter(|_| is_azure).unwrap_or(("", name));
+        let zone = if zone.starts_with("global") { "" } else { zone };
+        let offers = self.offers(account);
+        let named = |spell: fn(&str) -> &str| offers.iter().find(|offer| offer.zone == zone && spell(offer.upstream()) == spell(name));
+        named(|name| name).or_else(|| named(undated)).cloned()
+    }
+}
+
+impl Offer {
+    pub(super) fn upstream(&self) -> &str {
+        self.endpoint["upstream_model"].as_str().unwrap_or_default()
+    }
+
+    pub(super) fn is_global(&self) -> bool {
+        self.zone.is_empty()
+    }
+}
+
+fn load(account: &Account) -> Vec<Offer> {
+    let vendor = account.vendor;
+    if [AZURE, FOUNDRY].contains(&vendor) {
+        let listings = Listings::shipped().lines.iter().filter(|line| line.provider == vendor);
+        let offers = listings.map(|line| Offer {
+            endpoint: line.endpoint(vendor),
+            output_modalities: line.model_entry()["output_modalities"].take(),
+            zone: line.scope.clone(),
+        });
+        return offers.collect();
+    }
+    let file = json!({ "providers": { vendor: { "region": account.region, "global_profiles": vendor == BEDROCK } } });
+    let file: File = serde_json::from_value(file).unwrap_or_default();
+    let Selection { models, endpoints, .. } = Selection::of(&file, &[vendor], None, false);
+    let standard = endpoints.into_iter().filter(|endpoint| endpoint["tier"].as_str().is_none_or(|tier| tier == "default"));
+    let offers = standard.map(|mut endpoint| {
+        let output_modalities = models.get(model_of(&endpoint)).map_or(Value::Null, |model| model["output_modalities"].clone());
+        if endpoint["upstream_model"].is_null() {
+            endpoint["upstream_model"] = model_of(&endpoint).split_once('/').map(|(_, name)| name).into();
+        }
+        Offer { endpoint, output_modalities, zone: String::new() }
+    });
+    offers.collect()
+}
+
+/// Without a final `-20250929`, `@20250929`, `-2024-08-06` or `-latest`.
+fn undated(name: &str) -> &str {
+    let without = |shape: &str| {
+        let (start, end) = name.split_at_checked(name.len().checked_sub(shape.len())?)?;
+        let fits = |(byte, wanted): (u8, u8)| if wanted == b'0' { byte.is_ascii_digit() } else { byte == wanted };
+        end.bytes().zip(shape.bytes()).all(fits).then_some(start)
+    };
+    ["-00000000", "@00000000", "-0000-00-00", "-latest"].into_iter().find_map(without).unwrap_or(name)
+}

@@ -1,0 +1,121 @@
+//! The rate limits and budgets in a row of LiteLLM's database.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::models::Models;
+use super::{is_unset, without_empty};
+
+/// Amounts by the name of the limit and the slug of its model. Money is in micro-dollars.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Limits(BTreeMap<(&'static str, Option<String>), u64>);
+
+impl Limits {
+    /// Adds the limits of a key, team, user or budget, of which `spent` dollars are used. The error names one that has no counterpart.
+    pub(super) fn add_all(&mut self, row: &Value, spent: f64, models: &Models) -> Result<(), String> {
+        self.add_row(row, None, spent)?;
+        let windows = embedded(&row["budget_limits"]);
+        if !windows.is_array() && !is_unset(&windows) {
+            return Err("`budget_limits` is not a list".to_owned());
+        }
+        for window in windows.as_array().into_iter().flatten() {
+            self.add_row(window, None, 0.0)?;
+        }
+        for (slug, budget) in by_model(&embedded(&row["model_max_budget"]), models)? {
+            let mut budget = if budget.is_object() { budget.clone() } else { json!({ "max_budget": budget }) };
+            for (theirs, usual) in [("budget_limit", "max_budget"), ("time_period", "budget_duration")] {
+                if !budget[theirs].is_null() {
+                    budget[usual] = budget[theirs].take();
+                }
+            }
+            self.add_row(&budget, Some(slug), 0.0)?;
+        }
+        let metadata = embedded(&row["metadata"]);
+        for (theirs, ours) in MODEL_RATES {
+            let column = embedded(&row[theirs]);
+            for (slug, amount) in [by_model(&metadata[theirs], models)?, by_model(&column, models)?].concat() {
+                self.set(ours, Some(slug), number(amount, theirs)? as u64);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the limits that are plain fields of `row`.
+    pub(super) fn add_row(&mut self, row: &Value, model: Option<&str>, spent: f64) -> Result<(), String> {
+        for (theirs, ours) in RATES.into_iter().filter(|(theirs, _)| !row[theirs].is_null()) {
+            self.set(ours, model, number(&row[theirs], theirs)? as u64);
+        }
+        if row["max_budget"].is_null() {
+            return Ok(());
+        }
+        let amount = number(&row["max_budget"], "max_budget")?;
+        let duration =
+            row["budget_duration"].as_str().map_or_else(|| row["budget_duration"].to_string(), |text| text.trim().to_lowercase());
+        let (name, amount) = match &*duration {
+            // Tidegate counts from 0, so only the rest of a lifetime budget is granted.
+            "null" | "" => ("spend_total", (amount - spent).max(0.0)),
+            "1d" | "24h" | "daily" => ("spend_per_day", amount),
+            "7d" | "1w" | "weekly" => ("spend_per_week", amount),
+            "30d" | "1mo" | "monthly" => ("spend_per_month", amount),
+            other => return Err(format!("a budget per `{other}` is not one per day, week or month")),
+        };
+        self.set(name, model, (amount * 1e6).round() as u64);
+        Ok(())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether no request would be admitted.
+    pub(super) fn admits_nothing(&self) -> bool {
+        self.0.values().any(|amount| *amount == 0)
+    }
+
+    /// The items of `limits`. An amount of 0 is no valid limit; see [`Limits::admits_nothing`].
+    pub(super) fn entries(&self) -> Vec<Value> {
+        let entries = self.0.iter().filter(|(_, amount)| **amount > 0).map(|((name, model), amount)| {
+            let dollars =
+                || format!("{}.{:06}", amount / 1_000_000, amount % 1_000_000).trim_end_matches('0').trim_end_matches('.').to_owned();
+            without_empty(json!({ *name: if name.starts_with("spend") { json!(dollars()) } else { json!(amount) }, "model": model }))
+        });
+        entries.collect()
+    }
+
+    /// Of two limits of one kind, the lower holds.
+    fn set(&mut self, name: &'static str, model: Option<&str>, amount: u64) {
+        self.0.entry((name, model.map(str::to_owned))).and_modify(|known| *known = amount.min(*known)).or_insert(amount);
+    }
+}
+
+/// LiteLLM stores some JSON columns as a JSON text inside the column.
+pub(super) fn embedded(value: &Value) -> Value {
+    value.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| value.clone())
+}
+
+/// The values of an object whose keys name models, by slug.
+fn by_model<'v, 'm>(values: &'v Value, models: &'m Models) -> Result<Vec<(&'m str, &'v Value)>, String> {
+    if !values.is_object() && !is_unset(values) {
+        return Err("its limits per model are not an object".to_owned());
+    }
+    let each = values.as_object().into_iter().flatten().map(|(name, value)| {
+        let slug = models.slug(name).or_else(|| models.slug(name.split_once('/')?.1));
+        Ok((slug.ok_or_else(|| format!("it has a limit for `{name}`, which is not an imported model"))?, value))
+    });
+    each.collect()
+}
+
+fn number(value: &Value, name: &str) -> Result<f64, String> {
+    let number = value.as_f64().or_else(|| value.as_str()?.parse().ok());
+    number.filter(|number| (0.0..=1e12).contains(number)).ok_or_else(|| format!("`{name}` is not a number from 0 to 10^12"))
+}
+
+const RATES: [(&str, &str); 3] =
+    [("rpm_limit", "requests_per_minute"), ("tpm_limit", "tokens_per_minute"), ("max_parallel_requests", "concurrent_requests")];
+const MODEL_RATES: [(&str, &str); 4] = [
+    ("model_rpm_limit", "requests_per_minute"),
+    ("model_tpm_limit", "tokens_per_minute"),
+    ("model_itpm_limit", "input_tokens_per_minute"),
+    ("model_otpm_limit", "output_tokens_per_minute"),
+];

@@ -1,0 +1,310 @@
+//! The connection settings in `litellm_params` become providers. Deployments with the same settings share one.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+use serde_json::{Map, Value, json};
+use tidegate_catalog::Listings;
+use tidegate_wire::ProviderCatalog;
+
+use super::{Context, REFERENCE, free_slug, has, validate, without_empty};
+use crate::import::Outcome;
+use crate::lower::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
+use crate::tree::Node;
+
+/// The providers of the result.
+#[derive(Default)]
+pub(super) struct Providers {
+    pub(super) entries: Map<String, Value>,
+    /// Slugs by the JSON of their settings.
+    slugs: HashMap<String, String>,
+}
+
+/// Where a deployment is served.
+pub(super) struct Account {
+    /// The built-in provider whose list prices apply.
+    pub(super) vendor: &'static str,
+    pub(super) region: Option<String>,
+    /// What the provider calls the model.
+    pub(super) upstream: String,
+    /// The address is not the vendor's, so nothing is known of its data policy.
+    pub(super) is_foreign: bool,
+    name: String,
+    settings: Value,
+}
+
+/// The `litellm_params` of a deployment, and behind them the entry of `credential_list` that they name.
+pub(super) struct Params<'c, 'a> {
+    cx: &'c Context<'a>,
+    own: &'a Node,
+    shared: Option<&'a Node>,
+}
+
+impl Providers {
+    /// The slug of the account's provider, which is added if it is new.
+    pub(super) fn of(&mut self, account: &Account) -> Result<String, String> {
+        self.add(&account.name, account.settings.clone())
+    }
+
+    pub(super) fn add(&mut self, name: &str, settings: Value) -> Result<String, String> {
+        let mut settings = without_empty(settings);
+        let identity = settings.to_string();
+        if let Some(slug) = self.slugs.get(&identity) {
+            return Ok(slug.clone());
+        }
+        // Under the slug of a built-in provider, it would inherit that one's settings.
+        let is_clash = settings.get("inherits").is_none() && ProviderCatalog::shipped().get(&free_slug(name, &Map::new())).is_some();
+        let slug = free_slug(&if is_clash { format!("{name}-own") } else { name.to_owned() }, &self.entries);
+        if let Some(fields) = settings.as_object_mut() {
+            fields.retain(|key, value| key != "inherits" || *value != *slug);
+        }
+        validate(&json!({ "providers": { &slug: settings } }).to_string())?;
+        self.slugs.insert(identity, slug.clone());
+        self.entries.insert(slug.clone(), settings);
+        Ok(slug)
+    }
+
+    /// Notes that the provider's endpoints have the catalog's prices, which age.
+    pub(super) fn date_prices(&mut self, slug: &str) {
+        if let Some(provider) = self.entries.get_mut(slug) {
+            provider["prices_updated"] = Listings::shipped().header.updated.as_str().into();
+        }
+    }
+}
+
+impl<'c, 'a> Params<'c, 'a> {
+    pub(super) fn of(cx: &'c Context<'a>, own: &'a Node) -> Result<Self, String> {
+        let Some(name) = cx.source.take(own, "litellm_credential_name") else { return Ok(Params { cx, own, shared: None }) };
+        let mut all = cx.source.list(&cx.source.root, "credential_list").iter();
+        let entry = all.find(|entry| entry.get("credential_name").and_then(Node::text) == name.text());
+        let shared =
+            entry.and_then(|entry| entry.get("credential_values")).ok_or("its `litellm_credential_name` is not in `credential_list`")?;
+        Ok(Params { cx, own, shared: Some(shared) })
+    }
+
+    pub(super) fn layers(&self) -> impl Iterator<Item = &'a Node> {
+        std::iter::once(self.own).chain(self.shared)
+    }
+
+    pub(super) fn take(&self, key: &str) -> Option<&'a Node> {
+        self.layers().filter_map(|layer| self.cx.source.take(layer, key)).reduce(|first, _| first)
+    }
+
+    /// A setting that is no secret, or else the first of the variables that LiteLLM reads in its place.
+    pub(super) fn text(&self, key: &str, variables: &[&str]) -> Result<Option<&'a str>, String> {
+        if let Some(node) = self.take(key) {
+            return self.cx.text(node).map(Some);
+        }
+        let Some((name, value)) = variables.iter().find_map(|name| Some((name, self.cx.variable(name)?))) else { return Ok(None) };
+        self.cx.source.note(self.own, Outcome::Changed, format!("`{key}` was read from the variable {name}, and is now fixed"));
+        Ok(Some(value))
+    }
+
+    pub(super) fn secret(&self, key: &str) -> Result<Option<String>, String> {
+        self.take(key).map(|node| self.cx.secret(node)).transpose()
+    }
+
+    pub(super) fn account(&self) -> Result<Account, String> {
+        let model = self.text("model", &[])?.ok_or("it has no `model`")?;
+        let (prefix, upstream) = match (self.text("custom_llm_provider", &[])?, model.split_once('/')) {
+            (Some(prefix), Some((written, rest))) if written == prefix => (prefix, rest),
+            (Some(prefix), _) => (prefix, model),
+            (None, Some(parts)) => parts,
+            (None, None) => (prefix_of(model).ok_or("its provider is not known: write `model: PROVIDER/NAME`")?, model),
+        };
+        let vendor = vendor_of(prefix, upstream).ok_or_else(|| format!("Tidegate has no counterpart of the provider `{prefix}`"))?;
+        let routes = ["converse/", "invoke/", "responses/", "o_series/", "gpt5_series/"];
+        let has_routes = [BEDROCK, AZURE, "openai"].contains(&vendor);
+        let upstream = routes.iter().find_map(|route| upstream.strip_prefix(route)).filter(|_| has_routes).unwrap_or(upstream);
+        let mut settings = json!({ "inherits": vendor });
+        let mut account = Account {
+            vendor,
+            region: None,
+            upstream: upstream.to_owned(),
+            is_foreign: false,
+            name: vendor.to_owned(),
+            settings: Value::Null,
+        };
+        match vendor {
+            BEDROCK | MANTLE => self.aws(&mut settings)?,
+            VERTEX => self.google(&mut settings)?,
+            AZURE | FOUNDRY => self.azure(prefix, vendor, &mut settings)?,
+            _ => self.api(prefix, &mut account, &mut settings)?,
+        }
+        account.region = settings["region"].as_str().map(str::to_owned);
+        Ok(Account { settings, ..account })
+    }
+
+    /// A vendor's API, or a server that imitates it.
+    fn api(&self, prefix: &str, account: &mut Account, settings: &mut Value) -> Result<(), String> {
+        let vendor = account.vendor;
+        let stem = prefix.trim_end_matches("_chat").to_ascii_uppercase();
+        let base = self.text("api_base", &[&format!("{stem}_BASE_URL"), &format!("{stem}_API_BASE")])?;
+        if base.is_none() && vendor == "openai" && prefix != vendor {
+            return Err("it has no `api_base`".to_owned());
+        }
+        let is_own_server = ["ollama", "vllm", "llama.cpp"].contains(&vendor);
+        if let Some(base) = base.or((vendor == "ollama").then_some("http://localhost:11434")) {
+            let base = base.trim_end_matches('/');
+            let base = ["/chat/completions", "/v1/messages", "/api/chat"].iter().find_map(|path| base.strip_suffix(path)).unwrap_or(base);
+            let host =
+                address(&if vendor == "ollama" && !base.ends_with("/v1") { format!("{base}/v1") } else { base.to_owned() }, settings)?;
+            let usual = ProviderCatalog::shipped().get(vendor).and_then(|info| info.base_url.split('/').nth(2)).unwrap_or_default();
+            account.is_foreign = host != usual && !host.ends_with(&format!(".{usual}"));
+            // `openai/` with another address means the dialect, not OpenAI's quirks and APIs.
+            if account.is_foreign && vendor == "openai" {
+                (settings["inherits"], account.name) = (Value::Null, host);
+            }
+        }
+        let usual_key = match self.cx.variable(&format!("{stem}_API_KEY")) {
+            None if is_own_server => Some("none".to_owned()),
+            None if !settings["inherits"].is_null() => None,
+            _ => Some(format!("env:{stem}_API_KEY")),
+        };
+        settings["credentials"] = self.secret("api_key")?.or(usual_key).into_iter().collect();
+        if let Some(organization) = self.text("organization", &[])? {
+            settings["headers"] = json!({ "openai-organization": organization });
+        }
+        Ok(())
+    }
+
+    fn azure(&self, prefix: &str, vendor: &str, settings: &mut Value) -> Result<(), String> {
+        let stem = prefix.to_ascii_uppercase();
+        let base = self.text("api_base", &[&format!("{stem}_API_BASE")])?.ok_or("it has no `api_base`")?;
+        let path = if vendor == FOUNDRY { "/anthropic" } else { "/openai/v1" };
+        let root: Vec<&str> = base.split('?').next().unwrap_or_default().split('/').collect();
+        let length =
+            root.iter().skip(3).position(|part| ["openai", "anthropic", "models", ""].contains(part)).map_or(root.len(), |at| at + 3);
+        address(&format!("{}{path}", root[..length].join("/")), settings)?;
+        // The v1 API has no versions.
+        self.take("api_version");
+        if let Some(secret) = self.secret("client_secret")? {
+            let (tenant, client) = (self.text("tenant_id", &[])?, self.text("client_id", &[])?);
+            settings["identity"] = without_empty(json!({ "type": "azure-client-secret", "tenant_id": tenant, "client_id": client }));
+            settings["credentials"] = json!([secret]);
+        } else {
+            settings["credentials"] = json!([self.secret("api_key")?.unwrap_or_else(|| format!("env:{stem}_API_KEY"))]);
+        }
+        Ok(())
+    }
+
+    fn aws(&self, settings: &mut Value) -> Result<(), String> {
+        let region = self.text("aws_region_name", &["AWS_REGION_NAME", "AWS_REGION", "AWS_DEFAULT_REGION"])?;
+        settings["region"] = region.ok_or("it has no `aws_region_name`: add it, or set AWS_REGION_NAME, and import again")?.into();
+        self.without_address(&["api_base", "aws_bedrock_runtime_endpoint"])?;
+        let bearer = self.cx.variable("AWS_BEARER_TOKEN_BEDROCK").map(|_| "env:AWS_BEARER_TOKEN_BEDROCK".to_owned());
+        if let Some(key) = self.secret("api_key")?.or(bearer) {
+            settings["credentials"] = json!([key]);
+            return Ok(());
+        }
+        let id = self.text("aws_access_key_id", &["AWS_ACCESS_KEY_ID"])?;
+        if id.is_some() {
+            settings["credentials"] =
+                json!([self.secret("aws_secret_access_key")?.unwrap_or_else(|| "env:AWS_SECRET_ACCESS_KEY".to_owned())]);
+        } else {
+            self.cx.source.note(
+                self.own,
+                Outcome::Todo,
+                "no AWS credentials are given, so `aws-web-identity` is assumed: see docs/clouds.md",
+            );
+        }
+        settings["identity"] = without_empty(json!({
+            "type": if id.is_some() { "aws-keys" } else { "aws-web-identity" },
+            "access_key_id": id,
+            "assume_role": self.text("aws_role_name", &[])?,
+            "external_id": self.text("aws_external_id", &[])?,
+        }));
+        Ok(())
+    }
+
+    fn google(&self, settings: &mut Value) -> Result<(), String> {
+        let either = |name: &str, variable: &str| match self.text(&format!("vertex_ai_{name}"), &[])? {
+            Some(text) => Ok(Some(text)),
+            None => self.text(&format!("vertex_{name}"), &[variable]),
+        };
+        settings["project"] = either("project", "VERTEXAI_PROJECT")?.ok_or("it has no `vertex_project`: add it and import again")?.into();
+        settings["region"] = either("location", "VERTEXAI_LOCATION")?.ok_or("it has no `vertex_location`: add it and import again")?.into();
+        self.without_address(&["api_base"])?;
+        let Some(key) = self.take("vertex_credentials") else {
+            self.cx.source.note(
+                self.own,
+                Outcome::Todo,
+                "no Google credentials are given, so `google-metadata` is assumed: see docs/clouds.md",
+            );
+            settings["identity"] = json!({ "type": "google-metadata" });
+            return Ok(());
+        };
+        // LiteLLM takes the key's JSON, or the path of its file.
+        let path = self.cx.text(key).ok().filter(|text| text.starts_with(['/', '.']) || text.ends_with(".json"));
+        if path.is_none() && self.cx.text(key).is_err() && key.text().is_some_and(|text| text.starts_with(REFERENCE)) {
+            self.cx.source.note(
+                key,
+                Outcome::Changed,
+                "the variable of `vertex_credentials` must hold the key's JSON; for a path, write `file:PATH`",
+            );
+        }
+        settings["identity"] = json!({ "type": "google-service-account" });
+        settings["credentials"] = json!([path.map_or_else(|| self.cx.secret(key), |path| Ok(format!("file:{path}")))?]);
+        Ok(())
+    }
+
+    /// Without its private address, a deployment's prompts would go to the public one.
+    fn without_address(&self, keys: &[&str]) -> Result<(), String> {
+        let given = keys.iter().find(|key| self.layers().any(|layer| has(layer, key)));
+        given.map_or(Ok(()), |key| Err(format!("its `{key}` cannot be converted: add a provider with a `base_url` by hand")))
+    }
+}
+
+/// Sets `base_url` and permits it as LiteLLM did. Returns the host.
+pub(super) fn address(url: &str, settings: &mut Value) -> Result<String, String> {
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme().is_some() && !url.contains(['@', '?', '#']));
+    let host = uri.as_ref().and_then(http::Uri::host).ok_or("its address is not a URL without a password or a query")?;
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let is_loopback = host == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
+    let is_plain = url.starts_with("http://");
+    let is_internal = !host.contains('.') || [".local", ".internal", ".svc", ".lan", ".corp"].iter().any(|end| host.ends_with(end));
+    settings["base_url"] = url.trim_end_matches('/').into();
+    settings["allow_plain_http"] = (is_plain && !is_loopback).into();
+    settings["allow_private_addresses"] = ((is_plain || is_internal || ip.is_some()) && !is_loopback).into();
+    Ok(host.to_owned())
+}
+
+/// The built-in provider for LiteLLM's prefix of a model.
+fn vendor_of(prefix: &str, upstream: &str) -> Option<&'static str> {
+    let slug = match prefix {
+        "azure_ai" if upstream.contains("claude") => FOUNDRY,
+        "azure_ai" => AZURE,
+        "bedrock" | "bedrock_converse" => BEDROCK,
+        "bedrock_mantle" => MANTLE,
+        "vertex_ai" | "vertex_ai_beta" => VERTEX,
+        "openai_like" | "custom_openai" | "litellm_proxy" | "lm_studio" => "openai",
+        "gemini" => "google-ai-studio",
+        "hosted_vllm" => "vllm",
+        "ollama_chat" => "ollama",
+        "llamafile" => "llama.cpp",
+        "cohere_chat" => "cohere",
+        "together_ai" => "together",
+        "fireworks_ai" => "fireworks",
+        "dashscope" => "alibaba",
+        "friendliai" => "friendli",
+        "github" => "github-models",
+        "jina_ai" => "jina",
+        "lambda_ai" => "lambda",
+        "nvidia_nim" => "nvidia",
+        "vercel_ai_gateway" => "vercel",
+        "xiaomi_mimo" => "xiaomi",
+        "zai" => "z-ai",
+        same => same,
+    };
+    ProviderCatalog::shipped().get(slug).map(|info| info.slug.as_str())
+}
+
+/// The prefix that LiteLLM infers for a model without one.
+fn prefix_of(model: &str) -> Option<&'static str> {
+    let families: [(&str, &[&str]); 3] = [
+        ("openai", &["gpt-", "chatgpt-", "o1", "o3", "o4", "ft:gpt-", "text-embedding-3", "text-embedding-ada"]),
+        ("anthropic", &["claude-"]),
+        ("cohere", &["command-"]),
+    ];
+    families.into_iter().find(|(_, starts)| starts.iter().any(|start| model.starts_with(start))).map(|(prefix, _)| prefix)
+}

@@ -1,0 +1,116 @@
+//! A foreign YAML file that notes which settings were read, so that all others can be reported.
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
+
+use super::{Finding, Outcome, Text};
+use crate::problem::{Report, Severity};
+use crate::tree::{Node, Span, Value};
+
+/// The settings of a file and of the files that it includes.
+pub(super) struct Source {
+    pub(super) root: Node,
+    /// The name of each file, and where its lines begin.
+    files: Vec<(String, Vec<usize>)>,
+    /// Numbers of the values that were read.
+    taken: RefCell<HashSet<u32>>,
+    findings: RefCell<BTreeSet<Finding>>,
+}
+
+impl Source {
+    /// Reads `main`, then each file of its `include`: a list there extends the list of the same name, and any other section replaces its namesake.
+    pub(super) fn read(main: &Text, include: &dyn Fn(&str) -> Result<Text, String>) -> Result<Source, String> {
+        let root = Node::new(Span::nowhere(), Value::Sequence(Box::default()));
+        let mut source = Source { root, files: Vec::new(), taken: RefCell::default(), findings: RefCell::default() };
+        let mut root = source.parse(main)?;
+        if root.get("include").is_some_and(|list| list.text().is_some() && !list.is_null()) {
+            return Err(format!("{}: `include` must be a list of files", main.name));
+        }
+        for path in root.take_items("include") {
+            let Value::Mapping(sections) = source.parse(&include(path.text().unwrap_or_default())?)?.value else { continue };
+            for mut section in sections {
+                if let Value::Sequence(items) = &mut section.node.value {
+                    *items = root.take_items(&section.key).into_iter().chain(std::mem::take(items)).collect();
+                }
+                if let Value::Mapping(own) = &mut root.value {
+                    own.edit(|own| {
+                        own.retain(|entry| entry.key != section.key);
+                        own.push(section);
+                    });
+                }
+            }
+        }
+        root.number_all();
+        Ok(Source { root, ..source })
+    }
+
+    fn parse(&mut self, file: &Text) -> Result<Node, String> {
+        let starts = std::iter::once(0).chain(file.text.match_indices('\n').map(|(at, _)| at + 1)).collect();
+        self.files.push((file.name.clone(), starts));
+        let mut report = Report::default();
+        let tree = Node::read(&file.text, self.files.len() - 1, &mut report.problems);
+        let mut errors = Vec::new();
+        for problem in report.problems {
+            let (name, line) = self.place(problem.span);
+            let message = std::iter::once(problem.message).chain(problem.help).collect::<Vec<_>>().join("; ");
+            match problem.severity {
+                Severity::Error => errors.push(format!("{name}:{line}: {message}")),
+                Severity::Warning => self.note_line(name, line, Outcome::Todo, message),
+            }
+        }
+        match tree {
+            Some(tree) if errors.is_empty() && matches!(tree.value, Value::Mapping(_)) => Ok(tree),
+            Some(tree) if errors.is_empty() => Err(format!("{} is {}, and should be a mapping of sections", file.name, tree.kind())),
+            _ => Err(errors.join("\n")),
+        }
+    }
+
+    /// The value of a key unless it is null. The caller carries it over, or reports it.
+    pub(super) fn take<'n>(&self, node: &'n Node, key: &str) -> Option<&'n Node> {
+        let value = node.get(key).filter(|value| !value.is_null())?;
+        self.taken.borrow_mut().insert(value.number);
+        Some(value)
+    }
+
+    /// Reports the keys of `node` that were not taken, with the advice that `hint` has for them.
+    pub(super) fn drop_rest(&self, node: &Node, hint: fn(&str) -> (Outcome, &'static str)) {
+        if node.entries().is_empty() && !is_empty(node) {
+            self.note(node, Outcome::Dropped, format!("`{}` is {}, and should be a mapping", self.root.path_of(node), node.kind()));
+        }
+        for entry in node.entries().iter().filter(|entry| !self.taken.borrow().contains(&entry.node.number) && !is_empty(&entry.node)) {
+            let ((outcome, advice), (file, line)) = (hint(&entry.key), self.place(entry.key_span));
+            self.note_line(file, line, outcome, format!("`{}`: {advice}", entry.key));
+        }
+    }
+
+    /// The items of the list at a key. Another kind of value is reported.
+    pub(super) fn list<'n>(&self, node: &'n Node, key: &str) -> &'n [Node] {
+        let Some(value) = self.take(node, key) else { return &[] };
+        if !matches!(value.value, Value::Sequence(_)) {
+            self.note(value, Outcome::Todo, format!("`{key}` is {}, and should be a list", value.kind()));
+        }
+        value.items()
+    }
+
+    pub(super) fn note(&self, node: &Node, outcome: Outcome, message: impl Into<String>) {
+        let (file, line) = self.place(node.span);
+        self.note_line(file, line, outcome, message.into());
+    }
+
+    pub(super) fn note_line(&self, file: &str, line: usize, outcome: Outcome, message: String) {
+        self.findings.borrow_mut().insert(Finding { file: file.to_owned(), line, outcome, message });
+    }
+
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        self.findings.borrow().iter().cloned().collect()
+    }
+
+    fn place(&self, span: Span) -> (&str, usize) {
+        let Some((name, starts)) = self.files.get(span.source()) else { return ("", 0) };
+        (name, starts.partition_point(|start| *start <= span.range().start))
+    }
+}
+
+fn is_empty(node: &Node) -> bool {
+    node.is_null() || (node.text().is_none() && node.entries().is_empty() && node.items().is_empty())
+}

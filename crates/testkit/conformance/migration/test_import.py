@@ -1,0 +1,287 @@
+"""`tidegate import litellm` and `tidegate keys import`, judged by what an edge does with the result."""
+
+import json
+import re
+import time
+from contextlib import ExitStack, contextmanager
+
+import pytest
+import yaml
+from stand_ins import CONFIG, MASTER_KEY, chat, free_ports, post, providers, serving, sha256, tidegate
+
+import edge as harness
+
+TABLES = ["key", "key_budget", "team", "member", "member_budget", "user", "organization", "organization_budget", "permissions"]
+TEAM = {"team_id": "t1", "team_alias": "search", "models": ["premium", "team/*"], "max_budget": 50.0, "budget_duration": "30d"}
+MODEL = "model_list:\n  - {model_name: chat, litellm_params: {model: openai/gpt-4o}}\n"
+
+
+def row(name, tables=None, **columns):
+    tables = tables or {}
+    owners = {"team_id": tables.get("team", {}).get("team_id"), "user_id": tables.get("user", {}).get("user_id")}
+    return {**dict.fromkeys(TABLES), **tables, "key": {"token": sha256(f"sk-{name}"), "key_alias": name, **owners, **columns}}
+
+
+class World:
+    def __init__(self, folder, environment, seen):
+        self.folder, self.environment, self.seen, self.result = folder, environment, seen, folder / "tidegate.yaml"
+
+    def run(self, config=None, rows=None):
+        (self.folder / "config.yaml").write_text(config or CONFIG.read_text())
+        (self.folder / "keys.jsonl").write_text(rows if isinstance(rows, str) else "".join(json.dumps(one) + "\n" for one in rows or []))
+        keys = ["--keys", self.folder / "keys.jsonl"] if rows else []
+        return tidegate("import", "litellm", self.folder / "config.yaml", *keys, "-o", self.result, environment=self.environment)
+
+    def imported(self, config=None, rows=None):
+        done = self.run(config, rows)
+        assert done.returncode == 0, done.stderr
+        assert tidegate("check", self.result, environment={}).returncode == 0
+        return yaml.safe_load(self.result.read_text()), done.stderr
+
+
+@pytest.fixture
+def world(tmp_path):
+    with providers() as (environment, seen):
+        yield World(tmp_path, environment, seen)
+
+
+def test_clients_keep_their_model_names_and_their_key(world):
+    world.imported()
+    with serving(world.result, world.environment) as url:
+        for name, expected in {
+            "gpt-4o": ("/first/v1/chat/completions", "first-secret", "gpt-4o"),
+            "gpt-4": ("/first/v1/chat/completions", "first-secret", "gpt-4o"),
+            "claude": ("/anthropic/v1/messages", "second-secret", "claude-sonnet-4-6"),
+            "groq/openai/gpt-oss-120b": ("/first/v1/chat/completions", "second-secret", "openai/gpt-oss-120b"),
+            "flaky": ("/own/v1/chat/completions", "literal-provider-secret", "meta-llama/Llama-3.3-70B-Instruct"),
+        }.items():
+            assert chat(url, MASTER_KEY, name).status == 200, name
+            assert (world.seen[-1].path, world.seen[-1].credential, world.seen[-1].body["model"]) == expected
+        assert post(f"{url}/v1/embeddings", MASTER_KEY, {"model": "embedder", "input": "x"}).status == 200
+        costs = [chat(url, MASTER_KEY, name).json()["usage"]["cost"] for name in ["team/llama", "gpt-4o"]]
+        assert costs == [0.00026, 0.0035]
+        assert chat(url, MASTER_KEY, "gpt-4o-mini").status == 400
+
+
+def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(world):
+    config = """model_list:
+  - model_name: chat
+    litellm_params:
+      model: openai/unlisted
+      api_key: SECRET1
+      extra_headers: {x-token: SECRET2}
+      invented: SECRET3
+  - {model_name: draw, litellm_params: {model: dall-e-3}}
+  - {model_name: far, litellm_params: {model: sagemaker/x}}
+  - {model_name: password, litellm_params: {model: openai/x, api_base: "https://user:SECRET4@example.org"}}
+  - {model_name: unset, litellm_params: {model: azure/x, api_base: os.environ/UNSET}}
+  - {model_name: negative, litellm_params: {model: gpt-4o, input_cost_per_token: -1}}
+  - {model_name: half, litellm_params: {model: openai/unlisted, input_cost_per_token: 1e-6}}
+litellm_settings:
+  fallbacks: [{chat: [far]}]
+general_settings:
+  master_key: sk-SECRET5
+  database_url: postgresql://user:SECRET6@example.org/litellm
+environment_variables: {OTHER: SECRET7}
+guardrails:
+  - {guardrail_name: lakera, litellm_params: {guardrail: lakera_v2, mode: pre_call, api_key: SECRET8}}
+"""
+    result, report = world.imported(config)
+    found = {(int(line), outcome) for line, outcome in re.findall(r"config.yaml:(\d+): (\w+)", report)}
+    todo, dropped = [2, 5, 8, 9, 10, 11, 12, 13, 17, 19, 21], [6, 7, 15, 18]
+    assert found == {(line, "todo") for line in todo} | {(line, "dropped") for line in dropped} | {(17, "changed")}, report
+    assert not re.search(r"SECRET\d", report + world.result.read_text())
+    assert list(result["models"]) == ["litellm/chat", "litellm/half"]
+
+
+def test_clouds_keep_their_region_identity_and_regional_price(world):
+    world.environment["AWS_ID"] = "AKIAEXAMPLE"
+    result, _ = world.imported("""model_list:
+  - model_name: claude
+    litellm_params:
+      {model: bedrock/eu.anthropic.claude-sonnet-4-6, aws_region_name: eu-west-1,
+       aws_access_key_id: os.environ/AWS_ID, aws_secret_access_key: os.environ/AWS_SECRET}
+  - model_name: claude
+    litellm_params: {model: vertex_ai/claude-sonnet-4-6, vertex_project: p, vertex_location: global, vertex_credentials: /run/key.json}
+  - model_name: gpt
+    litellm_params: {model: azure/mine, api_base: "https://acme.openai.azure.com/", api_version: "2024-10-21"}
+    model_info: {base_model: azure/gpt-4o}
+""")
+    aws, google, azure = result["providers"].values()
+    assert (aws["identity"], aws["credentials"]) == ({"type": "aws-keys", "access_key_id": "AKIAEXAMPLE"}, ["env:AWS_SECRET"])
+    assert (google["region"], google["credentials"]) == ("global", ["file:/run/key.json"])
+    assert azure["base_url"] == "https://acme.openai.azure.com/openai/v1"
+    endpoints = [(one["upstream_model"], one.get("region"), float(one["prices"]["prompt"])) for one in result["endpoints"]]
+    assert endpoints == [("eu.anthropic.claude-sonnet-4-6", "eu", 3.3), ("claude-sonnet-4-6", None, 3), ("mine", None, 2.5)]
+
+
+def test_included_files_extend_the_lists(world):
+    (world.folder / "more.yaml").write_text("model_list:\n  - {model_name: more, litellm_params: {model: gpt-4o-mini, rpm: 1}}\n")
+    result, report = world.imported(f"include: [more.yaml]\n{MODEL}")
+    assert [model["aliases"] for model in result["models"].values()] == [["chat"], ["more"]]
+    assert "more.yaml:2: dropped: `rpm`" in report
+
+
+def test_guardrails_keep_checking(world):
+    config = """guardrails:
+  - guardrail_name: Policy
+    litellm_params: {guardrail: generic_guardrail_api, mode: pre_call, api_base: os.environ/OWN_BASE, default_on: true}
+  - {guardrail_name: secrets, litellm_params: {guardrail: hide-secrets, mode: pre_call}}
+  - guardrail_name: people
+    litellm_params:
+      {guardrail: presidio, mode: pre_call, presidio_analyzer_api_base: "http://presidio:3000",
+       pii_entities_config: {PERSON: MASK, US_SSN: BLOCK}}
+"""
+    result, _ = world.imported(CONFIG.read_text() + config, [row("careful", metadata={"guardrails": ["secrets"]})])
+    assert [(one["action"], one["entities"]) for one in list(result["guardrails"].values())[2:]] == [
+        ("block", ["US_SSN"]),
+        ("mask", ["PERSON"]),
+    ]
+    secret = "ghp_" + "Zq8xT3mK9vB2nL7cR4wY6hD1sF5gJ0aE8uPi"
+    with serving(world.result, world.environment) as url:
+        assert chat(url, MASTER_KEY, "gpt-4o", "forbidden").status in (400, 403)
+        for key, is_sent in [(MASTER_KEY, True), ("sk-careful", False)]:
+            assert chat(url, key, "gpt-4o", f"use {secret} now").status == 200
+            assert (secret in json.dumps(world.seen[-1].body)) == is_sent
+
+
+def test_keys_keep_their_expiry_state_models_and_budgets(world):
+    rows = [
+        row("plain", models=[], aliases={}, blocked=None, allowed_routes=["llm_api_routes"], expires="2999-01-01T00:00:00.123"),
+        row("expired", expires="2020-01-01T00:00:00"),
+        row("blocked", blocked=True),
+        row("blocked-team", {"team": {"team_id": "t2", "blocked": True}}),
+        row("team", {"team": TEAM}, models=["all-team-models"]),
+        row("both", {"team": TEAM}, models=["gpt-4", "gemini"]),
+        row("budget", max_budget=10.0, spend=9.997),
+        row("rate", rpm_limit=1),
+        row("personal", {"user": {"user_id": "ann", "max_budget": 5, "budget_duration": "1d", "models": ["gemini"]}}),
+        row(
+            "per-model",
+            model_max_budget={"gpt-4o": {"budget_limit": 1.5, "time_period": "7d"}},
+            metadata={"model_tpm_limit": {"claude": 9}},
+        ),
+    ]
+    result, _ = world.imported(rows=rows)
+    assert [workspace.get("limits") for workspace in result["workspaces"].values()] == [
+        None,
+        [{"spend_per_month": "50"}],
+        [{"spend_per_day": "5"}],
+    ]
+    assert result["keys"]["per-model"]["limits"] == [
+        {"spend_per_week": "1.5", "model": "openai/gpt-4o"},
+        {"tokens_per_minute": 9, "model": "anthropic/claude-sonnet-4.6"},
+    ]
+    with serving(world.result, world.environment) as url:
+        for name, models, statuses in [
+            ("plain", ["gemini"], [200]),
+            ("unknown", ["gemini"], [401]),
+            ("expired", ["gemini"], [401]),
+            ("blocked", ["gemini"], [401]),
+            ("blocked-team", ["gemini"], [401]),
+            ("team", ["claude", "team/llama", "gemini"], [200, 200, 403]),
+            ("both", ["gpt-4o", "claude", "gemini"], [200, 403, 403]),
+            ("budget", ["gpt-4o", "gpt-4o"], [200, 402]),
+            ("rate", ["gpt-4o", "gpt-4o"], [200, 429]),
+            ("personal", ["gemini", "claude"], [200, 403]),
+        ]:
+            assert [chat(url, f"sk-{name}", model).status for model in models] == statuses, name
+        assert chat(url, sha256("sk-plain"), "gemini").status == 401
+
+
+def test_a_key_whose_restrictions_cannot_be_carried_over_is_disabled(world):
+    member = {"team": TEAM, "user": {"user_id": "bob"}, "member_budget": {"max_budget": 3}}
+    rows = {
+        "per `12h`": row("a", max_budget=1, budget_duration="12h"),
+        "none of its models": row("b", models=["gone"]),
+        "key.allowed_routes": row("c", allowed_routes=["/key/info"]),
+        "key.future_limit": row("d", future_limit=0),
+        "guardrail `gone`": row("e", metadata={"guardrails": ["gone"]}),
+        "spent budget": row("f", max_budget=1, spend=1.2),
+        "`team` does not exist": row("g", team_id="gone"),
+        "team member has limits that 2 keys share": row("h", member),
+        "2 keys share": row("i", member),
+        "`expires`": row("j", expires="01/02/2027"),
+        "key.enforced_params": row("k", metadata='{"enforced_params": ["user"]}'),
+        "its models was imported": row("m", {"user": {"user_id": "eve", "models": ["no-default-models", "claude"]}}),
+        "`team` has a spent budget": row("l", {"team": {"team_id": "t3", "max_budget": 0}}),
+    }
+    result, report = world.imported(rows=[*rows.values(), row("session", team_id="litellm-dashboard")])
+    for line, (reason, one) in enumerate(rows.items(), 1):
+        assert result["keys"][one["key"]["key_alias"]]["disabled"]
+        assert re.search(rf"keys.jsonl:{line}: todo: .*{re.escape(reason)}", report), report
+    assert "session" not in result["keys"]
+
+
+@pytest.mark.parametrize(
+    ("config", "rows", "message"),
+    [
+        ("model_list: [\n", None, r"config.yaml:\d: "),
+        ("providers: {}\n", None, "no list of models"),
+        ("model_list: [{model_name: a}]\n", None, "no model could be imported"),
+        (f"include: [gone.yaml]\n{MODEL}", None, "cannot read .*gone.yaml"),
+        (MODEL, " to_jsonb \n------\n", "keys.jsonl:1: not a JSON object.*psql -At"),
+        (MODEL, [row("a"), {"key": row("b")["key"]}], "keys.jsonl:2: `key_budget` is missing"),
+        (MODEL, [row("a", token="sk-not-a-digest")], "keys.jsonl:1: `key.token` is not"),
+    ],
+)
+def test_input_that_cannot_be_read_writes_nothing(world, config, rows, message):
+    done = world.run(config, rows)
+    assert (done.returncode, world.result.exists()) == (2, False)
+    assert re.search(message, done.stderr), done.stderr
+
+
+def test_an_existing_file_is_not_overwritten(world):
+    world.result.write_text("mine")
+    assert "--force" in world.run().stderr
+    assert world.result.read_text() == "mine"
+
+
+def test_a_control_plane_takes_the_keys_once(world):
+    world.imported(rows=[row("team", {"team": TEAM}, rpm_limit=100, expires="2999-01-01T00:00:00"), row("blocked", blocked=True)])
+    with mesh(world.folder) as (admin, url):
+        environment = {**world.environment, "TIDEGATE_CONTROL": admin, "IMPORTED_SECRET_1": "x"}
+
+        def keys(*arguments):
+            return tidegate("keys", *arguments, "--json", environment=environment)
+
+        assert "is not configured" in keys("import", world.result).stderr
+        applied = tidegate("apply", "--file", world.result, "--yes", "--immediate", environment=environment)
+        assert applied.returncode == 0, applied.stderr
+        for created in [3, 0]:
+            assert json.loads(keys("import", world.result).stdout) == {"created": created, "unchanged": 3 - created, "failed": 0}
+        listed = {key["name"]: key for key in json.loads(keys("list").stdout)["keys"]}
+        assert (len(listed), listed["team"]["workspace"], listed["team"]["expires_at"]) == (3, "search", 32472144000)
+        deadline = time.monotonic() + 30
+        while "disabled" not in chat(url, "sk-blocked", "claude").body:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        assert [chat(url, "sk-team", model).status for model in ["claude", "gemini"]] == [200, 403]
+
+        assert keys("disable", listed["team"]["id"]).returncode == 0
+        again = keys("import", world.result)
+        assert (again.returncode, json.loads(again.stdout)["failed"]) == (1, 1)
+        assert json.loads(keys("show", listed["team"]["id"]).stdout)["disabled"]
+
+
+@contextmanager
+def mesh(folder):
+    """One control node and one edge: the URLs of the admin API and of the edge."""
+    raft, sync, admin, listener = (f"127.0.0.1:{port}" for port in free_ports(4))
+    anywhere = {"address": "127.0.0.1:0"}
+    assert tidegate("kek", "new", "--out", folder / "kek", environment={}).returncode == 0
+    (folder / "kek.pub").write_text(tidegate("kek", "public", folder / "kek", environment={}).stdout)
+    ports = {"raft": {"listen": raft}, "sync": {"listen": sync}, "admin": {"listen": admin}}
+    files = {
+        "control": {"name": "c1", "region": "eu", "data_dir": f"{folder}/c1", **ports, "sealing": {"key_file": f"{folder}/kek.pub"}},
+        "edge": {"listeners": [{"address": listener}], "control": {"endpoints": [f"http://{sync}"], "kek": f"{folder}/kek"}},
+    }
+    with ExitStack() as stack:
+        for role, config in files.items():
+            (folder / f"{role}.yaml").write_text(json.dumps({**config, "operations": anywhere}))
+            process = stack.enter_context(harness.started([harness.find_binary(), role, "--config", f"{folder}/{role}.yaml"], {}))
+            if role == "control":
+                done = tidegate("control", "init", "--cluster-id", "test", "--control", f"http://{admin}", environment={})
+                assert done.returncode == 0, done.stderr + process.log.read_text()
+        process.wait_for(re.compile("listening").search)
+        yield f"http://{admin}", f"http://{listener}"
