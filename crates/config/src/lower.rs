@@ -12,6 +12,7 @@ mod endpoint;
 mod issuer;
 mod key;
 mod ledger;
+mod mcp;
 mod owner;
 mod place;
 mod policy;
@@ -177,6 +178,7 @@ impl Lowering<'_> {
         let services = policy::take_services(file, &mut providers);
         let mut models = self.models(&file.models, root.get("models"));
         let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
+        self.mcp_models(file, &providers, &mut models, root);
         let webhooks = services.iter().filter(|service| service.kind == ServiceKind::Webhook);
         let names = Names {
             guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
@@ -191,6 +193,7 @@ impl Lowering<'_> {
             shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
             endpoints.extend(shipped);
         }
+        self.mcp_endpoints(file, &providers, &mut endpoints, root);
         self.models_are_consistent(&file.models, &names, root.get("models"));
         if endpoints.is_empty() && file.control.is_none() && !self.is_part && !says_endpoints && names.servers.is_empty() {
             let help = match file.catalog {

@@ -109,6 +109,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
             Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Key | Kind::Override => {}
         }
     }
+    declared.add_mcp_endpoints(&tree);
     if let Some(shipped) = shipped {
         declared.add_shipped(shipped);
     }
@@ -192,6 +193,22 @@ impl ResourceFile {
 
     fn endpoint(&mut self, body: Json) {
         self.push(Kind::Endpoint, &endpoint_name(&body), body);
+    }
+
+    /// Control nodes keep the health of declared endpoints only, so each MCP server gets the one that lowering would give it.
+    fn add_mcp_endpoints(&mut self, tree: &Node) {
+        let is = |node: &Node, key: &str, text: &str| node.get(key).and_then(Node::text) == Some(text);
+        let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
+        for server in tree.get("providers").map(Node::entries).unwrap_or_default().iter().filter(|entry| is(&entry.node, "service", "mcp"))
+        {
+            let name = &*server.key;
+            if !own.iter().any(|endpoint| is(endpoint, "provider", name)) {
+                let prices = serde_json::json!({ "completion": 0, "prompt": 0 });
+                self.endpoint(
+                    serde_json::json!({ "context_length": 1, "model": format!("mcp/{name}"), "prices": prices, "provider": name }),
+                );
+            }
+        }
     }
 
     /// Adds the catalog's endpoints and the models that they serve; the file's own entries win.

@@ -23,6 +23,8 @@ pub enum Market {
     Embeddings,
     /// Reranking.
     Rerank,
+    /// MCP servers. They have health, but are neither listed nor ranked.
+    Tools,
 }
 
 impl Market {
@@ -32,6 +34,7 @@ impl Market {
         match (has("embeddings"), has("rerank")) {
             (true, _) => Market::Embeddings,
             (_, true) => Market::Rerank,
+            _ if has("tools") => Market::Tools,
             _ => Market::Chat,
         }
     }

@@ -1,13 +1,167 @@
-//! The MCP gateway.
+//! The MCP gateway: `/mcp/NAME` relays one remote server, and `/mcp` serves the tools of all of them.
+//!
+//! A server is a provider with the model `mcp/NAME`, so it has a provider's connections, health, limits and records. An edge keeps no session:
+//! what a later request needs is sealed into the IDs that the client sends back.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `single`, `combined` | the two addresses |
+//! | `relay` | passes one message to a server, and its responses back |
+//! | `link`, `tools` | the gateway as a client: handshakes and tool lists |
+//! | `attempt`, `guard`, `access` | health, limits and records; guardrails; allow-lists |
+//! | `upstream`, `events` | HTTP and server-sent events from a server |
+//! | `message`, `failure`, `seal`, `client` | the values that all of them use |
 
+mod access;
+mod attempt;
+mod client;
+mod combined;
+mod events;
+mod failure;
+mod guard;
+mod link;
+mod message;
+mod relay;
+mod seal;
+mod single;
+mod tools;
+mod upstream;
+
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, WWW_AUTHENTICATE};
+use http::{HeaderValue, Method, StatusCode, Uri};
+use serde_json::Value;
+use tidegate_http::Head;
+use tidegate_routing::Timestamp;
+use tidegate_wire::{Api, ErrorType};
+
+use self::client::Client;
+use self::failure::{Failure, Result};
+use self::message::{INVALID_REQUEST, Message};
+use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::net::reply::Reply;
+use crate::hints::Hints;
+use crate::net::reply::{Content, Reply};
 use crate::net::request::{ConnectionInfo, Request};
+use crate::pipeline::access_line;
+use crate::pipeline::admission::{Admitted, read_body};
+use crate::pipeline::authentication::authenticate_for_models;
 use crate::worker::Worker;
 
-pub(crate) async fn answer(_: &Arc<Worker>, _: &ConnectionInfo, _: Arrived, request: Request) -> Result<Reply, EdgeError> {
-    Err(EdgeError::NoSuchRoute { method: request.head.method.to_string(), path: "/mcp".to_owned(), meant: None })
+/// Serves a request to `/mcp` or below it. Errors are JSON-RPC responses.
+pub(crate) async fn answer(
+    worker: &Arc<Worker>,
+    connection: &ConnectionInfo,
+    arrived: Arrived,
+    request: Request,
+) -> Result<Reply, EdgeError> {
+    let shared = &worker.shared;
+    let state = shared.state.load_full();
+    let host = request.head.fields.text("host").map(str::to_owned);
+    let (mut client, mut id) = (None, None);
+    let served = Box::pin(serve(worker, connection, &arrived, request, (&mut client, &mut id))).await;
+    if !client.as_ref().is_some_and(|client| client.has_record()) {
+        let end = match &served {
+            Ok(reply) => (reply.status.as_u16(), ""),
+            Err(failure) => {
+                let (caller, model) = (client.as_ref().map(|client| &*client.caller), failure.model.as_deref());
+                shared.rejections.keep(&arrived, caller, model, &failure.error);
+                failure.label()
+            }
+        };
+        shared.metrics.request(Api::Mcp, "", end.0, end.1);
+        shared.access_log.line(|line| access_line::plain(line, arrived.created_ms, &arrived.id, Some(Api::Mcp), end, None));
+    }
+    let mut reply = served.unwrap_or_else(|failure| failure.to_reply(id.as_ref()));
+    if reply.status == StatusCode::UNAUTHORIZED {
+        reply.headers.insert(WWW_AUTHENTICATE, challenge(&state, host.as_deref()));
+    }
+    Ok(reply.with_id(&arrived.id))
 }
+
+/// Fills in the client and the ID of its request as soon as they are known, because an error needs them.
+async fn serve(
+    worker: &Arc<Worker>,
+    connection: &ConnectionInfo,
+    arrived: &Arrived,
+    Request { head, body }: Request,
+    (known, id): (&mut Option<Arc<Client>>, &mut Option<Value>),
+) -> Result<Reply> {
+    let shared = &worker.shared;
+    let (state, limits) = (shared.state.load_full(), &shared.config.limits);
+    if state.config.defaults.anonymous && head.fields.get("origin").is_some_and(|origin| !is_loopback(origin)) {
+        let message = "This edge needs no key, so it serves no web page of another host. Configure API keys.";
+        return Err(Failure::of(ErrorType::PermissionDenied, "mcp_origin", message));
+    }
+    match head.method {
+        Method::POST | Method::GET | Method::DELETE => {}
+        Method::OPTIONS => return Ok(preflight(&head)),
+        _ => return Err(EdgeError::MethodNotAllowed { allowed: METHODS }.into()),
+    }
+    let received = Timestamp(shared.clock.micros());
+    let caller = authenticate_for_models(shared, connection, &head.fields, received)?;
+    let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
+    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory)?;
+    let bytes = read_body(body, limits, &worker.spares).await.map_err(EdgeError::from)?;
+    let (hints, request_bytes) = (Hints::read(&head.fields), bytes.len());
+    let bytes = match hints.coding {
+        Some(coding) => coding.decode(bytes, limits.body_bytes).await.map_err(EdgeError::from)?,
+        None => bytes,
+    };
+    let client = known.insert(Arc::new(Client {
+        worker: Arc::clone(worker),
+        timeout: hints.timeout(state.config.defaults.deadline),
+        id: Arc::clone(&arrived.id),
+        created_ms: arrived.created_ms,
+        complete: Timestamp(shared.clock.micros()),
+        place: Some(place).into(),
+        state,
+        caller,
+        account,
+        head,
+        received,
+        request_bytes,
+    }));
+    let message = match client.head.method {
+        Method::POST => {
+            // Browsers send other types across origins without asking first.
+            if !client.header("content-type").is_some_and(|kind| kind.to_ascii_lowercase().starts_with("application/json")) {
+                return Err(Failure::invalid(INVALID_REQUEST, "Send the message with `Content-Type: application/json`.").with_status(415));
+            }
+            Some(Message::read(&bytes)?)
+        }
+        _ => None,
+    };
+    *id = message.as_ref().and_then(Message::request_id).cloned();
+    message.iter().try_for_each(|message| message.check_headers(&client.head.fields))?;
+    match client.head.path().strip_prefix(Api::Mcp.path()).unwrap_or_default().trim_matches('/') {
+        "" => Box::pin(combined::serve(client, message)).await,
+        name => Box::pin(single::serve(client, name, message)).await,
+    }
+}
+
+/// Protects against DNS rebinding where no key does.
+fn is_loopback(origin: &[u8]) -> bool {
+    let is_own = |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    Uri::try_from(origin).is_ok_and(|origin| origin.host().is_some_and(is_own))
+}
+
+/// Tells a client where to sign in, if an issuer has a `login` (RFC 9728).
+fn challenge(state: &RoutingState, host: Option<&str>) -> HeaderValue {
+    let host = host.filter(|host| !host.contains(['"', '\\']) && state.config.issuers.iter().any(|issuer| issuer.login.is_some()));
+    let located = host.map(|host| format!("Bearer resource_metadata=\"https://{host}/.well-known/oauth-protected-resource\""));
+    located.and_then(|text| text.try_into().ok()).unwrap_or(HeaderValue::from_static("Bearer"))
+}
+
+fn preflight(head: &Head) -> Reply {
+    let mut reply = Reply::whole(StatusCode::NO_CONTENT, Content::Nothing, "");
+    reply.headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
+    let asked = head.fields.get("access-control-request-headers").and_then(|names| HeaderValue::from_bytes(names).ok());
+    reply.headers.extend(asked.map(|names| (ACCESS_CONTROL_ALLOW_HEADERS, names)));
+    reply
+}
+
+const METHODS: &str = "GET, POST, DELETE, OPTIONS";

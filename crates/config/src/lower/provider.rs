@@ -68,6 +68,10 @@ impl Lowering<'_> {
     }
 
     fn provider(&mut self, slug: &str, raw: &Provider, place: Place<'_>) -> Option<ProviderConfig> {
+        let is_mcp = raw.service == Some(ServiceName::Mcp);
+        if is_mcp && !self.is_usable_mcp_server(slug, raw, place) {
+            return None;
+        }
         let own = raw.server.as_ref().map(|_| Provider { allow_private_addresses: true, allow_plain_http: true, ..raw.clone() });
         let raw = own.as_ref().unwrap_or(raw);
         let shipped = self.inherited(slug, raw, place)?;
@@ -89,7 +93,8 @@ impl Lowering<'_> {
             self.report.problems.push(problem.maybe_help(near).help("add `base_url: https://…/v1`, or `inherits: SLUG`"));
             return None;
         };
-        info.base_url = base_url.trim_end_matches('/').to_owned();
+        // Some MCP servers redirect from `/mcp` to `/mcp/`.
+        info.base_url = if is_mcp { base_url } else { base_url.trim_end_matches('/') }.to_owned();
         self.cloud(raw, &mut info, place);
         // llama.cpp has an API of its own at the root, which answers `/embeddings` with 200 in another format.
         if (info.inherits.as_deref() == Some("llama.cpp") || raw.server.is_some()) && info.base_url.matches('/').count() == 2 {

@@ -1,4 +1,4 @@
-//! Requests to a provider that are not for a model: its list of models, its metrics, a token count.
+//! Requests to a provider that are not for a model: its list of models, its metrics, a token count, a message of MCP.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tidegate_http::ResponseHead;
 use super::services::Service;
 use super::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
-use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
+use crate::net::upstream::{Origin, Outgoing, Pool, ResponseBody, SegmentBody, SendError};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// OpenRouter's list of models, the longest, has about 1 MB.
@@ -30,6 +30,15 @@ pub(crate) struct Inquiry<'a> {
     /// Sent besides those of the provider.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     pub(crate) timeout: Duration,
+}
+
+/// Why a request got no response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotSent {
+    #[error("{0}")]
+    Unprepared(String),
+    #[error(transparent)]
+    Failed(#[from] SendError),
 }
 
 impl<'a> Inquiry<'a> {
@@ -49,10 +58,40 @@ impl<'a> Inquiry<'a> {
 
     /// A POST if there is a `body`. `path` is from the root of the host. No error has a secret.
     pub(crate) async fn send(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<(ResponseHead, Vec<u8>), String> {
+        let method = if body.is_some() { Method::POST } else { Method::GET };
+        let outgoing = self.prepare(origin, method, path, body).await?;
+        let exchange = async {
+            let (head, mut body) = self.pool.send(origin, &outgoing).await.map_err(|error| error.to_string())?;
+            let mut bytes = Vec::new();
+            while let Some(data) = body.data().await {
+                bytes.extend_from_slice(&data.map_err(|error| error.to_string())?);
+                if bytes.len() > MAX_RESPONSE {
+                    return Err(format!("the response to {path} has more than {MAX_RESPONSE} bytes"));
+                }
+            }
+            Ok((head, bytes))
+        };
+        tokio::time::timeout(self.timeout, exchange)
+            .await
+            .map_err(|_| format!("no response to {path} within {} s", self.timeout.as_secs_f64()))?
+    }
+
+    /// Like [`Inquiry::send`], but returns at the response's head. The caller limits time and size.
+    pub(crate) async fn open(
+        &self,
+        origin: &Arc<Origin>,
+        method: Method,
+        path: &str,
+        body: Option<Bytes>,
+    ) -> Result<(ResponseHead, ResponseBody), NotSent> {
+        let outgoing = self.prepare(origin, method, path, body).await.map_err(NotSent::Unprepared)?;
+        Ok(self.pool.send(origin, &outgoing).await?)
+    }
+
+    async fn prepare(&self, origin: &Origin, method: Method, path: &str, body: Option<Bytes>) -> Result<Outgoing, String> {
         let separator = if path.contains('?') { '&' } else { '?' };
         let query = self.credential.query.as_ref().map(|query| format!("{separator}{}", query.expose_secret())).unwrap_or_default();
         let uri = Uri::try_from(format!("{path}{query}")).map_err(|_| format!("`{path}` is not a path"))?;
-        let method = if body.is_some() { Method::POST } else { Method::GET };
         let body = SegmentBody::new(body.into_iter().collect());
         let mut headers = [&self.provider.headers[..], &self.headers].concat();
         headers.extend(self.credential.header.clone().into_iter().chain([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]));
@@ -68,21 +107,7 @@ impl<'a> Inquiry<'a> {
             let proof = token.authenticate(&unsigned, self.now).ok_or("identity: its token cannot be sent in a header")?;
             headers.extend(proof);
         }
-        let exchange = async {
-            let (head, mut body) =
-                self.pool.send(origin, &Outgoing { method, uri, body, headers }).await.map_err(|error| error.to_string())?;
-            let mut bytes = Vec::new();
-            while let Some(data) = body.data().await {
-                bytes.extend_from_slice(&data.map_err(|error| error.to_string())?);
-                if bytes.len() > MAX_RESPONSE {
-                    return Err(format!("the response to {path} has more than {MAX_RESPONSE} bytes"));
-                }
-            }
-            Ok((head, bytes))
-        };
-        tokio::time::timeout(self.timeout, exchange)
-            .await
-            .map_err(|_| format!("no response to {path} within {} s", self.timeout.as_secs_f64()))?
+        Ok(Outgoing { method, uri, body, headers })
     }
 
     /// The JSON of a successful response.

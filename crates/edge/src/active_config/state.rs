@@ -103,6 +103,7 @@ pub(crate) struct Provider {
     /// The base URL lacks the API's version, and the provider was seen to need it.
     pub(crate) needs_version: AtomicBool,
     pub(crate) logged_connect_error: AtomicBool,
+    unpooled: OnceLock<Arc<Origin>>,
 }
 
 impl Target {
@@ -306,12 +307,16 @@ impl RoutingState {
         let ceilings = ceilings(&config);
         let models: Vec<ModelFacts> = models
             .into_iter()
-            .map(|model| ModelFacts {
+            .map(|model| (Task::of_outputs(model.output_modalities.iter().map(String::as_str)), model))
+            .map(|(task, model)| ModelFacts {
                 slug: model.slug.as_str().into(),
                 metrics: metrics.model(&model.slug),
-                ceiling: ceilings.get(model.slug.as_str()).copied().unwrap_or_default(),
+                // Limits on requests to free models are not meant for tools.
+                ceiling: ceilings
+                    .get(model.slug.as_str())
+                    .map_or_else(Ceiling::default, |most| Ceiling { free: most.free && task != Task::Tools, ..*most }),
                 is_retired: model.successor.is_some(),
-                task: Task::of_outputs(model.output_modalities.iter().map(String::as_str)),
+                task,
                 config: model,
             })
             .collect();
@@ -326,7 +331,7 @@ impl RoutingState {
         let health = Health::new(&snapshot, previous.map(|previous| &previous.health));
         let presets = config.presets.iter().map(|preset| (preset.slug.clone(), preset.clone())).collect();
         let mut bare_names = HashMap::with_capacity(models.len());
-        for (position, model) in (0u32..).zip(&models) {
+        for (position, model) in (0u32..).zip(&models).filter(|(_, model)| model.task != Task::Tools) {
             let found = bare_names.entry(bare(&model.slug)).or_insert(Some(ModelIndex::new(position)));
             // A discovered model takes no short name away.
             if *found != Some(ModelIndex::new(position)) && ModelIndex::new(position).get() < declared_models {
@@ -515,6 +520,21 @@ fn is_day(text: &str) -> bool {
 }
 
 impl Provider {
+    /// Its origin without kept-alive HTTP/1.1 connections, for requests that must not be sent twice.
+    pub(crate) fn unpooled(&self) -> &Arc<Origin> {
+        self.unpooled.get_or_init(|| {
+            let mut origin = Arc::unwrap_or_clone(self.origin.at(self.origin.host.clone(), self.origin.port));
+            origin.idle_connections = 0;
+            Arc::new(origin)
+        })
+    }
+
+    /// The path of the base URL itself, with its trailing slash.
+    pub(crate) fn own_path(&self) -> String {
+        let has_slash = self.info.base_url.ends_with('/') || self.origin.base_path.is_empty();
+        format!("{}{}", self.origin.base_path, if has_slash { "/" } else { "" })
+    }
+
     pub(crate) fn of(config: &ProviderConfig, previous: Option<&RoutingState>) -> Result<Self, String> {
         let slug = &config.info.slug;
         let origin = Origin::of(config, previous.and_then(|previous| previous.origins.get(slug))).map_err(|error| error.to_string())?;
@@ -542,6 +562,7 @@ impl Provider {
             price_region: price_region(&config.info).map(Into::into),
             needs_version: AtomicBool::new(false),
             logged_connect_error: AtomicBool::new(false),
+            unpooled: OnceLock::new(),
             headers,
         })
     }

@@ -15,15 +15,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidegate_ledger::Money;
 use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Refusal, RefusalKind, Reservation, ReserveRequest, Usage};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
 
 use crate::active_config::auth::{Account, Caller};
-use crate::active_config::state::RoutingState;
+use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::spend::alerts::{Alerts, Level};
-use crate::spend::ledger::PendingSettlement;
+use crate::spend::ledger::{PendingSettlement, micro_dollars};
 use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
 use estimate::{Estimate, OutputLength};
@@ -155,6 +156,24 @@ impl Quotas {
             held.settle_anyway(owed);
         }
         Ok(())
+    }
+
+    /// Reserves one request to the MCP server `provider`, and its price, or refuses it.
+    pub(crate) async fn reserve_tool_call(
+        self: &Arc<Self>,
+        (caller, account): (&Caller, &Account),
+        (model, provider): (&ModelFacts, &str),
+        id: &str,
+        timeout: Duration,
+    ) -> Result<ReservationGuard, Box<Refused>> {
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), Some(provider))));
+        let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
+            return Ok(ReservationGuard::nothing(self));
+        };
+        let price = account.fee.most(Money::from_picodollars(model.ceiling.request.into()));
+        let estimate = Usage { requests: 1, input_tokens: 0, output_tokens: 0, micro_dollars: micro_dollars(price) };
+        self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, caller)
+            .await
     }
 
     async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, caller: &Caller) -> Result<ReservationGuard, Box<Refused>> {

@@ -1,0 +1,189 @@
+//! One try at a server, as health, limits and records see it. There is never a second one.
+
+use std::sync::Arc;
+
+use tidegate_ledger::{Ending, Usage};
+use tidegate_routing::{AttemptEnd, AttemptPlan, BreakerState, Intent, Needs, Next, Outcome, Plan, Preferences};
+use tidegate_wire::{Api, Facts, InPath};
+
+use super::client::{Client, Server};
+use super::failure::{Failure, Result};
+use super::upstream::Headers;
+use crate::context::{Arrived, Live, RequestContext};
+use crate::error::EdgeError;
+use crate::health::failure::AttemptDetails;
+use crate::hints::Hints;
+use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::trace::RequestTrace;
+use crate::records::finished::End;
+use crate::records::times::Times;
+
+/// Dropping it before [`Attempt::end`] means that the client has left.
+pub(super) enum Attempt {
+    /// A call: it counts against limits, and gets a record.
+    Recorded(Box<Generation>),
+    /// A handshake or a list: only health hears of it.
+    Observed(Box<Observed>),
+    /// A notification, a response or a stream of notifications, which must pass while calls hold all capacity. Also any attempt that has ended.
+    Unobserved,
+}
+
+pub(super) struct Observed {
+    client: Arc<Client>,
+    plan: Box<Plan>,
+    attempt: AttemptPlan,
+}
+
+impl Attempt {
+    pub(super) async fn recorded(client: &Arc<Client>, server: &Server) -> Result<Self> {
+        let (plan, shared, state) = (plan(client, server)?, client.shared(), &client.state);
+        let payer = (&*client.caller, &*client.account);
+        let held = shared.quotas.reserve_tool_call(payer, (state.model(server.model), server.name()), &client.id, client.timeout).await;
+        let held = held.map_err(|refused| Box::<Failure>::from(EdgeError::from(refused)).about(&server.target))?;
+        let place = client.place.lock().take().ok_or_else(|| unavailable(server))?;
+        let (id, region) = (Arc::clone(&client.id), Arc::clone(&shared.region));
+        let mut hints = Hints::read(&client.head.fields);
+        let context = RequestContext {
+            state: Arc::clone(state),
+            caller: Arc::clone(&client.caller),
+            paid: None,
+            live: Live::default(),
+            arrived: Arrived { id, created_ms: client.created_ms, region, api: Api::Mcp, path: InPath::default() },
+            session_id: hints.session.take(),
+            hints,
+            model: server.model,
+            requested: None,
+            streamed: false,
+            user: None,
+            preset: None,
+            request_bytes: client.request_bytes,
+            is_probe: false,
+        };
+        let admission = Admission {
+            conversation: None,
+            session_named: false,
+            is_of_class: false,
+            outcome: None,
+            prompt_tokens: 0,
+            deadline: client.deadline(),
+            trace: RequestTrace::begin(&shared.telemetry, &client.head.fields),
+            place,
+            held,
+            captured: None,
+        };
+        let times = Times::of(client.received, client.complete);
+        let mut generation = Generation::begin(Arc::clone(&client.worker), context, Some(plan), times, admission);
+        if !matches!(generation.next(), Some(Next::Attempt(_))) {
+            let failure = unavailable(server);
+            Self::Recorded(generation).end(Err(&failure));
+            return Err(failure);
+        }
+        generation.sent(None);
+        Ok(Self::Recorded(generation))
+    }
+
+    pub(super) fn observed(client: &Arc<Client>, server: &Server) -> Result<Self> {
+        let mut plan = plan(client, server)?;
+        match plan.next(&client.state.snapshot, &client.state.health, client.now()) {
+            Next::Attempt(attempt) => Ok(Self::Observed(Box::new(Observed { client: Arc::clone(client), plan, attempt }))),
+            Next::Exhausted(_) => Err(unavailable(server)),
+        }
+    }
+
+    pub(super) fn unobserved(client: &Client, server: &Server) -> Result<Self> {
+        plan(client, server).map(|_| Self::Unobserved)
+    }
+
+    /// The `traceparent` header, if the server is to get one.
+    pub(super) fn trace(&self, server: &Server) -> Headers {
+        let Self::Recorded(generation) = self else { return Headers::new() };
+        let value = generation.traceparent().filter(|_| server.target.provider.propagate_trace);
+        value.iter().filter_map(|value| Some(("traceparent".to_owned(), value.to_str().ok()?.to_owned()))).collect()
+    }
+
+    /// Only the first call counts.
+    pub(super) fn end(&mut self, outcome: Result<Responded, &Failure>) {
+        let (end, retry_after) = match outcome {
+            Ok(Responded::Result | Responded::ToolError) => (AttemptEnd::Success, None),
+            Ok(Responded::Error) => (AttemptEnd::Rejected(400), None),
+            Err(failure) => (failure.end.unwrap_or(AttemptEnd::Cancelled), failure.retry_after),
+        };
+        match std::mem::replace(self, Self::Unobserved) {
+            Self::Unobserved => {}
+            Self::Observed(observed) => {
+                let Observed { client, mut plan, attempt } = *observed;
+                let (state, now) = (&client.state, client.now());
+                let outcome = Outcome { retry_after, ..Outcome::new(end, now.since(attempt.started)) };
+                plan.ended(&state.snapshot, &state.health, &attempt, &outcome, now);
+                state.target(attempt.endpoint).metrics.attempt(end);
+                if state.health.has_news() {
+                    client.shared().health_news.notify_one();
+                }
+            }
+            Self::Recorded(mut generation) => {
+                let (ending, (status, error_type)) = match outcome {
+                    Ok(Responded::Result) => (Ending::Completed, (200, "")),
+                    Ok(Responded::ToolError) => (Ending::Completed, (200, "tool_error")),
+                    Ok(Responded::Error) => (Ending::Failed, (400, "invalid_request")),
+                    Err(failure) => (Ending::Failed, failure.label()),
+                };
+                if outcome.is_ok() {
+                    let now = generation.now();
+                    generation.answered(now);
+                    generation.committed();
+                }
+                let upstream_status = if let AttemptEnd::Server(status) = end { Some(status) } else { None };
+                generation.end_attempt(end, AttemptDetails { status: upstream_status, retry_after, ..AttemptDetails::default() });
+                let facts = Facts { usage: Some(Usage::default()), ..Facts::default() };
+                let bill = generation.bill(ending, &facts);
+                generation.settle(End { ending, status, error_type }, &facts, &bill);
+            }
+        }
+    }
+}
+
+/// How a server that works has responded.
+#[derive(Clone, Copy)]
+pub(super) enum Responded {
+    Result,
+    /// A result with `isError`.
+    ToolError,
+    /// A JSON-RPC error.
+    Error,
+}
+
+/// Of the key's provider preferences, those about data apply. The others choose among the providers of a model.
+fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
+    let (state, own) = (&client.state, client.caller.preferences());
+    let preferences = Preferences {
+        data_regions: own.data_regions.clone(),
+        zdr: own.zdr,
+        data_collection: own.data_collection,
+        ..Preferences::default()
+    };
+    let intent = Intent {
+        preferences: Arc::new(preferences),
+        needs: Needs { buffered: true, ..Needs::default() },
+        max_attempts: 1,
+        ..Intent::new(server.model, client.deadline(), fastrand::u64(..))
+    };
+    let plan = Plan::new(&state.snapshot, intent).map_err(|why| {
+        let error = EdgeError::NoRoute { why: Box::new(why), models: vec![server.target.model.to_string()], metadata: None };
+        Box::<Failure>::from(error).about(&server.target)
+    })?;
+    // A plan would try an only endpoint anyway, and a server that hangs would then delay every list of tools.
+    if let BreakerState::Open { until } = state.health.breaker(server.endpoint, client.now())
+        && !state.endpoint(server.endpoint).pinned
+    {
+        let mut failure =
+            Failure::of_server(&server.target, AttemptEnd::Cancelled, "is down: its circuit breaker is open, and nothing was sent");
+        failure.retry_after = Some(until.since(client.now()));
+        return Err(failure);
+    }
+    Ok(Box::new(plan))
+}
+
+fn unavailable(server: &Server) -> Box<Failure> {
+    let problem = "takes no requests at the moment: it is down, at its limit, or refuses the gateway's credential. Nothing was sent";
+    Failure::of_server(&server.target, AttemptEnd::Cancelled, problem)
+}

@@ -1,0 +1,123 @@
+//! One HTTP request of an MCP client, and the servers that it can name.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tidegate_http::Head;
+use tidegate_routing::{EndpointIndex, ModelIndex, Timestamp};
+use tidegate_wire::{ErrorType, Task};
+
+use super::access::Access;
+use super::failure::{Failure, Result};
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::state::{RoutingState, Target};
+use crate::pipeline::admission::Admitted;
+use crate::shared::Shared;
+use crate::storage::Name;
+use crate::worker::Worker;
+
+/// Lives until the response has ended.
+pub(super) struct Client {
+    pub(super) worker: Arc<Worker>,
+    pub(super) state: Arc<RoutingState>,
+    pub(super) caller: Arc<Caller>,
+    pub(super) account: Arc<Account>,
+    pub(super) head: Box<Head>,
+    /// `gen-…`.
+    pub(super) id: Arc<str>,
+    pub(super) created_ms: u64,
+    pub(super) received: Timestamp,
+    /// When the last byte of the body was read.
+    pub(super) complete: Timestamp,
+    pub(super) timeout: Duration,
+    pub(super) request_bytes: usize,
+    /// Its place among the requests in flight, until a generation takes it over.
+    pub(super) place: Mutex<Option<Admitted>>,
+}
+
+/// A configured MCP server.
+#[derive(Clone)]
+pub(super) struct Server {
+    pub(super) model: ModelIndex,
+    pub(super) endpoint: EndpointIndex,
+    pub(super) target: Arc<Target>,
+}
+
+impl Client {
+    pub(super) fn shared(&self) -> &Shared {
+        &self.worker.shared
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        Timestamp(self.shared().clock.micros())
+    }
+
+    pub(super) fn deadline(&self) -> Timestamp {
+        self.received + self.timeout
+    }
+
+    pub(super) fn time_left(&self) -> Duration {
+        self.deadline().since(self.now())
+    }
+
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.head.fields.text(name)
+    }
+
+    /// Whether a generation counts and logs this request.
+    pub(super) fn has_record(&self) -> bool {
+        self.place.lock().is_none()
+    }
+
+    /// Says what happened, for `explain`.
+    pub(super) fn note(&self, note: String) {
+        self.shared().notes.add(&self.id, note);
+    }
+
+    /// A key or a name in the storage that belongs to this caller alone.
+    pub(super) fn derive(&self, parts: &[&str]) -> Name {
+        let own = ["mcp", self.account.organisation.as_deref().unwrap_or_default(), self.caller.counted_as()];
+        self.shared().storage.derive(&own.iter().chain(parts).map(|part| part.as_bytes()).collect::<Vec<_>>())
+    }
+
+    pub(super) fn access(&self) -> Access<'_> {
+        let lists = self.account.rules.as_ref().map_or(&[][..], |rules| &rules.mcp_tools);
+        if lists.is_empty() && !self.caller.allowed_models().is_empty() { Access::Nothing } else { Access::Lists(lists) }
+    }
+
+    /// The servers of which the caller may use anything.
+    pub(super) fn servers(&self) -> Vec<Server> {
+        self.state.config.providers.iter().filter_map(|provider| self.find(&provider.info.slug)).collect()
+    }
+
+    /// A server that the caller may not use looks like one that does not exist.
+    pub(super) fn server(&self, name: &str) -> Result<Server> {
+        self.find(name).ok_or_else(|| {
+            let names = self.servers().iter().map(Server::name).collect::<Vec<_>>().join("`, `");
+            let help = match names.is_empty() {
+                true => "It may use none: the operator sets `service: mcp` and `rules.mcp_tools`.".to_owned(),
+                false => format!("It may use `{names}`."),
+            };
+            let message = format!("There is no MCP server `{name:.64}` for this API key. {help}");
+            Failure::of(ErrorType::NotFound, "mcp_server_not_found", message)
+        })
+    }
+
+    fn find(&self, name: &str) -> Option<Server> {
+        let model = self.state.snapshot.model(&format!("mcp/{name}")).filter(|model| self.state.model(*model).serves(Task::Tools))?;
+        let endpoint = *self.state.snapshot.endpoints_of(model).first()?;
+        let server = Server { model, endpoint, target: Arc::clone(self.state.target(endpoint)) };
+        (server.name() == name && self.access().may_reach(name)).then_some(server)
+    }
+}
+
+impl Server {
+    pub(super) fn name(&self) -> &str {
+        &self.target.provider.info.slug
+    }
+
+    pub(super) fn url(&self) -> &str {
+        &self.target.provider.info.base_url
+    }
+}

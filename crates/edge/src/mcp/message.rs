@@ -1,0 +1,236 @@
+//! JSON-RPC messages of MCP, and the headers that repeat parts of them.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
+use tidegate_http::Fields;
+
+use super::failure::{Failure, Result};
+
+/// A JSON object whose values keep their bytes, so unknown fields and large numbers pass unchanged. Of a repeated field only the last is kept,
+/// so a server cannot read another value than the one that was checked.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Object(BTreeMap<String, Box<RawValue>>);
+
+/// A request, a notification or a response of a client.
+pub(super) struct Message {
+    /// Empty for a response.
+    pub(super) method: String,
+    pub(super) id: Option<Value>,
+    pub(super) params: Option<Object>,
+    /// `result` or `error`.
+    pub(super) outcome: Object,
+}
+
+impl Object {
+    pub(super) fn of(value: &Value) -> Self {
+        Self::read(value.to_string().as_bytes()).unwrap_or_default()
+    }
+
+    pub(super) fn read(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// `None` also if it has another type.
+    pub(super) fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        serde_json::from_str(self.0.get(name)?.get()).ok()
+    }
+
+    /// Empty if there is none.
+    pub(super) fn object(&self, name: &str) -> Self {
+        self.get(name).unwrap_or_default()
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: impl Serialize) {
+        self.0.extend(to_raw_value(&value).ok().map(|value| (name.to_owned(), value)));
+    }
+
+    /// Edits an object in this one, and creates it if there is none.
+    pub(super) fn edit(&mut self, name: &str, edit: impl FnOnce(&mut Self)) {
+        let mut inner = self.object(name);
+        edit(&mut inner);
+        self.set(name, inner);
+    }
+
+    pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.0.retain(|name, _| keep(name));
+    }
+
+    /// On one line. Line breaks in JSON are never inside a string.
+    pub(super) fn to_json(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default().replace(['\r', '\n'], " ")
+    }
+
+    /// Whether this message of a server ends a request.
+    pub(super) fn is_response(&self) -> bool {
+        !self.has("method") && (self.has("result") || self.has("error"))
+    }
+}
+
+impl Message {
+    pub(super) fn new(method: &str, id: Option<&str>, params: Object) -> Self {
+        Self { method: method.to_owned(), id: id.map(Into::into), params: Some(params), outcome: Object::default() }
+    }
+
+    pub(super) fn read(json: &[u8]) -> Result<Self> {
+        let invalid = |problem: &str| Err(Failure::invalid(INVALID_REQUEST, format!("The body is not a JSON-RPC message: {problem}.")));
+        let mut fields: Object = match serde_json::from_slice(json) {
+            Ok(fields) => fields,
+            Err(error) if error.is_data() => return invalid("send one object per request; batches are not supported"),
+            Err(error) => return Err(Failure::invalid(PARSE_ERROR, format!("The body is not JSON: {error}."))),
+        };
+        if let Some(unknown) =
+            fields.0.keys().find(|name| !["jsonrpc", "id", "method", "params", "result", "error"].contains(&name.as_str()))
+        {
+            return invalid(&format!("remove the field `{unknown:.64}`"));
+        }
+        if fields.get::<String>("jsonrpc").as_deref() != Some("2.0") {
+            return invalid("`jsonrpc` must be \"2.0\"");
+        }
+        let (method, id) = (fields.get::<String>("method").unwrap_or_default(), fields.get::<Value>("id"));
+        if method.is_empty() != fields.is_response() || !method.is_empty() && (fields.has("result") || fields.has("error")) {
+            return invalid("it needs either a `method`, or a `result` or an `error`");
+        }
+        let is_id = |id: &Value| id.is_i64() || id.is_u64() || id.as_str().is_some_and(|id| id.len() <= MAX_ID);
+        if !method.is_empty() && fields.has("id") && !id.as_ref().is_some_and(is_id) {
+            return invalid("`id` must be an integer, or a string of at most 1024 bytes");
+        }
+        if id.is_none() && !method.starts_with("notifications/") {
+            return invalid("only notifications have no `id`");
+        }
+        let params = match fields.get::<Option<Object>>("params") {
+            None if fields.has("params") => return invalid("`params` must be an object"),
+            params => params.flatten(),
+        };
+        // Go's parser ignores case, so it could take such a field for the tool's name.
+        if params.iter().flat_map(|params| params.0.keys()).any(|name| name != "name" && name.eq_ignore_ascii_case("name")) {
+            return invalid("write `params.name` in lower case");
+        }
+        fields.retain(|name| name == "result" || name == "error");
+        Ok(Self { method, id, params, outcome: fields })
+    }
+
+    /// The ID, if the message expects a response.
+    pub(super) fn request_id(&self) -> Option<&Value> {
+        self.id.as_ref().filter(|_| !self.method.is_empty())
+    }
+
+    pub(super) fn param<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        self.params.as_ref()?.get(name)
+    }
+
+    pub(super) fn meta(&self) -> Object {
+        self.param("_meta").unwrap_or_default()
+    }
+
+    /// What `Mcp-Name` repeats.
+    pub(super) fn subject(&self) -> Option<String> {
+        match self.method.as_str() {
+            CALL | "prompts/get" => self.param("name"),
+            "resources/read" => self.param("uri"),
+            _ => None,
+        }
+    }
+
+    /// The name of the tool that it calls.
+    pub(super) fn tool(&self) -> Result<String> {
+        let missing =
+            || Failure::invalid(INVALID_PARAMS, "`params.name` must be the name of a tool, of at most 1024 bytes.").with_status(200);
+        self.param("name").filter(|name: &String| name.len() <= MAX_ID).ok_or_else(missing)
+    }
+
+    /// Rejects headers that say something else than the body. Stateless requests must have them.
+    pub(super) fn check_headers(&self, fields: &Fields) -> Result<()> {
+        let version = self.meta().get::<String>(META_VERSION);
+        let is_stateless = version.is_some() && self.request_id().is_some();
+        let method = Some(self.method.clone()).filter(|method| !method.is_empty());
+        for (name, expected) in [(VERSION, version), (METHOD, method), (NAME, self.subject())] {
+            let mut sent = fields.iter().filter(|(field, _)| *field == name.as_bytes()).map(|(_, value)| decode_header(value));
+            let is_right = match (sent.next(), &expected) {
+                (Some(sent), Some(_)) => sent == expected,
+                (None, Some(_)) => !is_stateless,
+                (_, None) => true,
+            };
+            if !is_right || sent.next().is_some() {
+                return Err(Failure::invalid(HEADER_MISMATCH, format!("Send the header `{name}` once, with the value that the body has.")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn to_json(&self) -> String {
+        let mut fields = self.outcome.clone();
+        fields.set("jsonrpc", "2.0");
+        self.id.iter().for_each(|id| fields.set("id", id));
+        self.params.iter().for_each(|params| fields.set("params", params));
+        if !self.method.is_empty() {
+            fields.set("method", &self.method);
+        }
+        fields.to_json()
+    }
+}
+
+/// The successful response to the request with this `id`.
+pub(super) fn response(id: Option<&Value>, result: &Object) -> String {
+    let mut fields = Object::of(&json!({ "jsonrpc": "2.0", "id": id }));
+    fields.set("result", result);
+    fields.to_json()
+}
+
+/// Name and version of the gateway.
+pub(super) fn implementation() -> Value {
+    json!({ "name": "tidegate", "version": env!("CARGO_PKG_VERSION") })
+}
+
+/// A value that HTTP would change is sent as base64.
+pub(super) fn encode_header(value: &str) -> String {
+    let is_plain = value.bytes().all(|byte| (b' '..=b'~').contains(&byte)) && value.trim() == value && !value.starts_with(BASE64);
+    if is_plain { value.to_owned() } else { format!("{BASE64}{}?=", STANDARD.encode(value)) }
+}
+
+pub(super) fn decode_header(value: &[u8]) -> Option<String> {
+    let bytes = match value.strip_prefix(BASE64.as_bytes()).and_then(|rest| rest.strip_suffix(b"?=")) {
+        Some(encoded) => STANDARD.decode(encoded).ok()?,
+        None => value.to_vec(),
+    };
+    String::from_utf8(bytes).ok()
+}
+
+/// The version without handshake and sessions.
+pub(super) const STATELESS: &str = "2026-07-28";
+/// The versions with a handshake, newest first.
+pub(super) const WITH_SESSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
+
+pub(super) const CALL: &str = "tools/call";
+pub(super) const LIST: &str = "tools/list";
+
+pub(super) const VERSION: &str = "mcp-protocol-version";
+pub(super) const METHOD: &str = "mcp-method";
+pub(super) const NAME: &str = "mcp-name";
+pub(super) const SESSION: &str = "mcp-session-id";
+/// Begins the headers that repeat arguments.
+pub(super) const PARAM: &str = "mcp-param-";
+
+pub(super) const META_VERSION: &str = "io.modelcontextprotocol/protocolVersion";
+pub(super) const META_CAPABILITIES: &str = "io.modelcontextprotocol/clientCapabilities";
+
+const PARSE_ERROR: i32 = -32_700;
+pub(super) const INVALID_REQUEST: i32 = -32_600;
+pub(super) const METHOD_NOT_FOUND: i32 = -32_601;
+pub(super) const INVALID_PARAMS: i32 = -32_602;
+pub(super) const HEADER_MISMATCH: i32 = -32_020;
+pub(super) const UNSUPPORTED_VERSION: i32 = -32_022;
+
+const BASE64: &str = "=?base64?";
+/// Bytes of an ID or a tool's name; errors repeat them.
+const MAX_ID: usize = 1024;

@@ -1,0 +1,160 @@
+//! One HTTP request to an MCP server. Of the client's headers, none is sent that the caller of [`send`] does not name.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Method, StatusCode};
+use tidegate_routing::AttemptEnd;
+
+use super::client::{Client, Server};
+use super::events::{Event, Parser};
+use super::failure::{Failure, Result};
+use super::message::{CALL, METHOD, Message, NAME, Object, SESSION, encode_header};
+use crate::active_config::inquiry::{Inquiry, NotSent};
+use crate::net::upstream::{ResponseBody, SendError};
+
+/// Names and values.
+pub(super) type Headers = Vec<(String, String)>;
+
+/// A response that is a success, or the server's refusal of the message.
+pub(super) struct Response {
+    pub(super) status: StatusCode,
+    pub(super) session: Option<String>,
+    pub(super) body: Body,
+}
+
+pub(super) enum Body {
+    /// Nothing, or something that is not JSON-RPC.
+    Other,
+    Message(Object),
+    Events(Box<Events>),
+}
+
+/// An open stream.
+pub(super) struct Events {
+    body: ResponseBody,
+    parser: Parser,
+    server: Server,
+    limit: usize,
+}
+
+/// The caller sets the timeout.
+pub(super) async fn send(
+    client: &Client,
+    server: &Server,
+    method: Method,
+    mut headers: Headers,
+    message: Option<&Message>,
+) -> Result<Response> {
+    let failed = |end, problem: &str| Failure::of_server(&server.target, end, problem);
+    let (provider, shared) = (&server.target.provider, client.shared());
+    let inquiry = Inquiry::of(&client.worker.pool, provider, &client.state.config.providers, shared.clock.unix_seconds());
+    let mut inquiry = inquiry.ok_or_else(|| failed(AttemptEnd::Unauthorized, "has no usable credential"))?;
+    if let Some(message) = message.filter(|message| !message.method.is_empty()) {
+        headers.push((METHOD.to_owned(), encode_header(&message.method)));
+        headers.extend(message.subject().map(|name| (NAME.to_owned(), encode_header(&name))));
+    }
+    headers.push(("accept".to_owned(), "application/json, text/event-stream".to_owned()));
+    headers.push(("user-agent".to_owned(), concat!("tidegate/", env!("CARGO_PKG_VERSION")).to_owned()));
+    let typed = |(name, value): (String, String)| HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+    inquiry.headers = headers.into_iter().filter_map(typed).collect();
+    // The pool sends a request again if a kept-alive connection closes without a response. A tool may have run by then.
+    let origin = if message.is_some_and(|message| message.method == CALL) { provider.unpooled() } else { &provider.origin };
+    let body = message.map(|message| Bytes::from(message.to_json()));
+    let (head, mut body) = Box::pin(inquiry.open(origin, method, &provider.own_path(), body)).await.map_err(|error| {
+        tracing::debug!(%error, server = server.name(), "no response from an MCP server");
+        match error {
+            NotSent::Unprepared(_) => failed(AttemptEnd::Connect, "cannot be called, because the gateway's identity has no token"),
+            NotSent::Failed(SendError::Connect(_)) => failed(AttemptEnd::Connect, "cannot be reached"),
+            NotSent::Failed(SendError::Broken(_)) => broke_off(server),
+        }
+    })?;
+    let status = head.status;
+    let refusal = match status.as_u16() {
+        300..=399 => Some((AttemptEnd::Malformed, "the operator must set `base_url` to the address that it redirects to")),
+        // Not relayed: a client would take it for a problem of its own key, and the body may repeat the credential.
+        401 => Some((AttemptEnd::Unauthorized, "the operator must correct its `credentials`")),
+        403 => Some((AttemptEnd::Forbidden, "the gateway's credential may not do this")),
+        429 => Some((AttemptEnd::RateLimited, "try again later")),
+        status @ 500.. => Some((AttemptEnd::Server(status), "the request may have had an effect")),
+        _ => None,
+    };
+    if let Some((end, help)) = refusal {
+        let mut failure = failed(end, &format!("responds with {status}: {help}"));
+        failure.retry_after = head
+            .fields
+            .text("retry-after")
+            .and_then(|seconds| seconds.parse::<u32>().ok())
+            .map(|seconds| Duration::from_secs(seconds.into()));
+        return Err(failure);
+    }
+    let (session, limit) = (head.fields.text(SESSION).map(str::to_owned), shared.config.limits.answer_bytes);
+    if status.is_success() && head.fields.text("content-type").is_some_and(|kind| kind.starts_with("text/event-stream")) {
+        let events = Events { body, parser: Parser::default(), server: server.clone(), limit };
+        return Ok(Response { status, session, body: Body::Events(Box::new(events)) });
+    }
+    let mut bytes = Vec::new();
+    while let Some(chunk) = body.data().await {
+        bytes.extend_from_slice(&chunk.map_err(|_| broke_off(server))?);
+        if bytes.len() > limit {
+            return Err(too_large(server, limit));
+        }
+    }
+    let message = Object::read(&bytes).filter(|message| message.is_response() && message.has("jsonrpc"));
+    Ok(Response { status, session, body: message.map_or(Body::Other, Body::Message) })
+}
+
+impl Events {
+    /// The next event with its message, if it has one; `None` at the end. Dropping the future loses nothing.
+    pub(super) async fn next(&mut self) -> Result<Option<(Event, Option<Object>)>> {
+        loop {
+            if let Some(mut event) = self.parser.ready.pop_front() {
+                let data = std::mem::take(&mut event.data);
+                let message = (!data.is_empty()).then(|| Object::read(&data).ok_or_else(|| not_mcp(&self.server, StatusCode::OK)));
+                return Ok(Some((event, message.transpose()?)));
+            }
+            let Some(chunk) = self.body.data().await else { return Ok(None) };
+            self.parser.push(&chunk.map_err(|_| broke_off(&self.server))?);
+            if self.parser.pending() > self.limit {
+                return Err(too_large(&self.server, self.limit));
+            }
+        }
+    }
+}
+
+/// Runs `work` for at most `timeout`, and not past the request's deadline.
+pub(super) fn within<T>(
+    client: &Client,
+    server: &Server,
+    timeout: Duration,
+    work: impl Future<Output = Result<T>>,
+) -> impl Future<Output = Result<T>> {
+    // Boxed, so that the callers' futures stay small.
+    let work = Box::pin(work);
+    async move { tokio::time::timeout(timeout.min(client.time_left()), work).await.unwrap_or_else(|_| Err(timed_out(client, server, timeout))) }
+}
+
+pub(super) fn timed_out(client: &Client, server: &Server, timeout: Duration) -> Box<Failure> {
+    let waited = timeout.min(client.timeout);
+    let problem = format!("did not respond within {} s", waited.as_secs_f64());
+    let mut failure = Failure::of_server(&server.target, AttemptEnd::FirstTokenTimeout, problem);
+    // A client's own short timeout must not open the circuit breaker for everyone.
+    failure.end.take_if(|_| waited == client.timeout && waited < client.state.config.defaults.deadline);
+    failure
+}
+
+pub(super) fn broke_off(server: &Server) -> Box<Failure> {
+    Failure::of_server(&server.target, AttemptEnd::Cut, "closed the connection before its response: the request may have had an effect")
+}
+
+pub(super) fn not_mcp(server: &Server, status: StatusCode) -> Box<Failure> {
+    let end = if status.is_success() { AttemptEnd::Malformed } else { AttemptEnd::Rejected(status.as_u16()) };
+    Failure::of_server(&server.target, end, format!("responds with {status} and without a JSON-RPC message"))
+}
+
+fn too_large(server: &Server, limit: usize) -> Box<Failure> {
+    Failure::of_server(&server.target, AttemptEnd::Malformed, format!("sent a message of more than {limit} bytes"))
+}
+
+/// For handshakes and lists, which wait for no tool. A client of `/mcp` waits this long for a server that hangs.
+pub(super) const PROTOCOL_TIMEOUT: Duration = Duration::from_secs(10);
