@@ -63,21 +63,25 @@ coding_agent() {
         { quietly npm-ci-agent npm --prefix "$conformance/agents" ci && touch "$installed"; }
 }
 
+# locked_venv NAME LOCK: a Python environment in $target/ci/NAME with exactly the packages of a lock file. Needs `sdk_clients`.
+locked_venv() {
+    local folder=$target/ci/$1 lock
+    lock=$(cksum <"$2")
+    [ "$(cat "$folder/installed-from" 2>/dev/null)" != "$lock" ] || return 0
+    echo "    installing $1 into $folder"
+    quietly "$1-venv" python -m venv --clear --without-pip "$folder"
+    quietly "$1-pip" python -m pip --python "$folder/bin/python" install --disable-pip-version-check --no-compile --no-deps --require-hashes -r "$2"
+    echo "$lock" >"$folder/installed-from"
+}
+
 # console_tools: Chromium, Playwright and an OpenID provider, and ClickHouse's engine in CHDB_PYTHON. Needs `sdk_clients`, and returns 1 like it.
 console_tools() {
-    local folder=$conformance/console engine="$target/ci/chdb" lock
+    local folder=$conformance/console
     local installed=$folder/node_modules/.package-lock.json
     [ -n "${CHROMIUM:-}" ] || server chromium 'Chromium is needed (Debian: apt-get install chromium); name another browser of its family in CHROMIUM' || return
     [ ! "$folder/package-lock.json" -nt "$installed" ] || { quietly npm-ci-console npm --prefix "$folder" ci && touch "$installed"; }
-    lock=$(cksum <"$folder/requirements.txt")
-    if [ "$(cat "$engine/installed-from" 2>/dev/null)" != "$lock" ]; then
-        echo "    installing ClickHouse's engine into $engine"
-        quietly chdb-venv python -m venv --clear --without-pip "$engine"
-        quietly chdb-pip python -m pip --python "$engine/bin/python" install --disable-pip-version-check --no-compile --no-deps --require-hashes \
-            -r "$folder/requirements.txt"
-        echo "$lock" >"$engine/installed-from"
-    fi
-    export CHDB_PYTHON="$engine/bin/python"
+    locked_venv chdb "$folder/requirements.txt"
+    export CHDB_PYTHON="$target/ci/chdb/bin/python"
 }
 
 # chart_tools: Helm 3 and the models of custom resources, from their lock file, once per lock. Needs Node, which `sdk_clients` brings.

@@ -82,7 +82,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
         }
         if &*entry.key == "keys" {
             let problem = Problem::at(&tree, &entry.node, "keys of a file are not part of the agreed state and are left out").warning();
-            report.problems.push(problem.help("make keys of the control plane with `tidegate keys create`"));
+            report.problems.push(problem.help("make keys of the control plane with `tidegate keys create` or `tidegate keys import`"));
         }
     }
     report.tidy();

@@ -49,6 +49,7 @@ use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::access_line;
 use crate::pipeline::admission::{Admitted, read_body};
 use crate::pipeline::authentication::authenticate_for_models;
+use crate::pipeline::own_account;
 use crate::worker::Worker;
 
 /// Serves a request to `/mcp` or below it. Errors are JSON-RPC responses.
@@ -104,6 +105,7 @@ async fn serve(
     let received = Timestamp(shared.clock.micros());
     let caller = authenticate_for_models(shared, connection, &head.fields, received)?;
     let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
+    let account = Box::pin(own_account(shared, &state, (&caller, &account), None)).await?.unwrap_or(account);
     let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory)?;
     let bytes = read_body(body, limits, &worker.spares).await.map_err(EdgeError::from)?;
     let (hints, request_bytes) = (Hints::read(&head.fields), bytes.len());

@@ -59,6 +59,7 @@ use crate::worker::Worker;
 pub(crate) use phase::attempt::attempts;
 pub(crate) use phase::route::needs_of;
 pub(crate) use phase::settle::refuse;
+pub(crate) use phase::user::own_account;
 use phase::{Attempting, Begun, ModelRequest, authenticate, cache, guard, policy, read, reserve, route, settle, user};
 
 /// What is known of a request when it arrives.

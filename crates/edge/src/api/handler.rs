@@ -464,7 +464,8 @@ const STAINLESS_RETRIES: &str = "x-stainless-retry-count";
 /// Headers of an answer that scripts of a page may read, besides the few that they may always read.
 const EXPOSED: &str = "x-generation-id, retry-after, retry-after-ms, x-should-retry, x-ratelimit-limit, x-ratelimit-remaining, \
     x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, \
-                       x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, x-request-id, request-id";
+    x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, \
+    mcp-session-id, www-authenticate, x-request-id, request-id";
 const ERRORS: &str = include_str!("../../../../docs/errors.md");
 /// Characters of a path that an error repeats.
 const PATH_SHOWN: usize = 100;

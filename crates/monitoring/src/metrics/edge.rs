@@ -80,7 +80,8 @@ pub(super) const ROUTING: Section = Section {
         counter(
             "tidegate_edge_policy_events_total",
             &["feature", "name", "result"],
-            "What a policy did. The pages on guardrails, sign-in, limits, classes and the response cache list their values of `feature`.",
+            "What a policy did. `feature` is `cache`, `class`, `limit_fallback`, `alert`, `guardrail_service`, `issuer_keys`, `stored_response`, \
+             `mcp_tool`, `mcp_list` or `mcp_session`.",
         ),
         counter(
             "tidegate_edge_guardrail_findings_total",

@@ -7,23 +7,38 @@ use tidegate_quota::LimitSet;
 use tidegate_wire::{ErrorType, RequestError};
 
 use super::ModelRequest;
-use crate::active_config::auth::Account;
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
+use crate::shared::Shared;
 use crate::spend::quota::{Budgets, MeshRegion, Spent, restore};
 
 /// Rejects a new end user of a key that has too many.
 pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     let ModelRequest { worker, state, caller, account, call, .. } = &*request;
+    if let Some(own) = own_account(&worker.shared, state, (caller, account), call.user()).await? {
+        request.account = own;
+    }
+    Ok(())
+}
+
+/// The account of the token's holder, or of the end user `named`. `None` if the key's account applies.
+pub(crate) async fn own_account(
+    shared: &Shared,
+    state: &RoutingState,
+    (caller, account): (&Arc<Caller>, &Arc<Account>),
+    named: Option<&str>,
+) -> Result<Option<Arc<Account>>, EdgeError> {
     let is_per_user = account.limits.as_deref().is_some_and(LimitSet::has_user_limits);
     let (name, most) = match account.rules.as_ref().and_then(|rules| rules.trusted_users) {
         _ if caller.is_person() && account.limits.is_some() => (None, 1),
-        Some(most) if is_per_user => (Some(call.user().filter(|user| !user.is_empty()).unwrap_or(NO_USER)), most),
-        _ => return Ok(()),
+        Some(most) if is_per_user => (Some(named.filter(|user| !user.is_empty()).unwrap_or(NO_USER)), most),
+        _ => return Ok(None),
     };
     if name.is_some_and(|name| name.len() > MAX_NAME) {
         return Err(RequestError::invalid("user", format!("`user` is longer than {MAX_NAME} bytes")).into());
     }
-    let (users, key, now) = (&worker.shared.quotas.users, caller.counted_as(), worker.shared.clock.unix_seconds());
+    let (users, key, now) = (&shared.quotas.users, caller.counted_as(), shared.clock.unix_seconds());
     let user = match users.get(key, name.unwrap_or_default(), account, now) {
         Some(known) => known,
         None => {
@@ -36,14 +51,13 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError>
             })?
         }
     };
-    user.restored.get_or_init(|| restore_spend(request, &user.account)).await;
-    request.account = Arc::clone(&user.account);
-    Ok(())
+    user.restored.get_or_init(|| restore_spend(shared, state, caller, &user.account)).await;
+    Ok(Some(Arc::clone(&user.account)))
 }
 
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
-async fn restore_spend(ModelRequest { worker, state, caller, .. }: &ModelRequest<'_>, account: &Account) {
-    let (shared, mut due) = (&worker.shared, Budgets::default());
+async fn restore_spend(shared: &Shared, state: &RoutingState, caller: &Caller, account: &Account) {
+    let mut due = Budgets::default();
     let (own, retention, now) = (shared.ledger.shared_totals(), shared.config.ledger.retention, shared.clock.unix_micros());
     let spent = Spent { own: &own, region: shared.totals.region(), retention, state, probing: None, users: Vec::new() };
     due.add(caller.counted_as(), account, &spent, now, |_| true);
