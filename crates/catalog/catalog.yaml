@@ -33,7 +33,10 @@ models:
   google/gemini-2.5-flash: {name: Gemini 2.5 Flash}
   google/gemini-2.5-flash-lite: {name: Gemini 2.5 Flash Lite}
   google/gemini-2.5-pro: {name: Gemini 2.5 Pro}
+  google/gemini-3-pro-image: {name: Gemini 3 Pro Image, output_modalities: [image]}
+  google/gemini-3.1-flash-image: {name: Gemini 3.1 Flash Image, output_modalities: [image]}
   google/gemini-3.1-flash-lite: {name: Gemini 3.1 Flash Lite}
+  google/gemini-3.1-flash-lite-image: {name: Gemini 3.1 Flash Lite Image, output_modalities: [image]}
   google/gemini-3.1-pro-preview: {name: Gemini 3.1 Pro Preview}
   google/gemini-3.5-flash: {name: Gemini 3.5 Flash}
   google/gemini-3.5-flash-lite: {name: Gemini 3.5 Flash Lite}
@@ -59,6 +62,10 @@ models:
   openai/gpt-4.1-mini: {name: GPT-4.1 Mini}
   openai/gpt-4o: {name: GPT-4o}
   openai/gpt-4o-mini: {name: GPT-4o Mini}
+  openai/gpt-4o-mini-transcribe: {name: GPT-4o Mini Transcribe, output_modalities: [transcription], retires: "2027-02-26"}
+  openai/gpt-4o-mini-tts: {name: GPT-4o Mini TTS, output_modalities: [speech], retires: "2027-01-06"}
+  openai/gpt-4o-transcribe: {name: GPT-4o Transcribe, output_modalities: [transcription], retires: "2027-02-26"}
+  openai/gpt-4o-transcribe-diarize: {name: GPT-4o Transcribe Diarize, output_modalities: [transcription], retires: "2027-02-26"}
   openai/gpt-5: {name: GPT-5}
   openai/gpt-5-mini: {name: GPT-5 Mini}
   openai/gpt-5-nano: {name: GPT-5 Nano}
@@ -73,11 +80,21 @@ models:
   openai/gpt-6-luna: {name: GPT-6 Luna}
   openai/gpt-6-sol: {name: GPT-6 Sol}
   openai/gpt-6.1-sol: {name: GPT-6.1 Sol}
+  openai/gpt-image-2: {name: GPT Image 2, output_modalities: [image], retires: "2027-02-10"}
+  openai/gpt-image-2.5-flare: {name: GPT Image 2.5 Flare, output_modalities: [image]}
+  openai/gpt-image-2.5-sunburst: {name: GPT Image 2.5 Sunburst, output_modalities: [image]}
+  openai/gpt-image-2.6-flare: {name: GPT Image 2.6 Flare, output_modalities: [image]}
+  openai/gpt-image-2.6-sunburst: {name: GPT Image 2.6 Sunburst, output_modalities: [image]}
   openai/gpt-oss-120b: {name: gpt-oss 120B}
   openai/gpt-oss-20b: {name: gpt-oss 20B}
+  openai/gpt-transcribe: {name: GPT Transcribe, output_modalities: [transcription]}
+  openai/omni-moderation-latest: {name: Omni Moderation, output_modalities: [moderation]}
   openai/text-embedding-3-large: {name: Text Embedding 3 Large, output_modalities: [embeddings]}
   openai/text-embedding-3-small: {name: Text Embedding 3 Small, output_modalities: [embeddings]}
   openai/text-embedding-ada-002: {name: Text Embedding Ada 2, output_modalities: [embeddings]}
+  openai/tts-1: {name: TTS 1, output_modalities: [speech], retires: "2027-01-06"}
+  openai/tts-1-hd: {name: TTS 1 HD, output_modalities: [speech], retires: "2027-01-06"}
+  openai/whisper-1: {name: Whisper 1, output_modalities: [transcription], retires: "2027-02-26"}
   perplexity/sonar: {name: Sonar}
   perplexity/sonar-pro: {name: Sonar Pro}
   qwen/qwen3-embedding-8b: {name: Qwen3 Embedding 8B, output_modalities: [embeddings]}
@@ -1471,3 +1488,119 @@ endpoints:
     parameters: []
     data_policy: {trains: false}
     prices: {prompt: "0.2", completion: "0"}
+  - provider: openai
+    model: openai/gpt-image-2
+    context_length: 32000
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "5", completion: "0", units: {image_input_tokens: "8", image_output_tokens: "30"}}
+  - provider: openai
+    model: openai/gpt-image-2.5-flare
+    context_length: 32000
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "5", completion: "0", units: {image_input_tokens: "8", image_output_tokens: "30"}}
+  - provider: openai
+    model: openai/gpt-image-2.5-sunburst
+    context_length: 32000
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "5", completion: "0", units: {image_input_tokens: "8", image_output_tokens: "30"}}
+  - provider: openai
+    model: openai/gpt-image-2.6-flare
+    context_length: 32000
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "5", completion: "0", units: {image_input_tokens: "8", image_output_tokens: "30"}}
+  - provider: openai
+    model: openai/gpt-image-2.6-sunburst
+    context_length: 32000
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "5", completion: "0", units: {image_input_tokens: "8", image_output_tokens: "30"}}
+  - provider: google-ai-studio
+    model: google/gemini-3-pro-image
+    context_length: 65536
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "2", completion: "12", units: {image_output_tokens: "120"}}
+  - provider: google-ai-studio
+    model: google/gemini-3.1-flash-image
+    context_length: 131072
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "0.5", completion: "3", units: {image_output_tokens: "60"}}
+  - provider: google-ai-studio
+    model: google/gemini-3.1-flash-lite-image
+    context_length: 65536
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "0.25", completion: "1.5", units: {image_output_tokens: "30"}}
+  - provider: openai
+    model: openai/tts-1
+    context_length: 4096
+    parameters: []
+    data_policy: {trains: false}
+    prices: {prompt: "0", completion: "0", units: {input_characters: "0.000015"}}
+  - provider: openai
+    model: openai/tts-1-hd
+    context_length: 4096
+    parameters: []
+    data_policy: {trains: false}
+    prices: {prompt: "0", completion: "0", units: {input_characters: "0.00003"}}
+  - provider: openai
+    model: openai/gpt-4o-mini-tts
+    context_length: 8192
+    parameters: []
+    data_policy: {trains: false}
+    prices: {prompt: "0.6", completion: "0", units: {audio_output_tokens: "12"}}
+  - provider: openai
+    model: openai/whisper-1
+    context_length: 16000
+    parameters: []
+    inputs: [text, audio]
+    data_policy: {trains: false}
+    prices: {prompt: "0", completion: "0", units: {input_seconds: "0.0001"}}
+  - provider: openai
+    model: openai/gpt-transcribe
+    context_length: 16000
+    parameters: []
+    inputs: [text, audio]
+    data_policy: {trains: false}
+    prices: {prompt: "0", completion: "0", units: {input_seconds: "0.000075"}}
+  - provider: openai
+    model: openai/gpt-4o-transcribe
+    context_length: 16000
+    parameters: []
+    inputs: [text, audio]
+    data_policy: {trains: false}
+    prices: {prompt: "2.5", completion: "10", audio: "6"}
+  - provider: openai
+    model: openai/gpt-4o-mini-transcribe
+    context_length: 16000
+    parameters: []
+    inputs: [text, audio]
+    data_policy: {trains: false}
+    prices: {prompt: "1.25", completion: "5", audio: "3"}
+  - provider: openai
+    model: openai/gpt-4o-transcribe-diarize
+    context_length: 16000
+    parameters: []
+    inputs: [text, audio]
+    data_policy: {trains: false}
+    prices: {prompt: "2.5", completion: "10", audio: "6"}
+  - provider: openai
+    model: openai/omni-moderation-latest
+    context_length: 32768
+    parameters: []
+    inputs: [text, image]
+    data_policy: {trains: false}
+    prices: {prompt: "0", completion: "0"}

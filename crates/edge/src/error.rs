@@ -236,6 +236,10 @@ impl EdgeError {
                     Task::Converse => ("converses", "Ask it by POST /v1/chat/completions."),
                     Task::Embed => ("makes vectors of texts", "Ask it by POST /v1/embeddings."),
                     Task::Rerank => ("ranks texts", "Ask it by POST /v1/rerank."),
+                    Task::Draw => ("makes images", "Ask it by POST /v1/images/generations or /v1/images/edits."),
+                    Task::Speak => ("speaks", "Ask it by POST /v1/audio/speech."),
+                    Task::Transcribe => ("transcribes audio", "Ask it by POST /v1/audio/transcriptions."),
+                    Task::Moderate => ("moderates content", "Ask it by POST /v1/moderations."),
                     Task::Tools => ("is an MCP server", "Connect to /mcp."),
                 };
                 let message = format!("`{model}` {does}, which is not what this path asks for. {way_out}");

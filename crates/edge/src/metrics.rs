@@ -313,7 +313,7 @@ impl Metrics {
 
     /// Counts the good answers of a model to callers of an API.
     pub(crate) fn answers<'m>(&self, metrics: &'m ModelMetrics, api: Api, model: &str) -> &'m IntCounter {
-        metrics.answered[api as usize].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
+        metrics.answered[api.index()].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
     }
 }
 
@@ -354,7 +354,7 @@ impl EndpointMetrics {
 /// Handles of one model, resolved once.
 pub(crate) struct ModelMetrics {
     /// One counter for each API, made when it is first needed.
-    answered: [OnceLock<IntCounter>; Api::ALL.len()],
+    answered: [OnceLock<IntCounter>; Api::COUNT],
 }
 
 fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> prometheus::Result<C> {

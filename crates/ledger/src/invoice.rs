@@ -69,7 +69,7 @@ impl Invoice {
         let table = prices.under(&conditions);
         let mut lines = Lines { itemization: &mut self.itemization, prices, conditions, call };
 
-        let uncached = lines.add("prompt_tokens", parts.plain, table.prompt)
+        let uncached = lines.add_split("prompt_tokens", parts.plain, table.prompt, &[Metered::IMAGE_INPUT])
             + lines.add("audio_tokens", parts.audio, table.audio.unwrap_or(table.prompt))
             + lines.add_fee("images", usage.image_count, table.image);
         let (cache_read, cache_write) = (table.cache_read.unwrap_or(table.prompt), table.cache_write.unwrap_or(table.prompt));

@@ -15,11 +15,24 @@ pub enum PriceOption {
     ImageModel,
     /// `weekday` or `weekend`, in UTC.
     UtcDay,
+    /// The `size` of a generated image, such as `1024x1536`.
+    ImageSize,
+    /// The `quality` of a generated image, such as `high`.
+    ImageQuality,
 }
 
 impl PriceOption {
     /// Every option.
-    pub const ALL: [Self; 6] = [Self::ServiceTier, Self::Speed, Self::Region, Self::SearchContextSize, Self::ImageModel, Self::UtcDay];
+    pub const ALL: [Self; 8] = [
+        Self::ServiceTier,
+        Self::Speed,
+        Self::Region,
+        Self::SearchContextSize,
+        Self::ImageModel,
+        Self::UtcDay,
+        Self::ImageSize,
+        Self::ImageQuality,
+    ];
 
     /// The name in configuration files and records.
     pub fn as_str(self) -> &'static str {
@@ -30,6 +43,8 @@ impl PriceOption {
             Self::SearchContextSize => "search_context_size",
             Self::ImageModel => "image_model",
             Self::UtcDay => "utc_day",
+            Self::ImageSize => "image_size",
+            Self::ImageQuality => "image_quality",
         }
     }
 }

@@ -118,6 +118,31 @@ impl PriceTable {
         self.under(&Conditions { prompt_tokens, utc_hhmm, options: &PriceOptions::default() })
     }
 
+    /// Whether tokens cost anything. Some endpoints for images and audio charge only for other units.
+    pub fn charges_tokens(&self) -> bool {
+        let of_units = self.units.iter().filter(|(unit, _)| Metered::counts_tokens(unit)).map(|(_, rate)| *rate);
+        [self.prompt, self.completion].into_iter().chain(self.audio).chain(of_units).any(|rate| rate != Rate::ZERO)
+    }
+
+    /// Whether `unit` has a rate under any conditions.
+    pub fn has_unit(&self, unit: &str) -> bool {
+        self.units.iter().chain(self.overrides.iter().flat_map(|entry| &entry.units)).any(|(name, _)| **name == *unit)
+    }
+
+    /// What one image, 1,000 spoken characters or a minute of audio costs at the highest rate, for comparing endpoints.
+    pub fn usual_media_fee(&self) -> Rate {
+        let units = self.units.iter().chain(self.overrides.iter().flat_map(|entry| &entry.units));
+        let fees = units.map(|(unit, rate)| {
+            rate.picodollars().saturating_mul(match &**unit {
+                Metered::OUTPUT_IMAGES => 1,
+                Metered::INPUT_CHARACTERS => 1_000,
+                Metered::INPUT_SECONDS => 60,
+                _ => 0,
+            })
+        });
+        Rate::from_picodollars(fees.max().unwrap_or(0))
+    }
+
     /// Whether an override has a price for this value of `option`.
     pub fn has_option(&self, option: PriceOption, value: &str) -> bool {
         self.overrides.iter().flat_map(|entry| &entry.when).any(|(own, pattern)| *own == option && is_match(pattern, value))

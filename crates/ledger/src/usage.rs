@@ -60,6 +60,14 @@ impl Metered {
     pub const AUDIO_OUTPUT: &'static str = "audio_output_tokens";
     /// Those of [`Usage::completion_tokens`] that are images.
     pub const IMAGE_OUTPUT: &'static str = "image_output_tokens";
+    /// Those of [`Usage::prompt_tokens`] that are images.
+    pub const IMAGE_INPUT: &'static str = "image_input_tokens";
+    /// Generated images.
+    pub const OUTPUT_IMAGES: &'static str = "output_images";
+    /// Characters that were spoken.
+    pub const INPUT_CHARACTERS: &'static str = "input_characters";
+    /// Seconds of audio that were transcribed, rounded up.
+    pub const INPUT_SECONDS: &'static str = "input_seconds";
     /// The suffix of a price that is charged once per request, however often its unit was used.
     pub const FLAT: &'static str = "_flat";
 
@@ -70,6 +78,6 @@ impl Metered {
 
     /// Whether these tokens are also counted in [`Usage`].
     pub(crate) fn is_part_of_usage(&self) -> bool {
-        [Self::CACHE_WRITE_12H, Self::CACHE_READ_AUDIO, Self::AUDIO_OUTPUT, Self::IMAGE_OUTPUT].contains(&&*self.unit)
+        [Self::CACHE_WRITE_12H, Self::CACHE_READ_AUDIO, Self::AUDIO_OUTPUT, Self::IMAGE_OUTPUT, Self::IMAGE_INPUT].contains(&&*self.unit)
     }
 }

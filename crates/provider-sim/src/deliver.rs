@@ -13,8 +13,11 @@ use crate::body::{Due, End, Events, SimBody};
 use crate::dialect::{ApiError, Dialect, Event, Reply};
 use crate::exchange::Exchange;
 use crate::fault::Fault;
+use crate::invoice::Invoice;
+use crate::media::{self, Output};
 use crate::output::ModelOutput;
 use crate::rate_limit::RateLimitStatus;
+use crate::rates::RateCard;
 use crate::request::ChatRequest;
 use crate::retrieval::Service;
 use crate::server::respond;
@@ -106,6 +109,44 @@ impl Exchange {
         }
         let headers = self.head(200, "application/json", standing.as_ref());
         Ok(self.send_whole(Bytes::from(answer.to_string()), 0, headers, fault))
+    }
+
+    /// Waits for images, audio or a moderation to be made, and sends them.
+    pub(crate) async fn answer_media(
+        mut self,
+        service: media::Service,
+        path_model: Option<String>,
+        fault: Option<&Fault>,
+    ) -> Response<SimBody> {
+        let served = self.authorized_body(Some(&Value::Null)).and_then(|_| {
+            let request = service.read(&self.arrived, path_model)?;
+            let rates = RateCard::of_media(&request.model);
+            if rates.is_none() {
+                self.check_model(&request.model)?;
+            }
+            request.serve(&rates.cloned().unwrap_or_default(), self.state.clock.unix_seconds())
+        });
+        let (output, invoice) = match served {
+            Ok(served) => served,
+            Err(error) => return self.refuse(&error, None, None),
+        };
+        pause(self.timing.draw_first_token(&mut self.random)).await;
+        self.state.billed(Invoice { request: self.serving.number, ..invoice });
+        match output {
+            Output::Json(json) => {
+                let text = if matches!(fault, Some(Fault::Empty)) { "{}".to_owned() } else { json.to_string() };
+                let headers = self.head(200, "application/json", None);
+                self.send_whole(text.into(), 0, headers, fault)
+            }
+            Output::Chunks(content_type, chunks) => {
+                let mut events =
+                    chunks.into_iter().filter(|_| !matches!(fault, Some(Fault::Empty))).map(|bytes| Event { bytes, tokens: 1 }).collect();
+                let end = misfortune_of_stream(self.dialect, fault, &mut events);
+                let due = events.into_iter().zip(0..).map(|(event, step)| Due { event, after: self.timing.span(step) }).collect();
+                let headers = self.head(200, content_type, None);
+                respond(200, headers, SimBody::stream(Events::Made(due), end, self.serving))
+            }
+        }
     }
 
     /// Sends the fixed answer that everyone gets. Of the request, it matters only whether a stream is wanted.

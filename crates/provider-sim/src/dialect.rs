@@ -118,6 +118,8 @@ pub(crate) enum Route {
         service: Service,
         path_model: Option<String>,
     },
+    /// The simulator's own route, which lists its invoices.
+    Invoices,
     Models(Dialect),
     Nowhere,
 }
@@ -127,6 +129,7 @@ impl Route {
         let generate = |dialect| Self::Generate { dialect, path_model: None, path_stream: false };
         if *method == http::Method::GET {
             return match path {
+                "/invoices" => Self::Invoices,
                 _ if !path.ends_with("/models") => Self::Nowhere,
                 _ if path.contains("/v1beta") => Self::Models(Dialect::Gemini),
                 _ => Self::Models(Dialect::OpenaiChat),

@@ -11,6 +11,7 @@ use crate::body::SimBody;
 use crate::conversation::{self, Turn};
 use crate::dialect::{ApiError, Dialect, signed_prefix};
 use crate::fault::{DrawnFaults, Fault, RequestFacts};
+use crate::media;
 use crate::output::{ModelOutput, Words};
 use crate::prompt_cache::Cached;
 use crate::recorded::RecordedRequest;
@@ -26,13 +27,20 @@ pub(crate) struct Exchange {
     pub(crate) state: Arc<State>,
     pub(crate) settings: Arc<Settings>,
     pub(crate) dialect: Dialect,
-    /// The service that is asked for, if the caller wants vectors or a ranking instead of an answer in words.
-    pub(crate) service: Option<Service>,
+    /// The service that is asked for, unless it is a conversation.
+    pub(crate) service: Option<OtherService>,
     pub(crate) arrived: RecordedRequest,
     pub(crate) timing: Timing,
     /// Random numbers for this request alone.
     pub(crate) random: fastrand::Rng,
     pub(crate) serving: Serving,
+}
+
+/// What is asked for instead of a conversation.
+#[derive(Clone, Copy)]
+pub(crate) enum OtherService {
+    Texts(Service),
+    Media(media::Service),
 }
 
 impl Exchange {
@@ -70,8 +78,10 @@ impl Exchange {
             let fixed = Arc::clone(fixed);
             return self.answer_fixed(fixed, path_stream, fate.fault).await;
         }
-        if let Some(service) = self.service {
-            return self.answer_texts(service, body.as_ref(), named, fate.fault.as_ref()).await;
+        match self.service {
+            Some(OtherService::Texts(service)) => return self.answer_texts(service, body.as_ref(), named, fate.fault.as_ref()).await,
+            Some(OtherService::Media(service)) => return Ok(self.answer_media(service, named, fate.fault.as_ref()).await),
+            None => {}
         }
         let mut ask = match self.admit(body.as_ref()) {
             Ok(ask) => ask,

@@ -19,7 +19,7 @@ pub struct Invoice {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvoiceLine {
     /// `input`, `input_audio`, `cache_read`, `cache_write`, `cache_write_long`, `output`, `web_search`, `grounded_prompt`, `request`,
-    /// `search_unit`, `image_text_input` or `image_output`.
+    /// `search_unit`, `image_text_input`, `image_input`, `image_output`, `audio_output`, `character` or `second`.
     pub unit: &'static str,
     /// Tokens, or calls.
     pub quantity: u32,

@@ -20,6 +20,7 @@ mod dialect;
 mod exchange;
 mod fault;
 mod invoice;
+mod media;
 mod metered;
 mod options;
 mod output;

@@ -31,6 +31,9 @@ pub struct RateCard {
     pub(crate) default_image_model: Option<String>,
     #[serde(default)]
     pub(crate) image_models: BTreeMap<String, ImageRates>,
+    /// Models for images and audio.
+    #[serde(default)]
+    media: BTreeMap<String, MediaRates>,
     /// By the vendor's own name of the model.
     pub(crate) models: BTreeMap<String, ModelRates>,
 }
@@ -113,6 +116,22 @@ pub(crate) struct ImageRates {
     pub(crate) image_output: Decimal,
 }
 
+/// The rates of a model for images or audio. Those of tokens are per million.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MediaRates {
+    pub(crate) text_input: Option<Decimal>,
+    pub(crate) image_input: Option<Decimal>,
+    pub(crate) audio_input: Option<Decimal>,
+    pub(crate) text_output: Option<Decimal>,
+    pub(crate) image_output: Option<Decimal>,
+    pub(crate) audio_output: Option<Decimal>,
+    /// Per million characters.
+    pub(crate) characters: Option<Decimal>,
+    /// Per second.
+    pub(crate) second: Option<Decimal>,
+}
+
 /// An exact number with up to 6 decimal places, in millionths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(try_from = "String")]
@@ -127,6 +146,11 @@ impl RateCard {
     /// Whether it has rates for a model, by the vendor's own name of it.
     pub fn lists(&self, model: &str) -> bool {
         self.models.contains_key(model)
+    }
+
+    /// The rates of a model for images or audio at its own vendor, which every host of it charges.
+    pub(crate) fn of_media(model: &str) -> Option<&'static MediaRates> {
+        CARDS.iter().find_map(|card| card.media.get(model))
     }
 
     pub(crate) fn is_off_peak(&self, unix_seconds: u64) -> bool {

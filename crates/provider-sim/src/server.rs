@@ -9,10 +9,13 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use serde_json::{Value, json};
 
 use crate::body::SimBody;
 use crate::dialect::{ApiError, Dialect, Route};
-use crate::exchange::Exchange;
+use crate::exchange::{Exchange, OtherService};
+use crate::invoice::Invoice;
+use crate::media;
 use crate::recorded::RecordedRequest;
 use crate::socket::ResetSwitch;
 use crate::state::{Serving, Settings, State};
@@ -40,28 +43,30 @@ pub(crate) async fn serve(state: Arc<State>, reset: ResetSwitch, request: Reques
     if state.keep_requests > 0 {
         state.record(arrived.clone());
     }
-    match Route::of(&arrived.method, &arrived.path) {
-        Route::Models(dialect) => Ok(models(&state, &settings, dialect, serving)),
-        Route::Nowhere => Ok(nowhere(serving)),
-        route @ (Route::Generate { .. } | Route::Texts { .. }) => {
-            let (dialect, service, path_model, path_stream) = match route {
-                Route::Generate { dialect, path_model, path_stream } => (dialect, None, path_model, path_stream),
-                Route::Texts { service, path_model } => (service.dialect(), Some(service), path_model, false),
-                Route::Models(_) | Route::Nowhere => return Ok(nowhere(serving)),
-            };
-            let exchange = Exchange {
-                dialect,
-                service,
-                timing: settings.timing,
-                random: text::generator(state.seed, &serving.number.to_string()),
-                state,
-                settings,
-                arrived,
-                serving,
-            };
-            exchange.answer(path_model, path_stream, &reset).await
+    let media = media::Service::of(&arrived.path).filter(|_| arrived.method == http::Method::POST);
+    let (dialect, service, path_model, path_stream) = if let Some((service, path_model)) = media {
+        let dialect = if service == media::Service::Gemini { Dialect::Gemini } else { Dialect::OpenaiChat };
+        (dialect, Some(OtherService::Media(service)), path_model, false)
+    } else {
+        match Route::of(&arrived.method, &arrived.path) {
+            Route::Models(dialect) => return Ok(models(&state, &settings, dialect, serving)),
+            Route::Invoices => return Ok(invoices(&state, serving)),
+            Route::Nowhere => return Ok(nowhere(serving)),
+            Route::Generate { dialect, path_model, path_stream } => (dialect, None, path_model, path_stream),
+            Route::Texts { service, path_model } => (service.dialect(), Some(OtherService::Texts(service)), path_model, false),
         }
-    }
+    };
+    let random = text::generator(state.seed, &serving.number.to_string());
+    let exchange = Exchange { dialect, service, timing: settings.timing, random, state, settings, arrived, serving };
+    exchange.answer(path_model, path_stream, &reset).await
+}
+
+/// For tests in other processes.
+fn invoices(state: &State, mut serving: Serving) -> Response<SimBody> {
+    serving.answered(200);
+    let each = |invoice: &Invoice| json!({ "request": invoice.request, "picodollars": invoice.total(), "text": invoice.to_string() });
+    let text = state.invoices_after(0).iter().map(each).collect::<Value>().to_string();
+    respond(200, json_headers(), SimBody::whole(Bytes::from(text), serving))
 }
 
 fn models(state: &State, settings: &Settings, dialect: Dialect, mut serving: Serving) -> Response<SimBody> {

@@ -27,6 +27,7 @@ pub use model::{
     facts::{Closing, Cost, Extras, Facts, FinishReason, Stamp, Step},
     failure::{Failure, FailureKind, classify, retry_after},
     learned_quirks::{RefusedField, RefusedFields, refused_field},
+    media::{Media, MediaWork},
     paid::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},
     quirks::{
@@ -43,6 +44,7 @@ pub use model::{
 pub use prefetch::prefetch;
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;
 pub use protocols::{
+    media::{MediaCall, MediaOptions},
     openai_chat::client::write_echo,
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
 };

@@ -23,6 +23,7 @@ pub(crate) mod field;
 pub(crate) mod keyed_queue;
 pub(crate) mod learned_quirks;
 pub(crate) mod limits;
+pub(crate) mod media;
 pub(crate) mod paid;
 pub(crate) mod provider;
 pub(crate) mod quirks;

@@ -23,7 +23,8 @@ pub(crate) struct Model {
     pub(crate) retires: Option<String>,
     /// The author permits training on the output.
     pub(crate) distillable: bool,
-    /// Output modalities. An `embeddings` or `rerank` model serves nothing else. Default: text.
+    /// Output modalities. An `embeddings`, `rerank`, `speech`, `transcription` or `moderation` model serves nothing else; an `image`
+    /// model serves `/v1/images`. Default: text.
     pub(crate) output_modalities: Option<Vec<OutputModality>>,
     /// Tokenizer family, informational.
     pub(crate) tokenizer: Option<String>,
@@ -201,6 +202,10 @@ pub(crate) struct PriceCondition {
     pub(crate) image_model: Option<String>,
     /// The kind of day on which the request starts.
     pub(crate) utc_day: Option<UtcDay>,
+    /// The `size` of a request for images, such as `1024x1536`.
+    pub(crate) image_size: Option<String>,
+    /// The `quality` of a request for images, such as `high`.
+    pub(crate) image_quality: Option<String>,
 }
 
 /// A part of the week in UTC.
@@ -269,6 +274,14 @@ pub(crate) enum OutputModality {
     Embeddings,
     /// Texts ranked by a question, by `POST /v1/rerank`.
     Rerank,
+    /// Spoken text, by `POST /v1/audio/speech`.
+    Speech,
+    /// The text of a recording, by `POST /v1/audio/transcriptions` and `/translations`.
+    Transcription,
+    /// Scores for harmful content, by `POST /v1/moderations`.
+    Moderation,
+    /// The model stands for an MCP server.
+    Tools,
 }
 
 impl OutputModality {
@@ -282,6 +295,10 @@ impl OutputModality {
             OutputModality::Video => "video",
             OutputModality::Embeddings => "embeddings",
             OutputModality::Rerank => "rerank",
+            OutputModality::Speech => "speech",
+            OutputModality::Transcription => "transcription",
+            OutputModality::Moderation => "moderation",
+            OutputModality::Tools => "tools",
         }
     }
 }

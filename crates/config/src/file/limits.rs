@@ -39,6 +39,8 @@ limits! {
     idle: Span = Span, time;
     /// Maximum request body.
     body_bytes: Size = size, bytes;
+    /// Memory for all uploads of images and audio together, at most a quarter of the container's limit. Further uploads wait for their turn.
+    upload_memory: Size = size, bytes;
     /// Slowest acceptable body, bytes per second, once `body_grace` has passed.
     body_rate: u64 = same, same;
     /// Time before `body_rate` counts.

@@ -66,13 +66,14 @@ impl Lowering<'_> {
                 None
             }
         };
-        let PriceCondition { service_tier, speed, region, search_context_size, image_model, utc_day } = &raw.when;
+        let PriceCondition { service_tier, speed, region, search_context_size, image_model, utc_day, image_size, image_quality } =
+            &raw.when;
         let utc_day = utc_day.map(|day| match day {
             UtcDay::Weekday => "weekday",
             UtcDay::Weekend => "weekend",
         });
         let texts = [service_tier, speed, region, search_context_size, image_model].map(Option::as_deref);
-        let values = PriceOption::ALL.into_iter().zip(texts.into_iter().chain([utc_day]));
+        let values = PriceOption::ALL.into_iter().zip(texts.into_iter().chain([utc_day, image_size.as_deref(), image_quality.as_deref()]));
         let when: Vec<_> = values.filter_map(|(option, value)| Some((option, value?.into()))).collect();
         if when.is_empty() && hours.is_none() && raw.min_prompt_tokens.is_none() && raw.utc_start.is_none() && raw.utc_end.is_none() {
             self.warning(

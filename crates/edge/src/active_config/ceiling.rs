@@ -37,6 +37,10 @@ impl Ceiling {
                 ..PriceTable::default()
             });
         }
+        // An endpoint for images or audio may have no price but those of its units.
+        let has_token_unit =
+            [Metered::AUDIO_OUTPUT, Metered::IMAGE_OUTPUT].into_iter().any(|unit| prices.has_unit(unit)) && prices.charges_tokens();
+        ceiling.free &= !has_token_unit && prices.usual_media_fee() == Rate::ZERO;
         let unit = |unit| prices.highest_unit_rate(unit, options).map_or(0, Rate::picodollars);
         ceiling.prompt = ceiling.prompt.max(if long_cache { unit(Metered::CACHE_WRITE_12H) } else { 0 });
         ceiling.completion = ceiling.completion.max(unit(Metered::AUDIO_OUTPUT)).max(unit(Metered::IMAGE_OUTPUT));

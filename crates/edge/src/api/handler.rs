@@ -133,6 +133,12 @@ pub(crate) static ROUTES: &[Route] = &[
         operation: &openapi::EMBEDDING_MODELS,
     },
     Route { method: Method::POST, path: "/rerank", action: Action::Call, operation: &openapi::RERANK },
+    Route { method: Method::POST, path: "/images/generations", action: Action::Call, operation: &openapi::IMAGE_GENERATIONS },
+    Route { method: Method::POST, path: "/images/edits", action: Action::Call, operation: &openapi::IMAGE_EDITS },
+    Route { method: Method::POST, path: "/audio/speech", action: Action::Call, operation: &openapi::SPEECH },
+    Route { method: Method::POST, path: "/audio/transcriptions", action: Action::Call, operation: &openapi::TRANSCRIPTIONS },
+    Route { method: Method::POST, path: "/audio/translations", action: Action::Call, operation: &openapi::TRANSLATIONS },
+    Route { method: Method::POST, path: "/moderations", action: Action::Call, operation: &openapi::MODERATIONS },
     Route {
         method: Method::POST,
         path: "/models/{model}:generateContent",

@@ -113,6 +113,62 @@ pub(crate) static EMBEDDING_MODELS: Operation = Operation {
     ..MODELS
 };
 
+pub(crate) static IMAGE_GENERATIONS: Operation = Operation {
+    id: "createImage",
+    summary: "Generate images",
+    description: "OpenAI's images API, also for Gemini's image models. `usage` has the cost.",
+    request: Some("ImageRequest"),
+    answer: "Images",
+    ..CHAT
+};
+
+pub(crate) static IMAGE_EDITS: Operation = Operation {
+    id: "createImageEdit",
+    summary: "Edit images",
+    description: "Takes a multipart form with the images, or JSON with their URLs in `images`.",
+    request: Some("ImageEditForm"),
+    answer: "Images",
+    ..CHAT
+};
+
+pub(crate) static SPEECH: Operation = Operation {
+    id: "createSpeech",
+    summary: "Turn text into speech",
+    description: "Streams the audio itself, or events when `stream_format` is `sse`.",
+    request: Some("SpeechRequest"),
+    answer: "Audio",
+    ..CHAT
+};
+
+pub(crate) static TRANSCRIPTIONS: Operation = Operation {
+    id: "createTranscription",
+    summary: "Transcribe audio",
+    description: "Responds with JSON, plain text, subtitles or events.",
+    request: Some("AudioForm"),
+    answer: "Transcript",
+    ..CHAT
+};
+
+pub(crate) static TRANSLATIONS: Operation = Operation {
+    id: "createTranslation",
+    summary: "Translate audio into English text",
+    description: "Responds with JSON, plain text or subtitles.",
+    request: Some("AudioForm"),
+    answer: "Transcript",
+    streams: false,
+    ..CHAT
+};
+
+pub(crate) static MODERATIONS: Operation = Operation {
+    id: "createModeration",
+    summary: "Classify content as harmful or not",
+    description: "OpenAI's moderations API.",
+    request: Some("ModerationRequest"),
+    answer: "Moderation",
+    streams: false,
+    ..CHAT
+};
+
 pub(crate) static RERANK: Operation = Operation {
     id: "rerank",
     summary: "Rank texts by a question",
@@ -520,6 +576,13 @@ impl Operation {
             self.parameters.iter().filter_map(|name| parameters.iter().find(|known| known["name"] == *name)).collect();
         let answer = json!({ "$ref": format!("#/components/schemas/{}", self.answer) });
         let mut content = json!({ "application/json": { "schema": answer } });
+        match self.answer {
+            "Audio" => content = json!({ "audio/*": { "schema": answer } }),
+            "Transcript" => {
+                ["text/plain", "text/vtt"].into_iter().for_each(|kind| content[kind] = json!({ "schema": { "type": "string" } }))
+            }
+            _ => {}
+        }
         if self.streams {
             // One event of the stream.
             content["text/event-stream"] =
@@ -548,9 +611,10 @@ impl Operation {
             "security": if self.key { json!([{ "bearer": [] }, { "header": [] }, { "googlesHeader": [] }]) } else { json!([{}, { "bearer": [] }]) },
         });
         if let Some(request) = self.request {
+            let kind = if request.ends_with("Form") { "multipart/form-data" } else { "application/json" };
             operation["requestBody"] = json!({
                 "required": true,
-                "content": { "application/json": { "schema": { "$ref": format!("#/components/schemas/{request}") } } },
+                "content": { kind: { "schema": { "$ref": format!("#/components/schemas/{request}") } } },
             });
         }
         operation

@@ -1,6 +1,6 @@
 //! The body of every answer to a caller: bytes at hand, or a relayed stream.
 
-use std::convert::Infallible;
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -23,6 +23,11 @@ pub(crate) trait ChunkStream: Send {
 
     /// Nothing is left to be waited for.
     fn is_done(&self) -> bool;
+
+    /// After the end: whether the body is incomplete and could not say so itself. The client then gets no regular end of the body.
+    fn is_broken(&self) -> bool {
+        false
+    }
 }
 
 /// A response body.
@@ -94,15 +99,18 @@ impl ChunkStream for Chunks {
 /// For HTTP/2, whose streams hyper writes.
 impl Body for EdgeBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = io::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let frame = match &mut self.kind {
             Kind::Full(bytes) if bytes.is_empty() => Poll::Ready(None),
             Kind::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
             Kind::Stream(chunks) => {
                 chunks.prefetch();
-                chunks.poll_next(context).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes))))
+                chunks.poll_next(context).map(|bytes| match bytes {
+                    Some(bytes) => Some(Ok(Frame::data(bytes))),
+                    None => chunks.is_broken().then(|| Err(io::ErrorKind::UnexpectedEof.into())),
+                })
             }
         };
         if frame.is_pending() { Awaits::Provider } else { Awaits::Caller }.tell();

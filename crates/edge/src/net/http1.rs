@@ -368,6 +368,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                         relayed.written = Written::All;
                     }
                 }
+                Poll::Ready(None) if chunks.is_broken() => return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
                 Poll::Ready(None) => {
                     if relayed.written == Written::Some {
                         self.out.extend_from_slice(frame.end_of_chunk(b"", true));

@@ -2,22 +2,35 @@
 //!
 //! The files of the control group are looked at four times a second by one task; a request reads one flag.
 
-use std::sync::Arc;
+mod uploads;
+
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tidegate_runtime::Tasks;
 use tidegate_runtime::memory::MemoryLimit;
 
+use self::uploads::UploadMemory;
+
 /// Says whether memory is short.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct MemoryWatch(Arc<AtomicBool>);
+pub(crate) struct MemoryWatch(Arc<Watched>);
+
+#[derive(Debug, Default)]
+struct Watched {
+    is_short: AtomicBool,
+    /// The container's limit in bytes, if it is watched.
+    limit: OnceLock<u64>,
+    uploads: OnceLock<UploadMemory>,
+}
 
 impl MemoryWatch {
     /// Begins to watch; without a limit, or with a `share` of 0, memory is never short. The task ends with `tasks`.
     pub(crate) fn start(share: f64, tasks: &Tasks) -> Self {
         let watch = Self::default();
         if let Some(limit) = MemoryLimit::find().filter(|_| share > 0.0) {
+            watch.0.limit.get_or_init(|| limit.bytes());
             let (short, shutdown) = (watch.clone(), tasks.shutdown().clone());
             tasks.spawn("memory-watch", async move {
                 let mut tick = tokio::time::interval(LOOK_EVERY);
@@ -36,11 +49,18 @@ impl MemoryWatch {
 
     /// No new request should be taken.
     pub(crate) fn is_short(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.is_short.load(Ordering::Relaxed)
+    }
+
+    /// The memory for uploads: `configured` bytes, or a quarter of the container's limit if that is less. Uploads arrive faster than the limit is
+    /// looked at.
+    pub(crate) fn uploads(&self, configured: usize) -> &UploadMemory {
+        let of_container = || self.0.limit.get().and_then(|limit| usize::try_from(limit / 4).ok());
+        self.0.uploads.get_or_init(|| UploadMemory::new(of_container().map_or(configured, |most| most.min(configured))))
     }
 
     fn set(&self, short: bool) {
-        if self.0.swap(short, Ordering::Relaxed) != short {
+        if self.0.is_short.swap(short, Ordering::Relaxed) != short {
             if short {
                 tracing::warn!("memory is short: new requests are refused with 503 until some is given back");
             } else {

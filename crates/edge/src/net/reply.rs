@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, VARY};
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE, VARY};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use tidegate_wire::Framing;
 
@@ -50,6 +50,13 @@ impl Reply {
     /// A stream.
     pub(crate) fn stream(chunks: impl ChunkStream + 'static, framing: Framing) -> Self {
         Self { body: EdgeBody::stream(chunks), ..Self::whole(StatusCode::OK, Content::of_stream(framing), Bytes::new()) }
+    }
+
+    /// Gives the body a content type that [`Content`] does not have.
+    pub(crate) fn with_type(mut self, content_type: &str) -> Self {
+        self.content = Content::Nothing;
+        self.headers.extend(HeaderValue::try_from(content_type).ok().map(|value| (CONTENT_TYPE, value)));
+        self
     }
 
     /// May be read by any web page, and kept for a while.

@@ -14,11 +14,13 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::config::Limits;
 use crate::error::EdgeError;
+use crate::net::coding::Coding;
 use crate::net::http1::{Progress, Unread, Upload};
 use crate::net::memory::MemoryWatch;
 use crate::net::request::RequestBody;
 use crate::net::spare::Spares;
 use crate::net::unreadable::Unreadable;
+use crate::worker::Worker;
 
 /// Counts requests in flight; dropping it counts one out.
 pub(crate) struct Admitted(Arc<AtomicUsize>);
@@ -50,13 +52,47 @@ pub(crate) async fn read_body(body: RequestBody, limits: &Limits, spares: &Arc<S
         RequestBody::Whole(bytes) if bytes.len() <= limits.body_bytes => Ok(bytes),
         RequestBody::Whole(_) => Err(Unreadable::BodyTooLarge { limit: limits.body_bytes }),
         // Boxed: most bodies come whole, and every request's future would carry the state of both branches.
-        RequestBody::Coming(upload) => Box::pin(read_upload(&upload, limits, spares)).await,
-        RequestBody::Http2(body) => Box::pin(read_frames(body, limits, spares)).await,
+        RequestBody::Coming(upload) => Box::pin(read_upload(&upload, limits, 0, spares)).await,
+        RequestBody::Http2(body) => Box::pin(read_frames(body, limits, 0, spares)).await,
     }
 }
 
-async fn read_upload(upload: &Upload, limits: &Limits, spares: &Arc<Spares>) -> Result<Bytes, Unreadable> {
-    upload.want(limits.body_bytes, spares);
+/// Reads a body with files, and decompresses it, within the memory for uploads. `needed` gives the memory for a body of some size.
+pub(crate) async fn read_files(
+    body: RequestBody,
+    coding: Option<Coding>,
+    needed: fn(usize) -> usize,
+    worker: &Worker,
+) -> Result<Bytes, EdgeError> {
+    let (limits, spares) = (&worker.shared.config.limits, &worker.spares);
+    let announced = match &body {
+        RequestBody::Whole(bytes) => Some(bytes.len() as u64),
+        RequestBody::Coming(upload) => upload.announced(),
+        RequestBody::Http2(body) => body.size_hint().exact(),
+    };
+    let announced = announced.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+    if announced.is_some_and(|bytes| bytes > limits.body_bytes) {
+        return Err(Unreadable::BodyTooLarge { limit: limits.body_bytes }.into());
+    }
+    let most = announced.filter(|_| coding.is_none()).unwrap_or(limits.body_bytes);
+    let room = worker.shared.memory.uploads(limits.upload_memory).reserve(needed(most)).await;
+    let room = room.ok_or(EdgeError::Saturated { retry_after: SATURATED_RETRY })?;
+    // Others may be waiting for this memory, so a large upload may not trickle.
+    let limits = &Limits { body_rate: limits.body_rate.max(most as u64 / LONGEST_UPLOAD_SECONDS), ..limits.clone() };
+    let mut bytes = match body {
+        RequestBody::Whole(bytes) => bytes,
+        RequestBody::Coming(upload) => read_upload(&upload, limits, announced.unwrap_or(0), spares).await?,
+        RequestBody::Http2(body) => read_frames(body, limits, announced.unwrap_or(0), spares).await?,
+    };
+    if let Some(coding) = coding {
+        bytes = coding.decode(bytes, limits.body_bytes).await?;
+    }
+    let needed = needed(bytes.len());
+    Ok(room.keep_for(bytes, needed))
+}
+
+async fn read_upload(upload: &Upload, limits: &Limits, reserved: usize, spares: &Arc<Spares>) -> Result<Bytes, Unreadable> {
+    upload.want(limits.body_bytes, reserved, spares);
     let mut pace = Pace::new(limits);
     let bytes = poll_fn(|context| match upload.progress() {
         // The connection reads on and comes back.
@@ -69,7 +105,7 @@ async fn read_upload(upload: &Upload, limits: &Limits, spares: &Arc<Spares>) -> 
 }
 
 /// Reads the frames of a stream of HTTP/2.
-async fn read_frames(mut body: Incoming, limits: &Limits, spares: &Arc<Spares>) -> Result<Bytes, Unreadable> {
+async fn read_frames(mut body: Incoming, limits: &Limits, reserved: usize, spares: &Arc<Spares>) -> Result<Bytes, Unreadable> {
     let too_large = || Unreadable::BodyTooLarge { limit: limits.body_bytes };
     let announced = body.size_hint().exact().map(|exact| usize::try_from(exact).unwrap_or(usize::MAX));
     if announced.is_some_and(|announced| announced > limits.body_bytes) {
@@ -97,7 +133,7 @@ async fn read_frames(mut body: Incoming, limits: &Limits, spares: &Arc<Spares>) 
         } else {
             if all.is_empty() {
                 // An announced length is trusted only as far as the limit, and only up to a megabyte in advance.
-                all = spares.take(announced.unwrap_or(2 * read).min(RESERVE).max(read + data.len()));
+                all = spares.take(announced.unwrap_or(2 * read).min(RESERVE).max(read + data.len()).max(reserved));
                 all.extend_from_slice(&first);
                 first = Bytes::new();
             }
@@ -137,6 +173,8 @@ impl<'a> Pace<'a> {
 
 /// Overload passes quickly, so a caller may retry soon.
 const SATURATED_RETRY: Duration = Duration::from_secs(1);
+/// Sets the slowest pace of an upload: 25 MB at 0.7 Mbit/s.
+const LONGEST_UPLOAD_SECONDS: u64 = 300;
 /// How often a waiting body's pace is looked at.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Most bytes that are allocated for an announced length alone: a megabyte and what is beside its text.

@@ -3,6 +3,7 @@
 //! No retry here: the plan decides whether there is a next attempt and where.
 
 mod balanced;
+mod media;
 mod resend;
 mod signed;
 
@@ -253,6 +254,9 @@ pub(crate) async fn exchange(worker: &Worker, ask: &AttemptInput, prepared: &Pre
     if !ask.call.stream() {
         return read_whole(shared, ask, body, prepared, rate).await;
     }
+    if let Call::Media(call) = &ask.call {
+        return Box::pin(media::open_stream(shared, call, (&head.fields, body), prepared, rate)).await;
+    }
     if is_json(&head.fields) {
         // Some hosts report errors of a stream request as a plain JSON body with status 200.
         let bytes = read_up_to(body, ERROR_BYTES).await;
@@ -410,6 +414,10 @@ fn encode_for(
         None => !(without_reasoning && name == "reasoning_details"),
     };
     let completes = target.provider.server.as_ref().is_some_and(|server| server.config.completions && ask.call.api() == Api::Completions);
+    let media = match &ask.call {
+        Call::Media(call) => Some((call, media::options(target))),
+        _ => None,
+    };
     let target = tidegate_wire::Target {
         dialect,
         model: &target.upstream_model,
@@ -421,6 +429,9 @@ fn encode_for(
         user: ask.user.as_deref(),
         stream: ask.call.stream(),
     };
+    if let Some((call, options)) = media {
+        return call.encode(&target, options);
+    }
     let mut request = encode(&ask.call, &target);
     if quirks.cloud_api != CloudApi::None
         && let Ok(request) = &mut request
@@ -453,12 +464,15 @@ fn headers_of(
 ) -> Vec<(HeaderName, HeaderValue)> {
     let cloud_api = target.quirks.cloud_api;
     let accept = match ask.call.stream() {
+        true if matches!(ask.call, Call::Media(_)) => "*/*",
         true if matches!(cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse) => "application/vnd.amazon.eventstream",
         true => "text/event-stream",
         false => "application/json",
     };
     let mut headers = Vec::with_capacity(USUAL_HEADERS);
-    headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
+    if encoded.iter().all(|(name, _)| name != CONTENT_TYPE) {
+        headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
+    }
     headers.push((ACCEPT, HeaderValue::from_static(accept)));
     headers.push((USER_AGENT, HeaderValue::from_static(concat!("tidegate/", env!("CARGO_PKG_VERSION")))));
     headers.extend(target.provider.headers.iter().cloned());

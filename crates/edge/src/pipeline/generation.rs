@@ -12,7 +12,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_ledger::Money;
 use tidegate_routing::{Decision, Plan, Timestamp};
-use tidegate_wire::{Call, Facts, Stamp, prefetch};
+use tidegate_wire::{Call, Facts, Stamp, Task, prefetch};
 
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
@@ -187,7 +187,9 @@ impl Generation {
     /// Notes how much of the answer went to the caller.
     pub(crate) fn delivered(&mut self, facts: &Facts, bytes: &[u8]) {
         self.context.live.delivered(facts);
-        if let Some(captured) = &mut self.admission.captured {
+        if let Some(captured) = &mut self.admission.captured
+            && self.context.arrived.api.task() != Task::Speak
+        {
             captured.answer(bytes);
         }
     }

@@ -10,7 +10,7 @@ use tidegate_http::Fields;
 use tidegate_ledger::Ending;
 use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_runtime::telemetry::{FinishedSpan, KeyValue, SpanKind, Telemetry, TraceContext, TraceEnd, parse_traceparent};
-use tidegate_wire::Facts;
+use tidegate_wire::{Api, Facts};
 
 use crate::pipeline::generation::Generation;
 use crate::records::finished::End;
@@ -56,7 +56,7 @@ pub(crate) fn export(generation: &Generation, end: End, facts: &Facts, bill: &Bi
     for note in generation.attempts() {
         let target = generation.context.state.target(note.plan.endpoint);
         let mut attributes = vec![
-            KeyValue::new("gen_ai.operation.name", "chat"),
+            KeyValue::new("gen_ai.operation.name", operation(generation)),
             KeyValue::new("gen_ai.provider.name", target.provider.info.slug.clone()),
             KeyValue::new("gen_ai.request.model", target.upstream_model.clone()),
             KeyValue::new("server.address", target.provider.origin.host.clone()),
@@ -71,7 +71,7 @@ pub(crate) fn export(generation: &Generation, end: End, facts: &Facts, bill: &Bi
             context: note.trace,
             parent_span_id: Some(trace.context.span_id()),
             parent_is_remote: false,
-            name: format!("chat {}", target.model).into(),
+            name: format!("{} {}", operation(generation), target.model).into(),
             kind: SpanKind::Client,
             start_unix_micros: unix(note.sent),
             duration: note.duration,
@@ -81,6 +81,15 @@ pub(crate) fn export(generation: &Generation, end: End, facts: &Facts, bill: &Bi
         });
     }
     telemetry.record(server_span(generation, trace, end, facts, bill, started, elapsed));
+}
+
+/// The conventions have no names for images and audio, and allow custom ones.
+fn operation(generation: &Generation) -> &'static str {
+    match generation.context.arrived.api {
+        api @ Api::Media(_) => api.as_str(),
+        Api::Mcp => "execute_tool",
+        _ => "chat",
+    }
 }
 
 fn server_span(
@@ -95,7 +104,7 @@ fn server_span(
     let asked = &generation.context.state.model(generation.context.model).slug;
     let count = |tokens: u64| i64::try_from(tokens).unwrap_or(i64::MAX);
     let mut attributes = vec![
-        KeyValue::new("gen_ai.operation.name", "chat"),
+        KeyValue::new("gen_ai.operation.name", operation(generation)),
         KeyValue::new("gen_ai.request.model", asked.to_string()),
         KeyValue::new("gen_ai.response.id", generation.context.arrived.id.to_string()),
         KeyValue::new("gen_ai.usage.input_tokens", count(bill.usage.prompt_tokens)),
@@ -118,7 +127,7 @@ fn server_span(
         context: trace.context,
         parent_span_id: trace.caller.map(|caller| caller.span_id()),
         parent_is_remote: trace.caller.is_some(),
-        name: format!("chat {asked}").into(),
+        name: format!("{} {asked}", operation(generation)).into(),
         kind: SpanKind::Server,
         start_unix_micros: started,
         duration: elapsed,

@@ -94,9 +94,12 @@ impl<'a> Finished<'a> {
             session_id: context.session_id.as_deref(),
             api: context.arrived.api.as_str(),
             api_type: match context.arrived.api.task() {
-                Task::Converse | Task::Tools => ApiType::Completions,
+                Task::Converse | Task::Tools | Task::Moderate => ApiType::Completions,
                 Task::Embed => ApiType::Embeddings,
                 Task::Rerank => ApiType::Rerank,
+                Task::Draw => ApiType::Image,
+                Task::Speak => ApiType::Tts,
+                Task::Transcribe => ApiType::Stt,
             },
             streamed: context.streamed,
             first_token_us: since_received(self.times.answered),

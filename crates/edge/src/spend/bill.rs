@@ -1,8 +1,11 @@
 //! What an answer cost, and what its caller is charged: for answers that end, and for those that a crash may end at any moment.
 
+pub(crate) mod media;
+
 use tidegate_ledger::{CallerCharge, Charge, Ending, Invoice, Itemization, Money, PriceTime, Usage};
 use tidegate_wire::{Change, Extras, Facts, Task};
 
+use self::media::MediaUsage;
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::spend::invoice::{Served, reported_cost};
@@ -92,8 +95,10 @@ impl<'a> Delivered<'a> {
 impl Bill {
     /// Prices what was delivered. Without a `target` nothing was delivered, and nothing is charged.
     pub(crate) fn of(ending: Ending, delivered: &Delivered<'_>, target: Option<&Target>, own_key: bool, context: &RequestContext) -> Self {
-        let (mut usage, estimated) = delivered.usage();
         let asked = context.paid.as_deref();
+        let media = asked.and_then(|asked| asked.media.as_ref()).zip(target).filter(|_| delivered.content_seen);
+        let media = media.map(|(work, target)| MediaUsage::of(delivered, work, &target.prices));
+        let (mut usage, estimated) = media.as_ref().map_or_else(|| delivered.usage(), |media| (media.usage, media.estimated));
         let is_charged = match delivered.task {
             Task::Converse => {
                 let warmed_cache = ending == Ending::Completed && asked.is_some_and(|asked| asked.warms_cache);
@@ -101,13 +106,17 @@ impl Bill {
             }
             // Vectors and scores are no tokens, and they come whole or not at all.
             Task::Embed | Task::Rerank | Task::Tools => ending == Ending::Completed,
+            // Providers bill these in full once they have begun.
+            Task::Draw | Task::Speak | Task::Transcribe | Task::Moderate => ending != Ending::Failed && delivered.content_seen,
         };
         let reported = delivered.upstream_cost.filter(|_| target.is_some()).and_then(reported_cost);
         let mut invoice = Invoice::default();
         if let Some(target) = target.filter(|_| is_charged) {
             let Delivered { service_tier, extras, changes, .. } = *delivered;
             let time = PriceTime::at(context.arrived.created_ms / 1000);
-            invoice = Served { state: &context.state, target, usage: &usage, asked, changes, service_tier, extras, time }.invoice();
+            let metered = media.as_ref().map(|media| &media.metered[..]);
+            invoice =
+                Served { state: &context.state, target, usage: &usage, metered, asked, changes, service_tier, extras, time }.invoice();
             if let Some(reported) = reported.filter(|_| target.quirks.authoritative_cost) {
                 invoice.compare(reported);
                 if target.charges_reported_cost() {

@@ -1,15 +1,18 @@
 //! Prices a response at the endpoint that served it: tokens, server tools and additional model calls, at the options that the provider reports.
 
 use tidegate_ledger::{Billable, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTime, Usage};
-use tidegate_wire::{Change, Extras, IMAGE_TOOL_OUTPUT, PaidOptions, Step, ToolCost, nonstandard_tier};
+use tidegate_wire::{Change, Extras, IMAGE_TOOL_OUTPUT, PaidOptions, Step, Task, ToolCost, nonstandard_tier};
 
 use crate::active_config::state::{RoutingState, Target};
+use crate::spend::bill::media::billed_unit;
 
 /// What is known about the price of one response.
 pub(super) struct Served<'a> {
     pub(super) state: &'a RoutingState,
     pub(super) target: &'a Target,
     pub(super) usage: &'a Usage,
+    /// Replaces the units in `extras`.
+    pub(super) metered: Option<&'a [Metered]>,
     /// What the request asked for, and which of its fields were not sent.
     pub(super) asked: Option<&'a PaidOptions>,
     pub(super) changes: &'a [Change],
@@ -23,7 +26,7 @@ impl<'a> Served<'a> {
     pub(super) fn invoice(&self) -> Invoice {
         let mut invoice = Invoice::default();
         let options = self.options(&mut invoice);
-        let reported = self.extras.map_or(&[][..], |extras| &extras.metered[..]);
+        let reported = self.metered.or(self.extras.map(|extras| &extras.metered[..])).unwrap_or_default();
         let with_long_cache = self.with_long_cache(reported);
         let call = Billable {
             usage: self.usage,
@@ -113,12 +116,16 @@ pub(crate) fn requested<'a>(asked: Option<&'a PaidOptions>, target: &'a Target) 
         options.set(PriceOption::Region, asked.region.as_deref().or(options.get(PriceOption::Region)));
         options.set(PriceOption::SearchContextSize, asked.search_context_size.as_deref());
         options.set(PriceOption::ImageModel, image_model(asked));
+        if let Some(work) = &asked.media {
+            options.set(PriceOption::ImageSize, work.size.as_deref());
+            options.set(PriceOption::ImageQuality, work.quality.as_deref());
+        }
     }
     options
 }
 
 /// The first thing that a request asks for and `target` has no price for: the request's field, and what it is.
-pub(crate) fn missing_price(asked: &PaidOptions, target: &Target, state: &RoutingState) -> Option<(&'static str, String)> {
+pub(crate) fn missing_price(asked: &PaidOptions, task: Task, target: &Target, state: &RoutingState) -> Option<(&'static str, String)> {
     if target.charges_reported_cost() {
         return None;
     }
@@ -140,7 +147,12 @@ pub(crate) fn missing_price(asked: &PaidOptions, target: &Target, state: &Routin
         ToolCost::Model => tool.model.as_deref().is_none_or(|model| state.target_beside(target, model).is_none()),
         ToolCost::Unknown => true,
     });
-    option.or(cache).or(tool.map(|tool| ("tools", tool.name.as_str()))).map(|(field, what)| (field, what.to_owned()))
+    let unit = asked.media.as_ref().and_then(|work| billed_unit(task, work, 0, &target.prices)).filter(|(unit, _)| lacks_unit(unit));
+    option
+        .or(cache)
+        .or(unit.map(|(unit, _)| ("model", unit)))
+        .or(tool.map(|tool| ("tools", tool.name.as_str())))
+        .map(|(field, what)| (field, what.to_owned()))
 }
 
 fn image_model(asked: &PaidOptions) -> Option<&str> {

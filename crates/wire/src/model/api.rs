@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::model::dialect::Dialect;
+use crate::model::{dialect::Dialect, media::Media};
 
 /// An API that callers speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -24,6 +24,8 @@ pub enum Api {
     Rerank,
     /// `POST /mcp`: a call of a tool at an MCP server. The edge relays it without this crate.
     Mcp,
+    /// OpenAI's routes for images, audio and moderation.
+    Media(Media),
 }
 
 /// What a model is asked to do. One model does only one of these.
@@ -38,12 +40,25 @@ pub enum Task {
     Rerank,
     /// To run tools: the model stands for an MCP server.
     Tools,
+    /// To generate or edit images.
+    Draw,
+    /// To turn text into speech.
+    Speak,
+    /// To turn speech into text.
+    Transcribe,
+    /// To classify content as harmful or not.
+    Moderate,
 }
 
 impl Task {
     /// What a model with these kinds of output does. The kinds are words of `output_modalities`.
-    pub fn of_outputs<'o>(mut outputs: impl Iterator<Item = &'o str>) -> Self {
-        let task = outputs.find_map(|output| match output {
+    pub fn of_outputs<'o>(outputs: impl Iterator<Item = &'o str>) -> Self {
+        let outputs: Vec<&str> = outputs.collect();
+        let task = outputs.iter().find_map(|output| match *output {
+            "image" if outputs.len() == 1 => Some(Self::Draw),
+            "speech" => Some(Self::Speak),
+            "transcription" => Some(Self::Transcribe),
+            "moderation" => Some(Self::Moderate),
             "embeddings" => Some(Self::Embed),
             "rerank" => Some(Self::Rerank),
             "tools" => Some(Self::Tools),
@@ -87,9 +102,27 @@ impl Framing {
 }
 
 impl Api {
-    /// Every API.
+    /// Every API except [`Api::Media`].
     pub const ALL: [Self; 8] =
         [Self::Chat, Self::Responses, Self::Messages, Self::Gemini, Self::Completions, Self::Embeddings, Self::Rerank, Self::Mcp];
+
+    /// The number of APIs, with every kind of [`Api::Media`].
+    pub const COUNT: usize = Self::ALL.len() + Media::ALL.len();
+
+    /// A number below [`Api::COUNT`] that no other API has.
+    pub fn index(self) -> usize {
+        match self {
+            Self::Chat => 0,
+            Self::Responses => 1,
+            Self::Messages => 2,
+            Self::Gemini => 3,
+            Self::Completions => 4,
+            Self::Embeddings => 5,
+            Self::Rerank => 6,
+            Self::Mcp => 7,
+            Self::Media(kind) => Self::ALL.len() + kind as usize,
+        }
+    }
 
     /// The name in logs and records.
     pub fn as_str(self) -> &'static str {
@@ -102,6 +135,7 @@ impl Api {
             Self::Embeddings => "embeddings",
             Self::Rerank => "rerank",
             Self::Mcp => "mcp",
+            Self::Media(kind) => kind.as_str(),
         }
     }
 
@@ -112,6 +146,7 @@ impl Api {
             Self::Embeddings => Task::Embed,
             Self::Rerank => Task::Rerank,
             Self::Mcp => Task::Tools,
+            Self::Media(kind) => kind.task(),
         }
     }
 
@@ -131,13 +166,14 @@ impl Api {
             Self::Embeddings => "/embeddings",
             Self::Rerank => "/rerank",
             Self::Mcp => "/mcp",
+            Self::Media(kind) => kind.path(),
         }
     }
 
     /// The API that a path belongs to, with the rest of the path.
     pub fn at(path: &str) -> Option<(Self, &str)> {
         let rest = |api: &Self| path.strip_prefix(api.path()).filter(|rest| rest.is_empty() || rest.starts_with('/'));
-        Self::ALL.iter().find_map(|api| Some((*api, rest(api)?)))
+        Self::ALL.into_iter().chain(Media::ALL.map(Self::Media)).find_map(|api| Some((api, rest(&api)?)))
     }
 
     /// The dialect that is the same API, if there are upstreams that speak it.
@@ -147,7 +183,7 @@ impl Api {
             Self::Responses => Some(Dialect::OpenaiResponses),
             Self::Messages => Some(Dialect::AnthropicMessages),
             Self::Gemini => Some(Dialect::Gemini),
-            Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => None,
+            Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp | Self::Media(_) => None,
         }
     }
 }

@@ -13,12 +13,19 @@ pub struct Completion {
     pub(crate) head: Vec<u8>,
     /// The upstream's own `usage` object, if it has the caller's shape; its unknown members are kept.
     pub(crate) usage: Option<RawUsage>,
+    /// The content type, if `head` is plain text and complete.
+    pub(crate) text_type: Option<&'static str>,
 }
 
 impl Completion {
     /// `head` is the answer in the caller's API up to, and without, its closing brace and its `usage` member.
     pub(crate) fn new(api: Api, facts: Facts, head: Vec<u8>, usage: Option<RawUsage>) -> Self {
-        Self { api, facts, head, usage }
+        Self { api, facts, head, usage, text_type: None }
+    }
+
+    /// The content type of a response that is not JSON.
+    pub fn text_type(&self) -> Option<&'static str> {
+        self.text_type
     }
 
     /// The facts that the answer gave us.

@@ -5,6 +5,8 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::model::media::MediaWork;
+
 /// What a request asks for beyond tokens at the standard price.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PaidOptions {
@@ -24,6 +26,8 @@ pub struct PaidOptions {
     pub compacts: bool,
     /// The tools that the client does not run itself.
     pub tools: Vec<ServerTool>,
+    /// The size of a request for images, audio or moderation.
+    pub media: Option<MediaWork>,
 }
 
 /// A tool that the provider runs.

@@ -170,9 +170,14 @@ impl ProviderInfo {
     }
 
     /// The slug of the shipped provider that the table of models uses for this one.
-    fn vendor(&self) -> &str {
+    pub(crate) fn vendor(&self) -> &str {
         let slug = self.inherits.as_deref().unwrap_or(&self.slug);
         if ProviderCatalog::shipped().get(slug).is_some() { slug } else { quirks::CUSTOM }
+    }
+
+    /// Whether it is OpenAI itself or Azure OpenAI.
+    pub fn is_of_openai(&self) -> bool {
+        matches!(self.vendor(), "openai" | "azure")
     }
 
     /// Whether the quirks of this model are known, from the shipped table or from an operator. They are not needed for a router, which adapts

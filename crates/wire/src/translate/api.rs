@@ -21,6 +21,7 @@ use crate::{
     protocols::{
         anthropic::client as messages,
         gemini::client as gemini,
+        media::{self, MediaCall},
         openai_chat::{client as chat, completions},
         openai_responses::client as responses,
         retrieval::{embeddings, rerank, texts},
@@ -31,7 +32,7 @@ impl Api {
     /// The name of a member of chat completions in this API, for messages that tell a caller what became of it.
     pub(crate) fn member(self, chat: &'static str) -> &'static str {
         let names: &[(&str, &'static str)] = match self {
-            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp => &[],
+            Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::Media(_) => &[],
             Self::Completions => &completions::FIELD_NAMES,
             Self::Responses => &responses::FIELD_NAMES,
             Self::Messages => &messages::FIELD_NAMES,
@@ -55,6 +56,7 @@ impl Api {
             Self::Completions => NativeCall::read_completions(body, limits),
             Self::Embeddings => embeddings::read(body, limits).map(Call::Embeddings),
             Self::Rerank => rerank::read(body, limits).map(Call::Rerank),
+            Self::Media(kind) => MediaCall::read(kind, "application/json", body, limits).map(|call| Call::Media(Box::new(call))),
             Self::Mcp => Err(RequestError::invalid("method", "MCP is served at `/mcp`, without a version")),
         }
     }
@@ -69,7 +71,14 @@ impl Api {
     pub fn unreportable_failure(self, facts: &Facts) -> Option<&str> {
         let has_no_stop_reason = match self {
             Self::Messages => true,
-            Self::Chat | Self::Responses | Self::Gemini | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => false,
+            Self::Chat
+            | Self::Responses
+            | Self::Gemini
+            | Self::Completions
+            | Self::Embeddings
+            | Self::Rerank
+            | Self::Mcp
+            | Self::Media(_) => false,
         };
         (has_no_stop_reason && facts.finish_reason == Some(FinishReason::Error))
             .then(|| facts.native_finish_reason.as_deref().unwrap_or("error"))
@@ -78,7 +87,14 @@ impl Api {
     /// Bytes that are written while an upstream is silent. No client takes them for a part of the answer.
     pub fn keep_alive(self) -> &'static [u8] {
         match self {
-            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => KEEP_ALIVE,
+            Self::Chat
+            | Self::Responses
+            | Self::Messages
+            | Self::Completions
+            | Self::Embeddings
+            | Self::Rerank
+            | Self::Mcp
+            | Self::Media(_) => KEEP_ALIVE,
             Self::Gemini => gemini::KEEP_ALIVE,
         }
     }
@@ -86,7 +102,14 @@ impl Api {
     /// Writes a note about an answer whose HTTP head was already sent, but none of its content.
     pub fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
         match self {
-            Self::Chat | Self::Responses | Self::Messages | Self::Completions | Self::Embeddings | Self::Rerank | Self::Mcp => {
+            Self::Chat
+            | Self::Responses
+            | Self::Messages
+            | Self::Completions
+            | Self::Embeddings
+            | Self::Rerank
+            | Self::Mcp
+            | Self::Media(_) => {
                 for piece in [": ", name, ": ", value, "\n\n"] {
                     out.extend_from_slice(piece.as_bytes());
                 }
@@ -100,6 +123,7 @@ impl Api {
     pub fn write_stream_error(self, framing: Framing, stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
         match self {
             Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp => chat::write_stream_error(stamp, error, out),
+            Self::Media(_) => media::write_stream_error(&chat::error(error), out),
             Self::Completions => completions::write_stream_error(stamp, error, out),
             Self::Responses => responses::StreamWriter::new(&ResponseOptions::default()).fail(stamp, error, out),
             Self::Messages => messages::write_stream_error(error, out),
@@ -114,6 +138,7 @@ impl Api {
         match self {
             Self::Chat | Self::Completions => chat::write_closing(out, usage, upstream, closing),
             Self::Embeddings | Self::Rerank | Self::Mcp => texts::write_closing(out, facts, closing),
+            Self::Media(_) => media::write_closing(out, self.task(), facts, upstream, closing),
             Self::Responses => responses::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
             Self::Messages => messages::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
             Self::Gemini => gemini::write_closing(out, usage, upstream.map(RawUsage::bytes), closing),
@@ -125,7 +150,7 @@ impl ErrorBody<'_> {
     /// The body of an error response in this API.
     pub fn to_json(&self, api: Api) -> Vec<u8> {
         match api {
-            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => chat::error(self),
+            Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::error(self),
             Api::Responses => responses::error(self),
             Api::Messages => messages::error(self),
             Api::Gemini => gemini::error(self),
@@ -136,7 +161,10 @@ impl ErrorBody<'_> {
 impl Completion {
     /// The answer with usage, cost and router metadata; and the facts that it gave us.
     pub fn write(self, closing: &Closing<'_>) -> (Bytes, Facts) {
-        let Self { api, facts, head: mut out, usage } = self;
+        let Self { api, facts, head: mut out, usage, text_type } = self;
+        if text_type.is_some() {
+            return (out.into(), facts);
+        }
         api.write_closing(&mut out, &facts, usage.as_ref(), closing);
         out.push(b'}');
         (out.into(), facts)
@@ -157,13 +185,13 @@ impl ResponseOptions {
                 let custom = context.as_ref().map(|context| context.custom.clone()).unwrap_or_default();
                 (context, custom, native.path())
             }
-            Call::Chat(_) | Call::Embeddings(_) | Call::Rerank(_) => (None, Vec::new(), None),
+            Call::Chat(_) | Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_) => (None, Vec::new(), None),
         };
         let tool_aliases = match call {
             _ if !call.has_long_tool_name(form.dialect) => None,
             Call::Chat(chat) => Some(chat.tool_aliases(form.dialect)),
             Call::Native(native) => native.translation().ok().map(|translation| translation.chat.tool_aliases(form.dialect)),
-            Call::Embeddings(_) | Call::Rerank(_) => None,
+            Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_) => None,
         };
         let stops = (call.api() == Api::Messages).then(|| call.field("stop")).flatten();
         Self {
@@ -193,7 +221,7 @@ impl ResponseOptions {
 
     fn write(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
         match self.api {
-            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp => chat::answer(stamp, facts, self, choices),
+            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::answer(stamp, facts, self, choices),
             Api::Completions => completions::answer(stamp, self, choices),
             Api::Responses => responses::answer(stamp, facts, self, choices),
             Api::Messages => messages::answer(stamp, facts, self, choices),

@@ -1,6 +1,6 @@
 //! A request in any client API, as one closed enum.
 //!
-//! To add a kind of request, such as images or audio: give its protocol a type that holds [`RequestFacts`] and its own fields, and add a variant.
+//! To add a kind of request: give its protocol a type that holds [`RequestFacts`] and its own fields, and add a variant.
 //! Routing, limits and records read only the facts, so they need no change.
 
 mod native;
@@ -18,7 +18,10 @@ use crate::{
         field::Field,
         visit::Texts,
     },
-    protocols::retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
+    protocols::{
+        media::MediaCall,
+        retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
+    },
 };
 
 /// A request that was read and checked. It dereferences to the [`RequestFacts`] that all kinds share.
@@ -32,6 +35,8 @@ pub enum Call {
     Embeddings(EmbeddingsCall),
     /// Documents to rank by a query.
     Rerank(RerankCall),
+    /// Images, audio or a moderation.
+    Media(Box<MediaCall>),
 }
 
 impl Deref for Call {
@@ -44,15 +49,17 @@ impl Deref for Call {
             Self::Native(call) => call.facts(),
             Self::Embeddings(call) => &call.facts,
             Self::Rerank(call) => &call.facts,
+            Self::Media(call) => &call.facts,
         }
     }
 }
 
 impl Call {
-    /// The bytes that the client sent. A chat request includes its preset.
+    /// The bytes that the client sent. A chat request includes its preset. For a form, this is the JSON of its text fields.
     pub fn as_sent(&self) -> &Bytes {
         match self {
             Self::Native(call) => call.as_sent(),
+            Self::Media(call) => &call.json,
             Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.outlined(),
         }
     }
@@ -61,7 +68,7 @@ impl Call {
     pub fn body(&self) -> &Bytes {
         match self {
             Self::Native(call) => call.translation().map_or(call.as_sent(), |translation| translation.chat.body()),
-            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.as_sent(),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => self.as_sent(),
         }
     }
 
@@ -70,7 +77,7 @@ impl Call {
         match self {
             Self::Chat(call) => OfferedTools::of(call),
             Self::Native(call) => call.tools(),
-            Self::Embeddings(_) | Self::Rerank(_) => None,
+            Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => None,
         }
     }
 
@@ -85,7 +92,7 @@ impl Call {
         match self {
             Self::Chat(call) => call.with_preset(fields).map(Self::Chat),
             Self::Native(call) => call.change_translation(|chat| chat.with_preset(fields)).map(Self::Native),
-            Self::Embeddings(_) | Self::Rerank(_) => Err(RequestFacts::no_presets()),
+            Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Err(RequestFacts::no_presets()),
         }
     }
 
@@ -102,6 +109,7 @@ impl Call {
         }
         let body = texts.finish();
         match self {
+            Self::Media(call) => call.with_json(body).map(|call| Self::Media(Box::new(call))),
             Self::Native(call) if !call.facts().is_as_sent() => call.change_translation(|chat| chat.with_body(body)).map(Self::Native),
             Self::Native(call) => call.facts().api().read_at(call.path().unwrap_or(&InPath::default()), body, &ReadLimits::NONE),
             Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) => self.api().read(body, &ReadLimits::NONE),

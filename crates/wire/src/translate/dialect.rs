@@ -21,12 +21,14 @@ use crate::{
         target::{ResponseForm, Target, UpstreamRequest},
     },
     protocols::{
-        anthropic, bedrock, gemini, openai_chat, openai_responses,
+        anthropic, bedrock, gemini,
+        media::{self, MediaOptions},
+        openai_chat, openai_responses,
         retrieval::{embeddings, rerank},
     },
 };
 
-/// Writes the request that `target` understands.
+/// Writes the request that `target` understands. To send a form, use [`crate::MediaCall::encode`] with a secret boundary.
 pub fn encode(call: &Call, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     match call {
         Call::Chat(chat) => encode_chat(chat, None, target),
@@ -36,6 +38,7 @@ pub fn encode(call: &Call, target: &Target<'_>) -> Result<UpstreamRequest, Reque
         }),
         Call::Embeddings(call) => embeddings::encode(call, target),
         Call::Rerank(call) => rerank::encode(call, target),
+        Call::Media(call) => call.encode(target, MediaOptions::default()),
     }
 }
 
@@ -47,7 +50,7 @@ pub fn adapt_to_cloud(
     beta_flags: Option<&HeaderValue>,
 ) -> Result<(), RequestError> {
     match target.quirks.cloud_api {
-        _ if matches!(call, Call::Embeddings(_) | Call::Rerank(_)) => {}
+        _ if matches!(call, Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_)) => {}
         CloudApi::BedrockInvoke | CloudApi::MantleMessages | CloudApi::VertexClaude => {
             anthropic::provider::cloud::adapt(request, target, beta_flags);
         }
@@ -109,6 +112,7 @@ pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<
     match call {
         Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, stamp),
         Some(Call::Rerank(call)) => return rerank::read_response(body, call, stamp),
+        Some(Call::Media(call)) => return media::read_response(body, call, form.into().dialect, stamp),
         Some(Call::Chat(_) | Call::Native(_)) | None => {}
     }
     let form = form.into();

@@ -19,7 +19,11 @@ use crate::{
         usage::RawUsage,
     },
     prefetch::prefetch,
-    protocols::{anthropic, bedrock, gemini, openai_chat, openai_responses},
+    protocols::{
+        anthropic, bedrock, gemini,
+        media::{self, MediaCall, MediaStream},
+        openai_chat, openai_responses,
+    },
 };
 
 /// Reads the stream of an upstream with any dialect, and rewrites it as the caller's.
@@ -52,6 +56,8 @@ enum Decoder {
     Gemini(Box<gemini::provider::StreamDecoder>),
     /// Bedrock's binary frames become events of the Messages API first.
     Bedrock(Box<(bedrock::EventConverter, anthropic::provider::StreamDecoder)>),
+    /// Images and audio, which need no writer.
+    Media(Box<MediaStream>),
 }
 
 impl StreamReader {
@@ -65,6 +71,17 @@ impl StreamReader {
         let form = form.into();
         let several_choices = call.field("n").is_some_and(|number| number != "1");
         Self { several_choices, ..Self::wanted(&ResponseOptions::by(call, form), form, stamp, true) }
+    }
+
+    /// For a response with this `content_type` to a request for images or audio. No event may be larger than `limit` bytes.
+    pub fn of_media(call: &MediaCall, dialect: Dialect, content_type: &str, limit: usize, stamp: Stamp) -> Self {
+        Self { decoder: Decoder::Media(Box::new(MediaStream::new(call, dialect, content_type, limit))), ..Self::new(dialect, stamp, false) }
+    }
+
+    /// The content type, if the stream is audio itself. Nothing else may be written into it then.
+    pub fn audio_type(&self) -> Option<&str> {
+        let Decoder::Media(stream) = &self.decoder else { return None };
+        stream.audio_type.as_deref()
     }
 
     fn wanted(wanted: &ResponseOptions, ResponseForm { dialect, cloud_api, .. }: ResponseForm, stamp: Stamp, expect_usage: bool) -> Self {
@@ -107,6 +124,7 @@ impl StreamReader {
             Decoder::AnthropicMessages(decoder) => prefetch(&**decoder),
             Decoder::Gemini(decoder) => prefetch(&**decoder),
             Decoder::Bedrock(decoder) => prefetch(&**decoder),
+            Decoder::Media(stream) => prefetch(&**stream),
         }
     }
 
@@ -168,6 +186,9 @@ impl StreamReader {
 
     /// Ends the caller's stream, with usage, cost and router metadata.
     pub fn close(&mut self, closing: &Closing<'_>, out: &mut BytesMut) {
+        if let Decoder::Media(stream) = &mut self.decoder {
+            return stream.close(&self.facts, closing, out);
+        }
         let end = End {
             stamp: &self.stamp,
             created: self.decoder.created().unwrap_or(self.stamp.created),
@@ -180,7 +201,11 @@ impl StreamReader {
 
     /// Ends the caller's stream with an error. The status stays 200, so this is all the caller learns.
     pub fn fail(&mut self, error: &ErrorBody<'_>, out: &mut BytesMut) {
-        self.writer.stream.fail(&self.stamp, error, out);
+        match &self.decoder {
+            Decoder::Media(stream) if stream.audio_type.is_some() => {}
+            Decoder::Media(_) => media::write_stream_error(&openai_chat::client::error(error), out),
+            _ => self.writer.stream.fail(&self.stamp, error, out),
+        }
     }
 
     fn progress(&self) -> Progress {
@@ -195,6 +220,7 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.push(chunk, at),
             Self::AnthropicMessages(decoder) => decoder.push(chunk, at),
             Self::Gemini(decoder) => decoder.push(chunk, at),
+            Self::Media(stream) => stream.push(chunk, at.facts, at.out),
             Self::Bedrock(decoder) => {
                 let mut events = BytesMut::new();
                 let converted = decoder.0.push(chunk, &mut events);
@@ -209,6 +235,7 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.finish(at),
             Self::AnthropicMessages(decoder) => decoder.finish(at),
             Self::Gemini(decoder) => decoder.finish(at),
+            Self::Media(stream) => stream.finish(at.stamp, at.facts, at.out),
             Self::Bedrock(decoder) => decoder.1.finish(at),
         }
     }
@@ -219,6 +246,7 @@ impl Decoder {
             Self::OpenaiResponses(decoder) => decoder.finished(),
             Self::AnthropicMessages(decoder) => decoder.finished(),
             Self::Gemini(decoder) => decoder.finished(),
+            Self::Media(stream) => stream.finished,
             Self::Bedrock(decoder) => decoder.1.finished(),
         }
     }
@@ -227,7 +255,7 @@ impl Decoder {
     fn raw_usage(&self) -> Option<&RawUsage> {
         match self {
             Self::OpenaiChat(decoder) => decoder.raw_usage(),
-            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) => None,
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) | Self::Media(_) => None,
         }
     }
 
@@ -235,7 +263,7 @@ impl Decoder {
     fn created(&self) -> Option<u64> {
         match self {
             Self::OpenaiChat(decoder) => decoder.created(),
-            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) => None,
+            Self::OpenaiResponses(_) | Self::AnthropicMessages(_) | Self::Gemini(_) | Self::Bedrock(_) | Self::Media(_) => None,
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::{
         anthropic::client::visit as messages,
         gemini::client::visit as gemini,
         mcp,
+        media::visit as media,
         openai_chat::{client::visit as chat, completions::visit as completions},
         openai_responses::client::visit as responses,
         retrieval::{embeddings::visit as embeddings, rerank::visit as rerank},
@@ -30,6 +31,7 @@ impl Api {
             Self::Embeddings => embeddings::request(request, texts),
             Self::Rerank => rerank::request(request, texts),
             Self::Mcp => mcp::message(request, texts),
+            Self::Media(_) => media::request(request, texts),
         })
     }
 
@@ -44,6 +46,7 @@ impl Api {
             Self::Embeddings => {}
             Self::Rerank => rerank::response(response, texts),
             Self::Mcp => mcp::message(response, texts),
+            Self::Media(_) => media::response(response, texts),
         })
     }
 
@@ -56,6 +59,7 @@ impl Api {
             Self::Gemini => gemini::event(event, texts),
             Self::Completions => completions::event(event, texts),
             Self::Mcp => mcp::message(event, texts),
+            Self::Media(_) => media::response(event, texts),
             Self::Embeddings | Self::Rerank => {}
         })
     }

@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{Intent, ModalitySet, ModelIndex, ParameterSet, Plan, Timestamp};
 
+use tidegate_wire::Task;
+
 use super::{Query, Reading, value_answer};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::api::handler::endpoints;
@@ -69,7 +71,7 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
     let state = reading.state;
     let now = reading.shared.clock.unix_seconds();
     let listed = (0u32..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.config.retires.is_none_or(|day| day > now));
-    listed.filter(|(index, model)| filter.admits(state, *index, model)).collect()
+    listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(state, *index, model)).collect()
 }
 
 fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {

@@ -49,7 +49,7 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
     let tokens = counted.unwrap_or(tokens.into());
     Ok(value_answer(&match api {
         Api::Gemini => json!({ "totalTokens": tokens }),
-        Api::Chat | Api::Responses | Api::Messages | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => {
+        Api::Chat | Api::Responses | Api::Messages | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
             json!({ "input_tokens": tokens })
         }
     }))

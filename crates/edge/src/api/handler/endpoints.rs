@@ -1,7 +1,7 @@
 //! `GET /models/{author}/{slug}/endpoints`: who serves a model, for how much, and how well.
 
 use serde_json::{Value, json};
-use tidegate_ledger::{PriceTable, Rate};
+use tidegate_ledger::{Metered, PriceTable, Rate};
 use tidegate_routing::{BreakerState, EndpointIndex, ModelIndex, ObservedState, ParameterSet, Percentiles, Tier};
 
 use super::{Reading, value_answer};
@@ -150,6 +150,11 @@ pub(super) fn pricing(prices: &PriceTable) -> Value {
         ("internal_reasoning", prices.reasoning),
         ("audio", prices.audio),
     ];
+    for (unit, rate) in &prices.units {
+        if [Metered::OUTPUT_IMAGES, Metered::INPUT_CHARACTERS, Metered::INPUT_SECONDS, Metered::IMAGE_INPUT].contains(&&**unit) {
+            pricing[&**unit] = rate.usd_per_unit().into();
+        }
+    }
     for (name, rate) in optional {
         if let Some(rate) = rate {
             pricing[name] = rate.usd_per_unit().into();
@@ -167,7 +172,7 @@ pub(super) fn cheapest(state: &RoutingState, model: &ModelFacts) -> Value {
     let endpoints = state.snapshot.endpoints_of(index).iter();
     let price = |endpoint: &&EndpointIndex| {
         let price = state.endpoint(**endpoint).price;
-        price.prompt + price.completion
+        (price.prompt + price.completion, price.request)
     };
     endpoints.min_by_key(price).map_or(Value::Null, |endpoint| pricing(&state.target(*endpoint).prices))
 }

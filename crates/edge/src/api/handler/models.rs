@@ -19,7 +19,9 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let answer = match reading.api {
         Api::Gemini => googles_list(reading)?,
         Api::Messages => anthropics_list(reading)?,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => return catalog::models(reading),
+        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
+            return catalog::models(reading);
+        }
     };
     Ok(value_answer(&answer).public())
 }
@@ -29,7 +31,9 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let show = match reading.api {
         Api::Gemini => googles,
         Api::Messages => anthropics,
-        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => return catalog::model(reading),
+        Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
+            return catalog::model(reading);
+        }
     };
     let (state, slug) = (reading.state, reading.model_name());
     let Some(index) = state.named(&slug) else {

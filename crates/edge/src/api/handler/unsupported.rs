@@ -28,11 +28,8 @@ const KNOWN: [(&[&str], &str); 11] = [
         "This gateway keeps no files: send them within the request, as data or by address.",
     ),
     (&["/batches", "/messages/batches"], "This gateway takes no batches: send the requests one by one."),
-    (&["/moderations"], "Ask a provider of this kind of model itself."),
-    (
-        &["/images", "/audio", "/videos"],
-        "Ask a provider of this kind of model itself, or a model that answers with media by POST /v1/chat/completions.",
-    ),
+    (&["/images", "/audio"], "It has /images/generations, /images/edits, /audio/speech, /audio/transcriptions and /audio/translations."),
+    (&["/videos"], "Ask a provider of this kind of model itself, or a model that answers with media by POST /v1/chat/completions."),
     (&["/realtime", "/fine_tuning", "/evals"], "Only the provider itself has this."),
     (&["/v1beta/openai"], "OpenAI's APIs are spoken below /v1: make that the base address of your client."),
     (&["/v1beta/files"], "This gateway keeps no files: send them within the request, as `inlineData` or by address."),
@@ -46,9 +43,14 @@ mod tests {
 
     #[test]
     fn what_sdks_know_has_a_way_out() {
-        for path in
-            ["/moderations", "/responses/resp_1", "/files", "/v1beta/files", "/models/a/b:embedContent", "/chat/completions/chatcmpl-1"]
-        {
+        for path in [
+            "/images/variations",
+            "/responses/resp_1",
+            "/files",
+            "/v1beta/files",
+            "/models/a/b:embedContent",
+            "/chat/completions/chatcmpl-1",
+        ] {
             assert!(way_out(path).is_some(), "{path}");
         }
         for path in ["/filesystem", "/nothing", ""] {

@@ -13,7 +13,7 @@ use tidegate_http::Fields;
 use tidegate_ledger::Ending;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, FailureClass, Intent, Plan, Settings, Timestamp};
-use tidegate_wire::{Api, ReadLimits, Task};
+use tidegate_wire::{Api, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
 use crate::active_config::auth::Caller;
@@ -96,7 +96,10 @@ impl Paid {
     /// Sends a request to an endpoint; false when that is not possible now.
     pub(super) fn ask(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, payer: &Arc<Caller>) -> bool {
         let Some((worker, runtime)) = workers.any().filter(|_| self.running.len() < MOST_AT_ONCE) else { return false };
-        if state.may_use_callers_account(endpoint) {
+        // An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
+        let has_no_probe =
+            matches!(state.model(state.endpoint(endpoint).model()).task, Task::Draw | Task::Speak | Task::Transcribe | Task::Tools);
+        if has_no_probe || state.may_use_callers_account(endpoint) {
             return false;
         }
         let (worker, state, payer) = (Arc::clone(worker), Arc::clone(state), Arc::clone(payer));
@@ -147,8 +150,9 @@ async fn request(
             (Api::Chat, json!({ "model": slug, "messages": question, "max_tokens": LONGEST_ANSWER }))
         }
         Task::Embed => (Api::Embeddings, json!({ "model": slug, "input": "OK" })),
-        Task::Tools => return Ok(None),
         Task::Rerank => (Api::Rerank, json!({ "model": slug, "query": "OK", "documents": ["OK"] })),
+        Task::Moderate => (Api::Media(Media::Moderation), json!({ "model": slug, "input": "OK" })),
+        Task::Draw | Task::Speak | Task::Transcribe | Task::Tools => return Ok(None),
     };
     let arrived = pipeline::arrive(shared, api);
     let body = bytes::Bytes::from(body.to_string());

@@ -50,8 +50,15 @@ impl Upload {
         Self(Mutex::new(State { rest, received, most: None, end: None }))
     }
 
-    /// Asks for the body, of at most `most` bytes, to be collected in a buffer of the worker's.
-    pub(crate) fn want(&self, most: usize, spares: &Arc<Spares>) {
+    /// The length of the body, if the head has it.
+    pub(crate) fn announced(&self) -> Option<u64> {
+        let state = self.0.lock();
+        let Rest::Bytes(left) = state.rest else { return None };
+        Some(left.saturating_add(state.received.len() as u64))
+    }
+
+    /// Asks for the body, of at most `most` bytes, to be collected in a buffer of the worker's. Memory for `reserved` bytes is set aside already.
+    pub(crate) fn want(&self, most: usize, reserved: usize, spares: &Arc<Spares>) {
         let mut state = self.0.lock();
         state.most = Some(most);
         let here = state.received.len();
@@ -64,7 +71,7 @@ impl Upload {
             return;
         }
         // An announced length is trusted only up to a megabyte in advance.
-        let mut buffer = spares.take(announced.clamp(2 * here, RESERVE.max(2 * here)));
+        let mut buffer = spares.take(announced.clamp(2 * here, RESERVE.max(2 * here)).max(reserved));
         buffer.extend_from_slice(&state.received);
         state.received = buffer;
     }
@@ -160,7 +167,7 @@ mod tests {
         let (mut caller, mut stream) = tokio::io::duplex(7);
         let upload = Upload::new(rest, first.to_vec());
         assert!(!upload.is_wanted(), "nothing is read before it is wanted");
-        upload.want(most, &Arc::default());
+        upload.want(most, 0, &Arc::default());
         let sending = async {
             for part in parts {
                 // Nobody may be there to take it.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::HeaderValue;
 use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, Next, Outcome, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
-use tidegate_wire::Change;
+use tidegate_wire::{Api, Change};
 
 use super::Generation;
 use crate::active_config::state::RoutingState;
@@ -51,7 +51,8 @@ impl Generation {
 
     /// How long the attempt in progress may take before it is hedged, if the caller wants that.
     pub(crate) fn hedge_after(&self, attempt: &AttemptPlan) -> Option<Duration> {
-        if !self.context.caller.policy.own.hedge {
+        // A provider bills an image or a recording in full, also when the request is cancelled.
+        if !self.context.caller.policy.own.hedge || matches!(self.context.arrived.api, Api::Media(_)) {
             return None;
         }
         self.plan.as_ref()?.hedge_after(&self.context.state.snapshot, &self.context.state.health, attempt)

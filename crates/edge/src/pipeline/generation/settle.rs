@@ -125,7 +125,7 @@ impl Generation {
 
     /// Counts what the endpoint delivered.
     fn count_use(&self, bill: &Bill, elapsed: Duration) {
-        if bill.usage.prompt_tokens + bill.usage.completion_tokens > 0
+        if (bill.usage.prompt_tokens + bill.usage.completion_tokens > 0 || !bill.itemization.items.is_empty())
             && let Some(target) = self.target()
         {
             let micros = u64::try_from(bill.charge.total.micro_dollars_rounded_up()).unwrap_or(0);

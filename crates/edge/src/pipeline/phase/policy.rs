@@ -111,7 +111,7 @@ fn models_of(main: Option<&str>, call: &Call, caller: &Caller, state: &RoutingSt
         {
             return Err(EdgeError::ModelDeprecated { model: model.slug.to_string(), successor: successor.clone() });
         }
-        if model.task != task {
+        if model.task != task && !also_serves(state, index, task) {
             return Err(EdgeError::OtherTask { model: model.slug.to_string(), task: model.task });
         }
         sort = sort.or(name.sort);
@@ -119,14 +119,26 @@ fn models_of(main: Option<&str>, call: &Call, caller: &Caller, state: &RoutingSt
             found.push(index);
         }
     }
-    if found.len() > 1 && task != Task::Converse {
+    if found.len() > 1 && matches!(task, Task::Embed | Task::Rerank | Task::Tools) {
         let reason = match task {
             Task::Rerank => "scores of different models do not compare: name one",
-            Task::Embed | Task::Converse | Task::Tools => "vectors of different models do not fit together: name one",
+            _ => "vectors of different models do not fit together: name one",
         };
         return Err(RequestError::invalid("models", reason).into());
     }
     Ok((found, sort))
+}
+
+/// Some models make images both in a conversation and by the routes for images. OpenAI's never converse.
+fn also_serves(state: &RoutingState, model: ModelIndex, task: Task) -> bool {
+    let facts = state.model(model);
+    match (facts.task, task) {
+        (Task::Converse, Task::Draw) => facts.config.output_modalities.iter().any(|output| output == "image"),
+        (Task::Draw, Task::Converse) => {
+            state.snapshot.endpoints_of(model).iter().any(|endpoint| !state.target(*endpoint).provider.info.is_of_openai())
+        }
+        _ => false,
+    }
 }
 
 /// Merges the request's `provider` object into the preferences of the key.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidegate_routing::Timestamp;
-use tidegate_wire::{Api, Call};
+use tidegate_wire::{Api, Call, Media, MediaCall};
 
 use super::ModelRequest;
 use super::authenticate::Authenticated;
@@ -14,7 +14,7 @@ use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::request::{Request, RequestBody};
-use crate::pipeline::admission::{Admitted, read_body};
+use crate::pipeline::admission::{Admitted, read_body, read_files};
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::stored::Conversations;
 use crate::worker::Worker;
@@ -36,11 +36,18 @@ pub(crate) async fn run(
     let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
     let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
-    let bytes = read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?;
+    let mut hints = Hints::read(&head.fields);
+    let bytes = match arrived.api {
+        Api::Media(kind) if kind.has_uploads() => {
+            // Gemini gets images as base64, which is a copy.
+            let needed: fn(usize) -> usize =
+                if kind == Media::ImageEdit { |bytes| bytes.saturating_add(bytes / 3 * 4) } else { |bytes| bytes };
+            Box::pin(read_files(body, hints.coding.take(), needed, worker)).await.map_err(rejected)?
+        }
+        _ => read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?,
+    };
     let complete = if came_whole { received } else { Timestamp(shared.clock.micros()) };
-
     let request_bytes = bytes.len();
-    let hints = Hints::read(&head.fields);
     let bytes = match hints.coding {
         Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
         None => bytes,
@@ -51,7 +58,14 @@ pub(crate) async fn run(
     } else {
         (bytes, None)
     };
-    let call = arrived.api.read_at(&arrived.path, bytes, &limits.read_limits()).map_err(|error| rejected(error.into()))?;
+    let call = match arrived.api {
+        Api::Media(kind) => {
+            let content_type = head.fields.text("content-type").unwrap_or_default();
+            MediaCall::read(kind, content_type, bytes, &limits.read_limits()).map(|call| Call::Media(Box::new(call)))
+        }
+        api => api.read_at(&arrived.path, bytes, &limits.read_limits()),
+    };
+    let call = call.map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let (call, preset) = with_preset(call, &state).map_err(rejected)?;
     Ok(ModelRequest {

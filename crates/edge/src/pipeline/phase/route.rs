@@ -20,6 +20,14 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
     if request.state.config.defaults.sticky && request.call.api().task() == Task::Converse && !request.is_of_class {
         request.identify_conversation(None);
     }
+    if let Call::Media(call) = &request.call
+        && request.filter.as_ref().is_some_and(|filter| filter.guard.is_some())
+        && let Some(field) = call.uncheckable_field()
+    {
+        let message =
+            format!("the guardrails of this API key cannot check a transcript with this `{field}`. Ask for JSON with whole segments");
+        return Err(RequestError::invalid(field, message).into());
+    }
     let preferences = request.preferences.take().unwrap_or_else(|| request.caller.preferences());
     match Plan::new(&request.state.snapshot, intent(request, Arc::clone(&preferences))?) {
         Ok(plan) => Ok(Box::new(plan)),
@@ -72,8 +80,9 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
     let ModelRequest { state, call, models, .. } = request;
     let Some(asked) = call.paid_options() else { return Ok(Vec::new()) };
     let endpoints = || models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
-    let missing: Vec<_> =
-        endpoints().filter_map(|endpoint| Some((endpoint, missing_price(asked, state.target(endpoint), state)?))).collect();
+    let missing: Vec<_> = endpoints()
+        .filter_map(|endpoint| Some((endpoint, missing_price(asked, call.api().task(), state.target(endpoint), state)?)))
+        .collect();
     if let Some((_, (field, what))) = missing.first().filter(|_| missing.len() == endpoints().count()) {
         let message =
             format!("`{field}`: `{what}` has no price for this model, and this gateway refuses what it cannot price. Leave it out");
@@ -97,13 +106,15 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         }
     }
     let max_output = call.max_output();
+    // An image or a transcript takes as long as a long text, and its first event may come at the end.
+    let is_slow = matches!(call.api().task(), Task::Draw | Task::Transcribe);
     Needs {
         prompt_tokens: call.longest_read_estimate(),
-        expected_output: max_output.unwrap_or(USUAL_OUTPUT).min(USUAL_OUTPUT),
+        expected_output: if is_slow { SLOW_OUTPUT } else { max_output.unwrap_or(USUAL_OUTPUT).min(USUAL_OUTPUT) },
         max_output,
         parameters: ParameterSet::from_names(call.parameters()),
         inputs: modalities,
-        buffered: !call.stream(),
+        buffered: is_slow || !call.stream(),
     }
 }
 
@@ -138,3 +149,5 @@ fn no_route(request: &ModelRequest<'_>, why: NoRoute) -> EdgeError {
 
 /// Expected output tokens of a request that sets no limit: the usual size of a chat response.
 const USUAL_OUTPUT: u32 = 400;
+/// The tokens of a large image, or of the transcript of 20 minutes.
+const SLOW_OUTPUT: u32 = 4_000;

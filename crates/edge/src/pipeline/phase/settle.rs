@@ -2,10 +2,14 @@
 //!
 //! A stream is handed to the [`Relay`], which settles the generation after the last chunk.
 
+mod audio;
+
+use std::time::Duration;
+
 use bytes::Bytes;
 use tidegate_ledger::{Ending, Usage};
 use tidegate_routing::AttemptEnd;
-use tidegate_wire::{Api, Closing, Completion, Facts, Framing};
+use tidegate_wire::{Api, Closing, Completion, Facts, Framing, Media};
 use tokio::time::Instant;
 
 use super::ModelRequest;
@@ -27,6 +31,9 @@ use crate::worker::Worker;
 /// Responds with a stream. The head is sent with the first token, or with the first keep-alive comment if the token takes long.
 pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, framing: Framing) -> Reply {
     let keep_alive = worker.shared.config.limits.keep_alive_comment;
+    if api == Api::Media(Media::Speech) {
+        return Box::pin(speech(attempts, keep_alive)).await;
+    }
     let relay = match before(Instant::now() + keep_alive, attempts.as_mut()).await {
         None => Relay::waiting(attempts, keep_alive, api),
         Some(Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) })) => {
@@ -36,6 +43,19 @@ pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, fr
         Some(other) => return whole(other),
     };
     Reply::stream(relay, framing)
+}
+
+async fn speech(attempts: Attempts, keep_alive: Duration) -> Reply {
+    match attempts.await {
+        Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) }) => match stream.reader.audio_type().map(str::to_owned) {
+            Some(content_type) => audio::reply(generation, *stream, &content_type),
+            None => {
+                let changed = generation.changed();
+                Reply::stream(Relay::of(generation, *stream, keep_alive), Framing::Events).with_changes(changed)
+            }
+        },
+        other => whole(other),
+    }
 }
 
 /// Responds with a provider's complete response, or with an error if nothing has been sent yet.
@@ -49,7 +69,12 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
                 return refuse(&mut generation, &EdgeError::unfinished(reason));
             }
             let changed = generation.changed();
-            Reply::json(finish(&mut generation, completion, details)).with_changes(changed)
+            let text_type = completion.text_type();
+            let reply = Reply::json(finish(&mut generation, completion, details)).with_changes(changed);
+            match text_type {
+                Some(text_type) => reply.with_type(text_type),
+                None => reply,
+            }
         }
         Ok(Committed { mut generation, answer: UpstreamResponse::Stream(_) }) => {
             // The caller asked for a complete response; the provider's stream is dropped unused.

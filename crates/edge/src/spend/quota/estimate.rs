@@ -4,13 +4,14 @@
 //! anyway; a tokenizer per model would cost more than the error it avoids, because the reservation is corrected as soon as the answer is here.
 //! Answer tokens are what the caller allows, at most what 19 of 20 answers of this key stay below, at most 4 096.
 
-use tidegate_ledger::{Fee, Money, PriceOptions};
+use tidegate_ledger::{Billable, Fee, Invoice, Money, PriceOption, PriceOptions, PriceTime};
 use tidegate_quota::Usage;
-use tidegate_wire::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost};
+use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool, ToolCost};
 
-use super::Demand;
+use super::{Demand, request_id};
 use crate::active_config::ceiling::Ceiling;
 use crate::active_config::state::Target;
+use crate::spend::bill::media::MediaUsage;
 use crate::spend::invoice::requested;
 use crate::spend::ledger::micro_dollars;
 
@@ -34,7 +35,7 @@ pub(crate) struct Estimate {
     images: u64,
     /// How often the price per request is charged.
     searches: u64,
-    /// What server tools and compaction may add.
+    /// What server tools, compaction, images and audio may add.
     extra: Money,
 }
 
@@ -50,10 +51,15 @@ impl Estimate {
                 let options = requested(Some(asked), target);
                 let own = Ceiling::of(&target.prices, None, &options, asked.long_cache);
                 ceiling = ceiling.max(own);
-                extra = extra.max(extra_cost(demand, asked, target, &options, own));
+                let media = asked.media.as_ref().map_or(Money::ZERO, |work| media_cost(demand, work, target, options));
+                extra = extra.max(media + extra_cost(demand, asked, target, &options, own));
             }
         }
-        let allowed = demand.call.max_output();
+        let mut allowed = demand.call.max_output();
+        if let Call::Media(_) = demand.call {
+            // `extra` has all of the cost. Limits on tokens learn the real counts when the request is settled.
+            (ceiling, allowed) = (Ceiling::default(), Some(MEDIA_TOKENS));
+        }
         let longest = allowed.unwrap_or(if ceiling.longest > 0 { ceiling.longest } else { LONGEST_UNKNOWN });
         let usual = allowed.unwrap_or(u32::MAX).min(expected.unwrap_or(MOST_USUAL)).min(MOST_USUAL).min(longest);
         Self {
@@ -88,6 +94,15 @@ impl Estimate {
     }
 }
 
+/// The most that images or audio may cost at `target`.
+fn media_cost(demand: &Demand<'_>, work: &MediaWork, target: &Target, mut options: PriceOptions<'_>) -> Money {
+    let MediaUsage { usage, metered, .. } = MediaUsage::most(demand.call.api().task(), work, demand.prompt_tokens, &target.prices);
+    let (time, mut invoice) = (PriceTime::at(request_id(demand.id).timestamp_ms() / 1000), Invoice::default());
+    options.set(PriceOption::UtcDay, Some(time.utc_day));
+    invoice.add(&target.prices, &Billable { usage: &usage, metered: &metered, options, utc_hhmm: time.utc_hhmm, source: None });
+    invoice.charge.total
+}
+
 /// What the server tools and the compaction of a request may cost at `target`, whose ceiling is `own`.
 fn extra_cost(demand: &Demand<'_>, asked: &PaidOptions, target: &Target, options: &PriceOptions<'_>, own: Ceiling) -> Money {
     let times = |rate: u64, units: u64| tidegate_ledger::Rate::from_picodollars(rate).times(units);
@@ -116,6 +131,8 @@ const MAX_USES: u64 = 100;
 /// Output tokens that are reserved for one generated image: more than a large one of high quality has.
 const IMAGE_TOKENS: u64 = 8_000;
 
+/// Output tokens that images and audio reserve from limits on tokens.
+const MEDIA_TOKENS: u32 = 256;
 /// Most answer tokens that [`OutputLength::Usual`] reserves.
 const MOST_USUAL: u32 = 4_096;
 /// Longest answer where neither request nor endpoint says: beyond what models give in one answer without being asked to.

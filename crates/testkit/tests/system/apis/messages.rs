@@ -134,7 +134,7 @@ async fn agents_find_their_way() {
     ok(&mesh.post("/v1/v1/messages", &ask("hello")).await);
     for (method, path, way_out) in [
         (Method::GET, "/v1/responses/resp_1", "whole"),
-        (Method::POST, "/v1/moderations", "provider"),
+        (Method::POST, "/v1/videos", "provider"),
         (Method::GET, "/v1/files", "within the request"),
     ] {
         let answer = mesh.caller().send(method, path, Default::default()).await;

@@ -47,9 +47,12 @@ const EXPECTED: &[(&str, &str, Expected)] = &[
     ("GET", "/vector_stores", Elsewhere("keeps no files")),
     ("GET", "/batches", Elsewhere("one by one")),
     ("POST", "/batches", Elsewhere("one by one")),
-    ("POST", "/moderations", Elsewhere("Ask a provider")),
-    ("POST", "/images/*", Elsewhere("Ask a provider")),
-    ("POST", "/audio/*", Elsewhere("Ask a provider")),
+    // These recordings name a chat model or none, and do not have their uploads.
+    ("POST", "/moderations", Elsewhere("model")),
+    ("POST", "/images/generations", Elsewhere("converses")),
+    ("POST", "/audio/speech", Elsewhere("converses")),
+    ("POST", "/images/edits", Elsewhere("multipart")),
+    ("POST", "/audio/transcriptions", Elsewhere("multipart")),
     ("POST", "/realtime/*", Elsewhere("provider itself")),
     ("GET", "/fine_tuning/*", Elsewhere("provider itself")),
 ];

@@ -240,6 +240,7 @@ impl Vendor {
                 prompt: self.price(model.prompt),
                 completion: self.price(model.completion),
                 cache_read: Some(self.price(model.prompt).times_ppm(100_000)),
+                units: model.unit.iter().map(|(unit, list)| ((*unit).into(), self.price(list * 100))).collect(),
                 ..PriceTable::default()
             },
             context_length: model.context,

@@ -67,6 +67,13 @@ impl RequestFacts {
         Ok(Self { body, members, settings, prompt: PromptFacts::default(), size, origin: Origin { api, ..Origin::default() } })
     }
 
+    /// Adds what a request for images, audio or moderation has beyond the settings. Its output has no limit in tokens.
+    pub(crate) fn of_media(mut self, stream: bool, inputs: Inputs, paid: PaidOptions) -> Self {
+        (self.settings.stream, self.settings.max_output, self.prompt.inputs) = (stream, None, inputs);
+        *self.settings.paid() = paid;
+        self
+    }
+
     /// The error for a preset in a request that is not a conversation.
     pub(crate) fn no_presets() -> RequestError {
         RequestError::invalid(Field::Preset.name(), "presets are for conversations: leave it out")

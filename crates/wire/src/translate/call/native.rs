@@ -190,7 +190,7 @@ pub(super) fn translate_tools(api: Api, tools: &str) -> Option<String> {
         Api::Messages => messages::translate_tools,
         Api::Responses => responses::translate_tools,
         Api::Gemini => gemini::translate_tools,
-        Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp => return None,
+        Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Media(_) | Api::Mcp => return None,
     };
     let mut object = BytesMut::new();
     let mut json = Json::new(&mut object);

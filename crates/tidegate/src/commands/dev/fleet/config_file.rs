@@ -55,6 +55,9 @@ pub(in crate::commands::dev) fn declared(fleet: &[Simulated]) -> String {
                 "quantization": endpoint.quantization.as_str(),
                 "data_policy": endpoint.data,
             });
+            for (unit, rate) in &endpoint.prices.units {
+                entry["prices"]["units"][&**unit] = rate.usd_per_unit().into();
+            }
             if endpoint.parameters != ParameterSet::all() {
                 entry["parameters"] = endpoint.parameters.names().collect();
             }

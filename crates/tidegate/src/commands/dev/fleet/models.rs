@@ -1,5 +1,6 @@
 //! The fictional models of the simulated providers.
 
+use tidegate_ledger::Metered;
 use tidegate_routing::ParameterSet;
 
 pub(super) struct Model {
@@ -15,6 +16,8 @@ pub(super) struct Model {
     reasons: bool,
     /// Its one kind of output.
     pub(super) gives: &'static str,
+    /// The unit that it is billed by instead of tokens, and its list price in millionths of a dollar.
+    pub(super) unit: Option<(&'static str, u64)>,
     /// The first letters of the vendors that serve it.
     pub(super) hosts: &'static str,
 }
@@ -37,6 +40,10 @@ impl Model {
         Self { description, output, ..self }
     }
 
+    const fn per(self, unit: &'static str, micro_dollars: u64) -> Self {
+        Self { unit: Some((unit, micro_dollars)), ..self }
+    }
+
     const fn gives(self, gives: &'static str) -> Self {
         Self { gives, ..self }
     }
@@ -45,10 +52,23 @@ impl Model {
 /// `thousands` is the context length.
 const fn model(slug: &'static str, name: &'static str, [prompt, completion]: [u64; 2], thousands: u32, hosts: &'static str) -> Model {
     let (description, context) = ("A simulated model.", thousands * 1_000);
-    Model { slug, name, description, prompt, completion, context, output: 16_384, images: false, reasons: false, gives: "text", hosts }
+    Model {
+        slug,
+        name,
+        description,
+        prompt,
+        completion,
+        context,
+        output: 16_384,
+        images: false,
+        reasons: false,
+        gives: "text",
+        unit: None,
+        hosts,
+    }
 }
 
-pub(super) static MODELS: [Model; 20] = [
+pub(super) static MODELS: [Model; 24] = [
     model("tidal/harbor", "Harbor", [200, 800], 128, "bksgd")
         .about("A simulated all-round model; every simulated provider hosts it.", 16_384)
         .images()
@@ -63,6 +83,23 @@ pub(super) static MODELS: [Model; 20] = [
         .about("A simulated model that ranks texts by the words they share with a question.", 1)
         .gives("rerank")
         .reasons(),
+    model("tidal/canvas-image", "Canvas Image", [0, 0], 32, "bkg")
+        .about("A simulated image model.", 1)
+        .gives("image")
+        .images()
+        .per(Metered::OUTPUT_IMAGES, 40_000),
+    model("tidal/siren-tts", "Siren TTS", [0, 0], 8, "bk")
+        .about("A simulated voice. Sounder can transcribe it.", 1)
+        .gives("speech")
+        .per(Metered::INPUT_CHARACTERS, 15),
+    model("tidal/sounder", "Sounder", [0, 0], 8, "bk")
+        .about("A simulated transcription model.", 1)
+        .gives("transcription")
+        .per(Metered::INPUT_SECONDS, 100),
+    model("tidal/lookout", "Lookout", [0, 0], 32, "bk")
+        .about("A simulated moderation model. It flags the word `attack`.", 1)
+        .gives("moderation")
+        .images(),
     model("northsea/skiff-3", "Skiff 3", [30, 120], 1_000, "bkg").reasons(),
     model("northsea/ketch", "Ketch", [50, 170], 128, "bd"),
     model("northsea/clipper", "Clipper", [120, 480], 256, "bsg").images(),

@@ -1,0 +1,106 @@
+//! Writes the request for a provider of OpenAI's API.
+
+use http::{HeaderValue, header::CONTENT_TYPE};
+use serde_json::{Map, Value};
+use smallvec::{SmallVec, smallvec};
+
+use super::{
+    MediaCall, gemini,
+    multipart::{self, base_name},
+    request::{OF_GATEWAY, own_fields},
+};
+use crate::model::{
+    aggregator::provider_constraints,
+    api::Task,
+    cloud::push_segment,
+    dialect::Dialect,
+    error::RequestError,
+    field::{Field, Treatment},
+    media::Media,
+    target::{Target, UpstreamRequest},
+};
+
+/// What an attempt adds to its [`Target`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MediaOptions {
+    /// The endpoint has token prices, so its response must report tokens.
+    pub needs_tokens: bool,
+    /// Becomes the boundary of a form. The client must not be able to guess it.
+    pub nonce: u128,
+}
+
+impl MediaCall {
+    /// Writes the request that `target` understands. A form comes with its own `content-type` header.
+    pub fn encode(&self, target: &Target<'_>, options: MediaOptions) -> Result<UpstreamRequest, RequestError> {
+        match target.dialect {
+            Dialect::OpenaiChat | Dialect::OpenaiResponses => {}
+            Dialect::Gemini if self.kind.task() == Task::Draw => return gemini::encode(self, target),
+            Dialect::Gemini | Dialect::AnthropicMessages => {
+                return Err(RequestError::invalid("model", format!("the API of this provider has no {}", self.kind.path())));
+            }
+        }
+        let (mut fields, dropped) = self.forwarded(target)?;
+        self.ask_for_usage(target, options, &mut fields);
+        let (body, headers) = if self.files.is_empty() {
+            (smallvec![Value::Object(fields).to_string().into()], SmallVec::new())
+        } else {
+            let boundary = format!("{:032x}", options.nonce);
+            let content_type = HeaderValue::try_from(format!("multipart/form-data; boundary={boundary}")).ok();
+            (multipart::write(&fields, &self.files, &boundary), content_type.map(|value| (CONTENT_TYPE, value)).into_iter().collect())
+        };
+        Ok(UpstreamRequest { path: path(self.kind, target), body, headers, dropped, changed: SmallVec::new(), answer_fits: true })
+    }
+
+    fn forwarded(&self, target: &Target<'_>) -> Result<(Map<String, Value>, SmallVec<[&'static str; 4]>), RequestError> {
+        let (mut fields, mut dropped) = (Map::from_iter([("model".to_owned(), target.model.into())]), SmallVec::new());
+        for (name, value) in self.fields.iter().filter(|(name, _)| !OF_GATEWAY.contains(&base_name(name))) {
+            match Field::from_name(base_name(name).as_bytes()).filter(|field| !own_fields(self.kind).contains(&field.name())) {
+                // Self-hosted servers take sampling parameters such as `seed`.
+                Some(field) if field.treatment() != Treatment::Parameter => dropped.push(field.name()),
+                _ => _ = fields.insert(name.clone(), value.clone()),
+            }
+        }
+        if let Some(user) = target.user.filter(|_| target.quirks.user && self.kind.task() == Task::Draw) {
+            fields.insert("user".to_owned(), user.into());
+        }
+        if let Some(constraints) = self.facts.provider().filter(|_| target.quirks.aggregator).and_then(provider_constraints) {
+            if !self.files.is_empty() {
+                return Err(RequestError::invalid("provider", "these rules cannot be passed to an aggregator with an upload"));
+            }
+            fields.insert("provider".to_owned(), serde_json::from_slice(&constraints).unwrap_or_default());
+        }
+        Ok((fields, dropped))
+    }
+
+    /// Plain audio and plain text report no usage. So a form that does is requested, and the response is converted back.
+    fn ask_for_usage(&self, target: &Target<'_>, options: MediaOptions, fields: &mut Map<String, Value>) {
+        let (name, value) = match (self.kind.task(), self.text("response_format").unwrap_or("json")) {
+            (Task::Speak, _) if options.needs_tokens && target.provider.is_of_openai() => ("stream_format", "sse"),
+            (Task::Transcribe, _) if self.facts.stream() => return,
+            (Task::Transcribe, "srt" | "vtt") => ("response_format", "verbose_json"),
+            // Every host of Whisper has this format, and it has the duration. Azure translates with Whisper under any name.
+            (Task::Transcribe, "json" | "text")
+                if self.kind == Media::Translation || target.model.to_ascii_lowercase().contains("whisper") =>
+            {
+                ("response_format", "verbose_json")
+            }
+            (Task::Transcribe, "text") => ("response_format", "json"),
+            _ => return,
+        };
+        fields.insert(name.to_owned(), value.into());
+    }
+}
+
+/// Azure's `/openai/v1` does not find every deployment of these models, so they are called by the path that names the deployment.
+fn path(kind: Media, target: &Target<'_>) -> String {
+    let root = target.provider.base_url.splitn(4, '/').nth(3).and_then(|path| path.strip_suffix("/v1"));
+    let Some(root) = root.filter(|_| target.provider.vendor() == "azure" && kind != Media::Moderation) else {
+        return kind.path().to_owned();
+    };
+    let mut path = format!("//{root}/deployments/");
+    push_segment(&mut path, target.model, b"");
+    format!("{path}{}?api-version={AZURE_VERSION}", kind.path())
+}
+
+/// The last dated version, and the first with edits by the GPT image models.
+const AZURE_VERSION: &str = "2025-04-01-preview";
