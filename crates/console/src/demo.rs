@@ -224,8 +224,12 @@ fn tenants(source: &dyn Source, regions: &[RegionProgress]) -> Vec<(&'static Ten
 /// An endpoint's share of its model, by the inverse of its price.
 fn share_of_model(catalog: &Catalog, offer: Offer<'_>) -> f64 {
     let weight = |offer: Offer<'_>| 1.0 / (offer.prices.blended() + 0.01);
-    let is_chat = catalog.models.get(&*offer.endpoint.model).is_none_or(|model| model.market == Market::Chat);
-    (if is_chat { 1.0 } else { 0.3 }) * weight(offer) / catalog.offers_of(&offer.endpoint.model).map(weight).sum::<f64>()
+    let use_of_market = match catalog.models.get(&*offer.endpoint.model).map(|model| model.market).unwrap_or_default() {
+        Market::Chat => 1.0,
+        Market::Embeddings | Market::Rerank => 0.3,
+        Market::Unlisted => 0.0,
+    };
+    use_of_market * weight(offer) / catalog.offers_of(&offer.endpoint.model).map(weight).sum::<f64>()
 }
 
 /// The share of a day's use that has happened this long after midnight. The peak is at 14:00.

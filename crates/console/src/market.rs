@@ -23,8 +23,8 @@ pub enum Market {
     Embeddings,
     /// Reranking.
     Rerank,
-    /// MCP servers. They have health, but are neither listed nor ranked.
-    Tools,
+    /// Image, audio and moderation models, and MCP servers. They have health and usage, but no comparable price per token.
+    Unlisted,
 }
 
 impl Market {
@@ -34,7 +34,9 @@ impl Market {
         match (has("embeddings"), has("rerank")) {
             (true, _) => Market::Embeddings,
             (_, true) => Market::Rerank,
-            _ if has("tools") => Market::Tools,
+            _ if ["speech", "transcription", "moderation", "tools"].into_iter().any(has) || (outputs.len() == 1 && has("image")) => {
+                Market::Unlisted
+            }
             _ => Market::Chat,
         }
     }

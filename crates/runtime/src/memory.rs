@@ -23,6 +23,11 @@ impl MemoryLimit {
         Self::within(Path::new("/sys/fs/cgroup"), &groups)
     }
 
+    /// The limit in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.limit
+    }
+
     /// Share of the limit that is in use, file cache that can be given back not counted.
     pub fn used_share(&self) -> Option<f64> {
         let used: u64 = fs::read_to_string(&self.used).ok()?.trim().parse().ok()?;

@@ -109,7 +109,7 @@ pub(super) async fn load(
         .models
         .values()
         .filter(|model| allowed.as_ref().is_none_or(|allowed| allowed.contains(&model.slug)))
-        .filter(|model| model.market != Market::Tools)
+        .filter(|model| model.market != Market::Unlisted)
         .filter_map(item)
         .collect())
 }

@@ -741,7 +741,7 @@ fn price_of(prices: &PriceTable) -> Price {
         completion: discounted(prices.completion),
         cache_read: prices.cache_read.map(discounted),
         cache_write: prices.cache_write.map(discounted),
-        request: discounted(prices.request),
+        request: discounted(prices.request).saturating_add(discounted(prices.usual_media_fee())),
         image: discounted(prices.image),
         audio: prices.audio.map_or(0, discounted),
     }

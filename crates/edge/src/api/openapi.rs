@@ -623,7 +623,7 @@ impl Operation {
     /// Name of the schema of errors: each API has a shape of its own.
     fn error(&self) -> &'static str {
         match self.answer {
-            "Response" => "ResponsesError",
+            "Response" | "DeletedResponse" | "InputItems" => "ResponsesError",
             "MessagesAnswer" | "TokenCount" => "MessagesError",
             "GenerateContentAnswer" | "GenerateContentStream" | "ContentTokenCount" | "GoogleModelList" | "GoogleModel" => "GoogleError",
             _ => "Error",

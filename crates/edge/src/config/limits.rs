@@ -15,6 +15,8 @@ pub struct Limits {
     pub idle: Duration,
     /// Largest request body, bytes.
     pub body_bytes: usize,
+    /// Memory for all uploads of images and audio together, bytes.
+    pub upload_memory: usize,
     /// Slowest acceptable body, bytes per second, once `body_grace` has passed.
     pub body_rate: u64,
     /// Time before `body_rate` counts.
@@ -63,6 +65,7 @@ impl Default for Limits {
             header_read: Duration::from_secs(10),
             idle: Duration::from_secs(75),
             body_bytes: 32 * 1024 * 1024,
+            upload_memory: 512 * 1024 * 1024,
             body_rate: 1024,
             body_grace: Duration::from_secs(10),
             headers: 100,

@@ -52,8 +52,8 @@ struct EndpointRow<'a> {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let catalog = cx.catalog()?;
-    let is_server = catalog.models.get(&cx.name).is_some_and(|model| model.market == Market::Tools);
-    if let Some(offer) = catalog.offers_of(&cx.name).next().filter(|_| is_server) {
+    let is_unlisted = catalog.models.get(&cx.name).is_some_and(|model| model.market == Market::Unlisted);
+    if let Some(offer) = catalog.offers_of(&cx.name).next().filter(|_| is_unlisted) {
         return Ok(cx.redirect(&cx.link_to("/health", offer.provider)));
     }
     let item = shelf::load(cx, &catalog, None, |model, _| model.slug == cx.name).await?.pop();
@@ -124,7 +124,7 @@ fn weekly_price(endpoint: &str, history: &PriceHistory, weeks: &[std::ops::Range
 fn tiles(item: &Item) -> Markup {
     let price = match item.market {
         Market::Chat => format!("${} / ${}", format::rate(item.prompt), format::rate(item.completion)),
-        Market::Embeddings | Market::Rerank | Market::Tools => format!("${}", format::rate(item.prompt)),
+        Market::Embeddings | Market::Rerank | Market::Unlisted => format!("${}", format::rate(item.prompt)),
     };
     let growth = item.growth.map(|growth| format!("{} on the 7 days before", format::growth(growth))).unwrap_or_default();
     html! {

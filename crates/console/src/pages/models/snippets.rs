@@ -14,7 +14,7 @@ pub(super) fn card(cx: &Context<'_>, model: &str, market: Market) -> Result<Mark
         Market::Chat => &CHAT,
         Market::Embeddings => &EMBEDDINGS,
         Market::Rerank => &RERANK,
-        Market::Tools => return Ok(Markup::default()),
+        Market::Unlisted => return Ok(Markup::default()),
     };
     let chosen = cx.query.choice("client", snippets)?.unwrap_or(snippets[0]);
     let (url, note) = match &cx.app.config.edge_url {

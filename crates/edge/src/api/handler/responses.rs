@@ -21,7 +21,8 @@ pub(super) async fn answer(asked: Stored, reading: &Reading<'_>) -> Result<Reply
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
     let account = caller.charged(&reading.state.owners).map_err(EdgeError::Auth)?;
     if !account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
-        let message = "This gateway keeps no responses for this API key. The operator can switch that on with `rules.store_responses`.";
+        let message = "This gateway keeps no responses for this API key. Send the whole conversation with each request, or ask the operator \
+                       to set `rules.store_responses`.";
         return Err(RequestError::invalid("response_id", message).into());
     }
     let (conversations, id) = (Conversations::of(reading.shared, &caller, &account), reading.segments.first().copied().unwrap_or_default());
