@@ -70,7 +70,7 @@ fn the_file_of_the_getting_started_guide_is_good() {
 fn a_file_that_says_nothing_is_refused_and_one_that_says_little_gets_defaults() {
     for text in ["", "# nothing yet\n", "---\n", "{}"] {
         let (config, report) = checked(text, &Environment::default());
-        assert!(config.is_none() && report.problems[0].message.starts_with("the file says nothing"), "{text:?}");
+        assert!(config.is_none() && report.problems[0].message.starts_with("the file is empty"), "{text:?}");
     }
     let variables = environment(&[("TIDEGATE__REGION", "eu")]);
     assert_eq!(checked("", &variables).0.unwrap().edge.region, "eu", "variables say something");

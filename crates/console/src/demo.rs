@@ -76,7 +76,8 @@ impl Demo {
         if from_ms >= until_ms || query.is_of_end_users() {
             return Ok(rows);
         }
-        let offers: Vec<(Offer<'_>, f64)> = catalog.offers().map(|offer| (offer, share_of_model(&catalog, offer))).collect();
+        let offers: Vec<(Offer<'_>, f64)> =
+            catalog.offers().map(|offer| (offer, share_of_model(&catalog, offer))).filter(|(_, share)| *share > 0.0).collect();
         for (tenant, owner) in tenants(source, regions) {
             if !filter.names().all(|(facet, wanted)| **owner.get(facet) == *wanted) {
                 continue;

@@ -152,7 +152,7 @@ fn a_file_that_is_being_written_takes_nothing_away() {
 
     let half = config(&["one"]).split("endpoints:").next().unwrap().to_owned();
     for (count, (text, reason)) in
-        [(String::new(), "the file says nothing"), (half, "it has no endpoint at all, while 1 serve")].into_iter().enumerate()
+        [(String::new(), "the file is empty"), (half, "it has no endpoint at all, while 1 serve")].into_iter().enumerate()
     {
         std::fs::write(&path, text).unwrap();
         edge.wait_for_reloads("refused", count as u64 + 1);
@@ -164,7 +164,7 @@ fn a_file_that_is_being_written_takes_nothing_away() {
 
     std::fs::write(&path, config(&["one"]).replace("workers: 1", "workers: 2")).unwrap();
     wait_until("another number of workers to be noticed", || differs("restart"));
-    assert!(status().1.contains("has other runtime than run"), "{}", status().1);
+    assert!(status().1.contains("changes of runtime in its"), "{}", status().1);
     std::fs::write(&path, config(&["one"])).unwrap();
     wait_until("the file to say what runs", || !differs("restart"));
     assert_eq!(status().0, Some(0));

@@ -69,7 +69,7 @@ fn one_refusal_takes_it_back_at_once() {
     let canary = rollout(RolloutStage::Canary, &["eu-0"]);
     assert_eq!(step(&canary, &edges, 1_001, BAKE), Step::Wait, "a refusal of something older");
     edges[0].refused = Some((12, "no such dialect".into()));
-    assert_eq!(reverted(step(&canary, &edges, 1_001, BAKE)), "edge `eu-0` refused it: no such dialect");
+    assert_eq!(reverted(step(&canary, &edges, 1_001, BAKE)), "edge `eu-0` rejected it: no such dialect");
 }
 
 #[test]

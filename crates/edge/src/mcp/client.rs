@@ -113,6 +113,7 @@ impl Client {
 }
 
 impl Server {
+    #[expect(clippy::misnamed_getters, reason = "a server is named by its slug; `info.name` is a title")]
     pub(super) fn name(&self) -> &str {
         &self.target.provider.info.slug
     }

@@ -127,7 +127,7 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_credential_out",
             &["provider", "credential", "reason"],
-            "1 while a provider refuses a credential. See [health.md](health.md#credentials).",
+            "1 while a provider rejects a credential. See [health.md](health.md#credentials).",
         ),
         gauge(
             "tidegate_edge_prices_age_seconds",

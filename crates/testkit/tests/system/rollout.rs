@@ -37,7 +37,7 @@ async fn a_revision_that_one_edge_refuses_is_taken_back_before_others_see_it() {
     let revision = following.node.put_staged(&[(Kind::Endpoint, "a/m", wrong)]);
     let reverted = until_stage(&following, revision, RolloutStage::Reverted).await;
     let [canary] = reverted.cohort.as_slice() else { panic!("one edge goes first: {reverted:?}") };
-    assert!(reverted.note.contains(&format!("edge `{canary}` refused it: blank")), "{reverted:?}");
+    assert!(reverted.note.contains(&format!("edge `{canary}` rejected it: blank")), "{reverted:?}");
     for (name, edge) in &edges {
         // With what is agreed now, everything is as it was; the refusal is forgotten.
         let status = following.node.until_applied(name, following.node.index()).await;

@@ -46,7 +46,7 @@ fn credits_stay_spent_after_the_loss_of_redis_of_all_edges_and_of_both() {
         });
         assert_eq!(mesh.admin(1, "/usage?period=all")["total"]["charged_usd"], spent["total_usage"].to_string(), "{case}");
     }
-    assert!(EDGES.iter().all(|edge| !mesh.log(edge).contains("this key is refused")));
+    assert!(EDGES.iter().all(|edge| !mesh.log(edge).contains("this key is rejected")));
 }
 
 #[test]

@@ -29,6 +29,9 @@ pub struct MediaOptions {
     pub nonce: u128,
 }
 
+/// The names of fields that the provider does not get.
+type Dropped = SmallVec<[&'static str; 4]>;
+
 impl MediaCall {
     /// Writes the request that `target` understands. A form comes with its own `content-type` header.
     pub fn encode(&self, target: &Target<'_>, options: MediaOptions) -> Result<UpstreamRequest, RequestError> {
@@ -51,7 +54,7 @@ impl MediaCall {
         Ok(UpstreamRequest { path: path(self.kind, target), body, headers, dropped, changed: SmallVec::new(), answer_fits: true })
     }
 
-    fn forwarded(&self, target: &Target<'_>) -> Result<(Map<String, Value>, SmallVec<[&'static str; 4]>), RequestError> {
+    fn forwarded(&self, target: &Target<'_>) -> Result<(Map<String, Value>, Dropped), RequestError> {
         let (mut fields, mut dropped) = (Map::from_iter([("model".to_owned(), target.model.into())]), SmallVec::new());
         for (name, value) in self.fields.iter().filter(|(name, _)| !OF_GATEWAY.contains(&base_name(name))) {
             match Field::from_name(base_name(name).as_bytes()).filter(|field| !own_fields(self.kind).contains(&field.name())) {
