@@ -98,7 +98,8 @@ impl Builtin {
             }
             Self::Email => !value.starts_with("git@") && !value.rsplit('.').next().is_some_and(|last| FILE_TYPES.contains(&last)),
             Self::Phone => {
-                let is_sum = before.last().is_some_and(|last| last.is_ascii_alphanumeric() || *last == b')');
+                let starts_line = matches!(before, [b'\\', b'n' | b'r' | b't']);
+                let is_sum = !starts_line && before.last().is_some_and(|last| last.is_ascii_alphanumeric() || *last == b')');
                 let is_fraction = value.matches('.').count() == 1 && !value.contains([' ', '-']);
                 !continues_number && !is_sum && !is_fraction && digits(value).count() >= 8
             }

@@ -69,12 +69,12 @@ fn named_in_the_source() -> BTreeSet<String> {
     names
 }
 
-/// A text that looks like the name of a metric: a field of answers.
-const OTHER: &str = "tidegate_metadata";
+/// Fields of responses that look like the names of metrics.
+const OTHER: [&str; 2] = ["tidegate_metadata", "tidegate_logins"];
 
 #[test]
 fn the_list_has_every_metric_of_the_source_code_and_no_other() {
-    let source: BTreeSet<String> = named_in_the_source().into_iter().filter(|name| name != OTHER).collect();
+    let source: BTreeSet<String> = named_in_the_source().into_iter().filter(|name| !OTHER.contains(&name.as_str())).collect();
     let listed: BTreeSet<String> = metrics::all().map(|metric| metric.name.to_owned()).collect();
     let missing: Vec<_> = source.difference(&listed).collect();
     let gone: Vec<_> = listed.difference(&source).collect();

@@ -210,7 +210,7 @@ mod tests {
         let remembers = Ok(PeerMembership::None { remembered: Some("mesh".into()) });
         let table = [
             ("not the founder", wish(false), vec![says("a", none())], None, LONG, "another node is to found it"),
-            ("silence", wish(true), vec![says("a", none()), says("b", Err("no response within 5 s"))], None, LONG, "no answer from b"),
+            ("silence", wish(true), vec![says("a", none()), says("b", Err("no response within 5 s"))], None, LONG, "no response from b"),
             ("another cluster", wish(true), vec![says("a", member("old"))], None, LONG, "a belongs to cluster `old`"),
             ("an edge here", wish(true), vec![says("a", none())], Some("mesh"), LONG, "edges follow cluster `mesh`"),
             ("an edge elsewhere", wish(true), vec![says("a", remembers)], None, LONG, "edges follow cluster `mesh`"),

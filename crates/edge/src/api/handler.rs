@@ -500,7 +500,7 @@ mod tests {
         for route in ROUTES {
             let allowed = allowed(&route.path.replace(['{', '}'], "")).expect("a route of the table");
             assert!(allowed.contains(route.method.as_str()), "{} {}: {allowed}", route.method, route.path);
-            assert_eq!(allowed.contains("DELETE"), route.path == "/keys/{hash}", "{}", route.path);
+            assert_eq!(allowed.contains("DELETE"), matches!(route.path, "/keys/{hash}" | "/responses/{response_id}"), "{}", route.path);
         }
         assert_eq!(allowed("/nothing"), None);
     }

@@ -222,7 +222,7 @@ mod tests {
     fn a_refused_field_stands_above_the_table() {
         let refusal = json!([{ "provider": "acme", "endpoint": "a/m@acme", "field": "store", "left_out": true, "edges": 2 }]);
         let text = render(&json!({ "region": "eu", "active_edges": 2, "suspect_edges": 0, "rows": [], "refusals": refusal }));
-        assert!(text.contains("\na/m@acme refuses `store` to 2 edges: it is left out (docs/models.md)"), "{text}");
+        assert!(text.contains("\na/m@acme rejects `store` to 2 edges: it is left out (docs/models.md)"), "{text}");
     }
 
     #[test]

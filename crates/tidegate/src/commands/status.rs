@@ -272,7 +272,7 @@ mod tests {
         assert!(Edge::deserialize(&refused).unwrap().problems().is_empty(), "an edge of an older version");
         refused["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
         let lines = Edge::deserialize(&refused).unwrap().lines();
-        assert!(lines[1].contains("acme rejects the credential `old`: it was found in public") && lines[1].contains("90 s"), "{lines:?}");
+        assert!(lines[1].contains("acme rejects the credential `old`: it was leaked") && lines[1].contains("90 s"), "{lines:?}");
         let mut differs = json!({
             "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 1,
             "file": { "refused": "tidegate.yaml:3:1: unknown key `regoin`", "restart": ["listeners", "quota"] },

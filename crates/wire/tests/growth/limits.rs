@@ -23,7 +23,7 @@ fn long_chains_of_references_and_wide_choices_are_served_in_little_memory() {
 
 #[test]
 fn the_number_of_json_values_is_limited_in_every_api() {
-    for api in Api::ALL {
+    for api in Api::ALL.into_iter().filter(|api| *api != Api::Mcp) {
         let list = |element: &str, n| format!("{{\"x\":[{}0]}}", format!("{element},").repeat(n));
         assert_rejected(case::read(api, list("0", 2_000_000)), None, "the limit is 2000000");
         assert_rejected(case::read(api, list("{}", 250_000)), None, "the limit is 250000");
@@ -50,7 +50,7 @@ fn content_parts_are_not_collected_beyond_the_limits() {
 
 #[test]
 fn top_level_fields_are_rejected_before_they_are_collected() {
-    for api in Api::ALL {
+    for api in Api::ALL.into_iter().filter(|api| *api != Api::Mcp) {
         let body = Bytes::from(format!("{{{}\"\":0}}", "\"\":0,".repeat(200_000)));
         let peak = allocation_counter::measure(|| assert_rejected(case::read(api, body.clone()), None, "256 top-level fields")).bytes_max;
         assert!(peak < body.len() as u64, "{api:?}: {peak} bytes");

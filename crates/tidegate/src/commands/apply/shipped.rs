@@ -53,6 +53,10 @@ fn without_level_3(resource: &mut ResourceEntry) -> Option<()> {
         return None;
     }
     let mut endpoint: Value = serde_json::from_slice(&resource.body).ok()?;
+    // Without its units, an endpoint for images or audio would be free. It stays as it is, and its model is left out.
+    if endpoint["prices"]["units"].as_object().is_some_and(|units| units.keys().any(|unit| MEDIA_UNITS.contains(&unit.as_str()))) {
+        return None;
+    }
     endpoint.as_object_mut()?.retain(|name, _| name != "max_input" && name != "retires");
     if resource.kind == Kind::Model {
         resource.body = endpoint.to_string().into();
@@ -71,6 +75,8 @@ fn without_level_3(resource: &mut ResourceEntry) -> Option<()> {
     resource.body = endpoint.to_string().into();
     Some(())
 }
+
+const MEDIA_UNITS: [&str; 4] = ["output_images", "image_input_tokens", "input_characters", "input_seconds"];
 
 /// The shipped models that need more than `level`, unless an endpoint of the file serves them.
 fn models_above(file: &ResourceFile, level: FeatureLevel) -> BTreeSet<String> {
@@ -104,7 +110,9 @@ mod tests {
         std::fs::write(&path, format!("catalog: shipped\nproviders: {{{}}}", providers.join(", "))).unwrap();
         let mut file = tidegate_config::resources::load(&path, &tidegate_config::Environment::default()).0.unwrap();
         assert!(file.resources.iter_mut().filter_map(without_level_3).count() > 20);
-        for endpoint in file.resources.iter().filter(|resource| resource.shipped) {
+        let left_out = models_above(&file, FeatureLevel::V2);
+        assert!(left_out.contains("openai/gpt-4o-mini-transcribe") && left_out.len() < 20, "{left_out:?}");
+        for endpoint in file.resources.iter().filter(|one| one.shipped && model_of(one).is_none_or(|model| !left_out.contains(&model))) {
             let body = String::from_utf8_lossy(&endpoint.body);
             assert!(required_level(endpoint.kind, &endpoint.body) <= FeatureLevel::V2, "{body}");
             assert!(!body.contains("service_tier") && !body.contains("web_search"), "{body}");

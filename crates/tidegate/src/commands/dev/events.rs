@@ -94,7 +94,7 @@ mod tests {
             (15, 60, 5, [30, 23, 7], true, true, None),
             (20, 80, 5, [30, 40, 10], true, false, Some("     8.00 s  kelp works again: of 30 requests meanwhile 0 failed")),
             (22, 90, 5, [30, 49, 11], true, false, None),
-            (24, 99, 5, [33, 55, 11], false, false, Some("    12.00 s  kelp answers again")),
+            (24, 99, 5, [33, 55, 11], false, false, Some("    12.00 s  kelp has recovered")),
             (25, 109, 5, [43, 55, 11], false, false, None),
         ];
         let mut story = EventLog::default();

@@ -124,7 +124,7 @@ mod tests {
             one["gate"] = json!("full");
         }
         let (text, same) = replayed(&explanation.to_string()).unwrap();
-        assert!(!same && text.contains("decided anew nothing: DIFFERENT"), "{text}");
+        assert!(!same && text.contains("replayed nothing: DIFFERENT"), "{text}");
     }
 
     #[test]
