@@ -186,7 +186,9 @@ def test_an_edge_does_not_follow_a_new_cluster_of_the_same_name(release):
     namespace.kubectl("patch", "service", "tidegate-control-sync", '--patch={"spec": {"selector": {"cut": "off"}}}')
     namespace.kubectl("delete", "pvc", "data-tidegate-control-0", "--wait=false")
     namespace.kubectl("delete", "pod", "tidegate-control-0")
-    wait_for("an empty cluster exists", lambda: "bootstrapped the cluster" in namespace.attempt("kubectl", "logs", "tidegate-control-0").stdout)
+    wait_for(
+        "an empty cluster exists", lambda: "bootstrapped the cluster" in namespace.attempt("kubectl", "logs", "tidegate-control-0").stdout
+    )
     namespace.kubectl("patch", "service", "tidegate-control-sync", '--patch={"spec": {"selector": {"cut": null}}}')
     wait_for("the edge is refused", lambda: "follows another cluster named" in namespace.kubectl("logs", "deployment/tidegate-edge"))
     assert client.chat() is None

@@ -28,7 +28,9 @@ def ask(gateway, text, respond, **fields):
 def test_names_are_masked_for_the_provider_and_restored_for_the_client():
     with guarded(action="mask", scan="requests") as gateway:
         response = ask(gateway, TEXT, lambda request: chat({"content": request.body["messages"][0]["content"]}))
-        assert re.fullmatch(r"🌊 Please write to TG_PERSON_\w{12}, who lives in TG_LOCATION_\w{12}\.", gateway.sent["messages"][0]["content"])
+        assert re.fullmatch(
+            r"🌊 Please write to TG_PERSON_\w{12}, who lives in TG_LOCATION_\w{12}\.", gateway.sent["messages"][0]["content"]
+        )
         assert response.json()["choices"][0]["message"]["content"] == TEXT
 
 
