@@ -214,7 +214,7 @@ mod tests {
             ("another cluster", wish(true), vec![says("a", member("old"))], None, LONG, "a belongs to cluster `old`"),
             ("an edge here", wish(true), vec![says("a", none())], Some("mesh"), LONG, "edges follow cluster `mesh`"),
             ("an edge elsewhere", wish(true), vec![says("a", remembers)], None, LONG, "edges follow cluster `mesh`"),
-            ("too early", wish(true), vec![says("a", none())], None, Duration::from_secs(1), "have a moment"),
+            ("too early", wish(true), vec![says("a", none())], None, Duration::from_secs(1), "waiting briefly"),
         ];
         for (what, wish, answers, remembered, waited, reason) in table {
             match next_step(&wish, &answers, remembered, waited) {

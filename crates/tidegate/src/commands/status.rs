@@ -281,7 +281,7 @@ mod tests {
         });
         let lines = Edge::deserialize(&differs).unwrap().lines();
         assert!(
-            lines[1].ends_with("goes on: tidegate.yaml:3:1: unknown key `regoin`") && lines[2].contains("other listeners, quota"),
+            lines[1].ends_with("goes on: tidegate.yaml:3:1: unknown key `regoin`") && lines[2].contains("changes of listeners, quota"),
             "{lines:?}"
         );
         differs["file"] = json!({ "refused": null, "restart": [] });
@@ -293,7 +293,7 @@ mod tests {
             "refusals": [{ "endpoint": "a/b@groq", "field": "store", "left_out": true, "seconds_left": 80_000 }],
         });
         let lines = Edge::deserialize(&learnt).unwrap().lines();
-        assert_eq!(lines[1], "  a/b@groq refuses `store`: it is left out for another 23 h (docs/models.md)");
+        assert_eq!(lines[1], "  a/b@groq rejects `store`: it is left out for another 23 h (docs/models.md)");
         assert_eq!(ill.len(), 4, "{ill:?}");
         assert!(ill[0].starts_with("  unhealthy:") && ill[1].contains("12 settlements wait") && ill[3].contains("90 s ago"), "{ill:?}");
     }
