@@ -281,7 +281,7 @@ mod tests {
         });
         let lines = Edge::deserialize(&differs).unwrap().lines();
         assert!(
-            lines[1].ends_with("goes on: tidegate.yaml:3:1: unknown key `regoin`") && lines[2].contains("changes of listeners, quota"),
+            lines[1].ends_with("stays in use: tidegate.yaml:3:1: unknown key `regoin`") && lines[2].contains("changes of listeners, quota"),
             "{lines:?}"
         );
         differs["file"] = json!({ "refused": null, "restart": [] });
