@@ -38,7 +38,20 @@ WRITTEN = ("Control", "MeshIdentity", "Raft", "Cluster", "Console")
 # Keywords of a schema that explain and check nothing.
 EXPLAINS = ("$schema", "$defs", "title", "description", "default", "examples", "format")
 # Sections of an edge's file that `tidegate apply` takes.
-DECLARED = ("catalog", "providers", "models", "endpoints", "organisations", "workspaces", "presets", "defaults", "routing")
+DECLARED = (
+    "catalog",
+    "providers",
+    "models",
+    "endpoints",
+    "organisations",
+    "workspaces",
+    "presets",
+    "guardrails",
+    "classes",
+    "issuers",
+    "defaults",
+    "routing",
+)
 
 
 @dataclass

@@ -398,7 +398,7 @@ identity:
   sealingSecretName: ""
 
 # == Mesh configuration ==
-# -- Providers, models, endpoints, organisations, workspaces and presets, as `tidegate apply` takes them. In exactly one release of a mesh:
+# -- Providers, models, organizations, guardrails and the other sections, as `tidegate apply` takes them. In exactly one release of a mesh:
 # the one of `control.cluster.founder`. Secrets are references: `env:NAME` with `declare.extraEnvFrom`, never values.
 # @type declaration
 mesh: {}
