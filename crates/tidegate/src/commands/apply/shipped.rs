@@ -76,7 +76,8 @@ fn without_level_3(resource: &mut ResourceEntry) -> Option<()> {
     Some(())
 }
 
-const MEDIA_UNITS: [&str; 4] = ["output_images", "image_input_tokens", "input_characters", "input_seconds"];
+/// The units that make up the price of an endpoint for images or audio.
+const MEDIA_UNITS: [&str; 4] = ["output_images", "image_output_tokens", "input_characters", "input_seconds"];
 
 /// The shipped models that need more than `level`, unless an endpoint of the file serves them.
 fn models_above(file: &ResourceFile, level: FeatureLevel) -> BTreeSet<String> {
@@ -111,7 +112,8 @@ mod tests {
         let mut file = tidegate_config::resources::load(&path, &tidegate_config::Environment::default()).0.unwrap();
         assert!(file.resources.iter_mut().filter_map(without_level_3).count() > 20);
         let left_out = models_above(&file, FeatureLevel::V2);
-        assert!(left_out.contains("openai/gpt-4o-mini-transcribe") && left_out.len() < 20, "{left_out:?}");
+        let media = ["openai/gpt-4o-mini-transcribe", "google/gemini-3-pro-image"];
+        assert!(media.iter().all(|model| left_out.contains(*model)) && left_out.len() < 20, "{left_out:?}");
         for endpoint in file.resources.iter().filter(|one| one.shipped && model_of(one).is_none_or(|model| !left_out.contains(&model))) {
             let body = String::from_utf8_lossy(&endpoint.body);
             assert!(required_level(endpoint.kind, &endpoint.body) <= FeatureLevel::V2, "{body}");
