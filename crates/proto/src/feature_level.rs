@@ -20,8 +20,10 @@ impl FeatureLevel {
     pub const V2: Self = Self(2);
     /// 0.2.0: the level itself is stored, every process reports the highest level that it supports, and control nodes store usage.
     pub const V3: Self = Self(3);
+    /// 0.3.0. `docs/upgrades.md` lists what it adds.
+    pub const V4: Self = Self(4);
     /// The highest level that this binary supports.
-    pub const NEWEST: Self = Self::V3;
+    pub const NEWEST: Self = Self::V4;
 
     /// The level in a protobuf field. `None` for 0, which is what binaries before 0.2.0 send.
     pub fn new(number: u32) -> Option<Self> {
