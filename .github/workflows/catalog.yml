@@ -18,7 +18,7 @@ jobs:
       - name: Read the newest price list
         run: |
           bash .ci/catalog latest > "$RUNNER_TEMP/plan"
-          TIDEGATE_UPDATE_GOLDEN=1 cargo test --locked -p tidegate --test docs
+          TIDEGATE_UPDATE_GOLDEN=1 cargo test --locked -p tidegate --test integration docs::
       - name: Open or update the pull request
         env:
           GH_TOKEN: ${{ github.token }}

@@ -25,9 +25,9 @@
 //! `cargo nextest run -p tidegate-quota` takes under a minute and needs `redis-server`. Longer runs, and what they show:
 //!
 //! ```text
-//! TIDEGATE_QUOTA_HISTORIES=100000 cargo test -p tidegate-quota --test conformance   three implementations decide alike
-//! TIDEGATE_QUOTA_SIMULATIONS=5000 cargo test -p tidegate-quota --test shares        shares never exceed the limit
-//! TIDEGATE_QUOTA_CHAOS=200        cargo test -p tidegate-quota --test chaos rounds  kills and pauses under load: nothing lost or doubled
+//! TIDEGATE_QUOTA_HISTORIES=100000 cargo test -p tidegate-quota --test integration conformance::   three implementations decide alike
+//! TIDEGATE_QUOTA_SIMULATIONS=5000 cargo test -p tidegate-quota --test integration shares::        shares never exceed the limit
+//! TIDEGATE_QUOTA_CHAOS=200        cargo test -p tidegate-quota --test integration chaos::rounds  kills and pauses under load: nothing lost or doubled
 //! cargo run --release -p tidegate-quota --example throughput                        how fast
 //! ```
 

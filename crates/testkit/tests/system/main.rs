@@ -9,6 +9,7 @@ mod clients;
 mod control_link;
 mod errors;
 mod first;
+mod follow;
 mod health;
 mod hedge;
 mod http1;

@@ -4,7 +4,7 @@
 //! What happens when an edge is killed is in the tests of the binary.
 
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
-#[path = "../../../quota/tests/servers/mod.rs"]
+#[path = "../../../quota/tests/integration/servers.rs"]
 mod servers;
 
 use std::io::{BufRead, BufReader, Write};

@@ -1,0 +1,10 @@
+//! Tests of the quota stores, the gate and global limits.
+//!
+//! They are one binary, because each further one is compiled and linked on its own.
+
+mod chaos;
+mod conformance;
+mod gate;
+mod reference;
+mod servers;
+mod shares;

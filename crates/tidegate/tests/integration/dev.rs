@@ -1,0 +1,52 @@
+//! `tidegate dev` and `tidegate dev mesh`, as a new user meets them: one command, and a provider that fails.
+
+use std::process::Command;
+
+use crate::dev_mesh::{Dev, complete_with, fault, free_ports, is_free, port_of};
+
+fn complete(edge: &(u16, String)) -> String {
+    complete_with(edge, "")
+}
+
+#[test]
+fn the_program_alone_serves_and_tells_when_a_provider_goes_down() {
+    let elsewhere = tempfile::tempdir().unwrap();
+    let program = elsewhere.path().join("tidegate");
+    std::fs::copy(env!("CARGO_BIN_EXE_tidegate"), &program).unwrap();
+    let any = "127.0.0.1:0";
+    let mut dev = Dev::start(
+        Command::new(program)
+            .args(["dev", "--http", any, "--https", any, "--ops", any])
+            .current_dir(elsewhere.path())
+            .env_clear()
+            .env("HOME", elsewhere.path()),
+    );
+    let (api, operations) = (port_of(&dev.until("  API ")), port_of(&dev.until("  Operations ")));
+    let key = dev.until("export TIDEGATE_KEY=").split_once('=').unwrap().1.to_owned();
+    assert!(complete(&(api, key)).starts_with("HTTP/1.1 200"));
+
+    fault(operations, "gulfstream", "status=503");
+    dev.until("0.00 s  gulfstream goes down");
+    dev.until("s  a request that fails there fails over");
+    assert_eq!(dev.stop(), Some(0));
+}
+
+#[test]
+fn one_command_is_a_mesh_whose_far_region_hears_of_a_fault_and_that_comes_back_as_it_was() {
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_ports();
+    let mut mesh = Dev::mesh(folder.path(), port);
+    let far = mesh.far_edge();
+    assert!(complete(&far).starts_with("HTTP/1.1 200"));
+
+    fault(port, "kelpforge", "status=500");
+    mesh.until("us: knows that kelpforge is degraded in eu");
+    assert!(complete(&far).starts_with("HTTP/1.1 200"));
+    assert_eq!(mesh.stop(), Some(0));
+    assert!(is_free(port), "something was left running");
+
+    let mut mesh = Dev::mesh(folder.path(), port);
+    assert_eq!(mesh.far_edge(), far, "the same mesh, with the same key");
+    assert!(complete(&far).starts_with("HTTP/1.1 200"));
+    assert_eq!(mesh.stop(), Some(0));
+}

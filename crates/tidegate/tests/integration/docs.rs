@@ -1,0 +1,223 @@
+//! Checks the Markdown files of the repository: links, YAML examples, `tidegate` command lines and the generated list of providers.
+//!
+//! No server is started here. `tutorials.rs` runs the control plane tutorial, and the conformance suite runs the SDK examples.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
+use tidegate_wire::ProviderCatalog;
+
+#[test]
+fn every_link_leads_to_an_existing_file_and_heading() {
+    let pages = pages();
+    let has_anchor = |path: &Path, anchor: &str| pages.iter().any(|page| page.path == path && page.anchors.contains(anchor));
+    let mut broken = Vec::new();
+    for page in &pages {
+        for link in page.links.iter().filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.path.clone() } else { page.path.with_file_name(file) };
+            if !target.canonicalize().is_ok_and(|target| anchor.is_empty() || has_anchor(&target, anchor)) {
+                broken.push(format!("{}: {link}", page.path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links: {broken:#?}");
+}
+
+#[test]
+fn the_index_links_to_every_page() {
+    let docs = root().join("docs");
+    let index = Page::read(&docs.join("README.md"));
+    let unlisted: Vec<PathBuf> = pages()
+        .into_iter()
+        .map(|page| page.path)
+        .filter(|path| path.starts_with(&docs) && *path != index.path && !index.links.iter().any(|link| docs.join(link) == *path))
+        .collect();
+    assert!(unlisted.is_empty(), "missing in docs/README.md: {unlisted:#?}");
+}
+
+#[test]
+fn every_yaml_example_passes_tidegate_check() {
+    let mut checked = 0;
+    for page in manual() {
+        // Kubernetes objects are not Tidegate configuration.
+        for example in page.blocks("yaml").filter(|example| !example.starts_with("apiVersion:")) {
+            let output = check(example);
+            assert!(output.status.success(), "{}:\n{example}\n{}", page.path.display(), String::from_utf8_lossy(&output.stdout));
+            checked += 1;
+        }
+    }
+    assert!(checked >= 15, "only {checked} examples were found");
+}
+
+/// With `--help` appended, the parser rejects unknown commands, flags and values, but nothing runs. It does not notice missing arguments.
+#[test]
+fn every_tidegate_command_line_is_accepted_by_the_parser() {
+    let mut commands = BTreeSet::new();
+    for page in manual() {
+        let scripts = page.blocks("sh").chain(page.spans.iter().map(String::as_str));
+        commands.extend(scripts.flat_map(tidegate_arguments));
+    }
+    assert!(commands.len() >= 50, "only {} commands were found", commands.len());
+    let mut rejected = String::new();
+    // `tidegate help` takes no `--help`.
+    for arguments in commands.iter().filter(|arguments| arguments[0] != "help") {
+        let output = tidegate().args(arguments).arg("--help").output().unwrap();
+        if !output.status.success() {
+            writeln!(rejected, "tidegate {}\n{}", arguments.join(" "), String::from_utf8_lossy(&output.stderr)).unwrap();
+        }
+    }
+    assert!(rejected.is_empty(), "{rejected}");
+}
+
+#[test]
+fn the_list_of_providers_is_up_to_date() {
+    const UPDATE: &str = "TIDEGATE_UPDATE_GOLDEN=1 cargo test -p tidegate --test integration docs::";
+    let path = root().join("docs/providers.md");
+    let published = fs::read_to_string(&path).unwrap();
+    let marker = format!("<!-- Generated from here on: {UPDATE} -->\n");
+    let (prose, _) = published.split_once(&marker).expect("the marker before the list");
+    let page = format!("{prose}{marker}\n{}", provider_table());
+    if std::env::var_os("TIDEGATE_UPDATE_GOLDEN").is_some() {
+        fs::write(&path, page).unwrap();
+    } else {
+        assert!(published == page, "docs/providers.md is out of date: run `{UPDATE}`");
+    }
+}
+
+fn provider_table() -> String {
+    let mut providers: Vec<_> = ProviderCatalog::shipped().iter().collect();
+    providers.sort_by_key(|provider| provider.name.to_lowercase());
+    let mut table = "| Provider | Slug | API key variable | Catalog models | Base URL |\n|---|---|---|---|---|\n".to_owned();
+    for provider in providers {
+        let (name, slug, url) = (&provider.name, &provider.slug, &provider.base_url);
+        let variables: Vec<String> = provider.key_env.iter().map(|variable| format!("`{variable}`")).collect();
+        let variables = if variables.is_empty() { "none".to_owned() } else { variables.join(", ") };
+        let generated = tidegate_catalog::Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
+        let all = generated.chain(tidegate_catalog::reviewed().collect::<Vec<_>>());
+        let listed = all.filter(|(provider, _)| provider == slug).collect::<std::collections::BTreeSet<_>>().len();
+        // OpenRouter's endpoints are derived from the others when the catalog is loaded.
+        let endpoints = if slug == "openrouter" { "the reviewed text models".to_owned() } else { listed.to_string() };
+        writeln!(table, "| {name} | `{slug}` | {variables} | {endpoints} | `{url}` |").unwrap();
+    }
+    table
+}
+
+/// The arguments of each `tidegate` command in a shell script. Variables and placeholders such as `REVISION` become `1`.
+fn tidegate_arguments(script: &str) -> Vec<Vec<String>> {
+    let script = script.replace("\\\n", " ");
+    let mut commands = Vec::new();
+    for (start, program) in script.match_indices("tidegate ") {
+        // The word also names images, releases and directories: it must be where a command begins.
+        let before = script[..start].rsplit(['\n', ';', '&', '|', '(']).next().unwrap();
+        if !before.split_whitespace().all(|word| word.contains('=') || ["do", "until", "sudo"].contains(&word))
+            || before.ends_with(|last: char| last != ' ')
+        {
+            continue;
+        }
+        let line = script[start + program.len()..].lines().next().unwrap_or_default();
+        let mut arguments = Vec::new();
+        for word in shlex::Shlex::new(line).take_while(|word| !["|", "&", "&&", ">", "2>", "<", "…"].contains(&word.as_str())) {
+            let bare = word.trim_end_matches([';', ')']);
+            let placeholder = bare.starts_with('$') || bare.chars().all(|letter| letter.is_ascii_uppercase());
+            arguments.push(if placeholder { "1" } else { bare }.to_owned());
+            if !placeholder && bare != word {
+                break;
+            }
+        }
+        commands.extend((!arguments.is_empty()).then_some(arguments));
+    }
+    commands
+}
+
+fn check(configuration: &str) -> Output {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, configuration).unwrap();
+    tidegate().args(["check", "--json"]).arg(file.path()).output().unwrap()
+}
+
+/// The binary, without the provider keys and overrides of the developer's environment.
+fn tidegate() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
+    command.env_clear();
+    command
+}
+
+/// What the tests need of one Markdown file.
+#[derive(Default)]
+struct Page {
+    path: PathBuf,
+    anchors: BTreeSet<String>,
+    links: Vec<String>,
+    /// Inline code.
+    spans: Vec<String>,
+    /// Fenced code: language and text.
+    blocks: Vec<(String, String)>,
+}
+
+impl Page {
+    fn read(path: &Path) -> Self {
+        let source = fs::read_to_string(path).unwrap();
+        let mut page = Self { path: path.to_owned(), ..Self::default() };
+        // The text since the last heading or code block began.
+        let mut text = String::new();
+        let mut language = String::new();
+        for event in Parser::new_ext(&source, Options::ENABLE_TABLES) {
+            match event {
+                Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => page.links.push(dest_url.into_string()),
+                Event::Start(Tag::Heading { .. }) => text.clear(),
+                Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(name))) => (language, text) = (name.into_string(), String::new()),
+                Event::Text(part) => text.push_str(&part),
+                Event::Code(span) => {
+                    text.push_str(&span);
+                    page.spans.push(span.into_string());
+                }
+                Event::End(TagEnd::Heading(_)) => {
+                    // GitHub's rule for anchors.
+                    let kept = text.to_lowercase().replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+                    page.anchors.insert(kept.replace(' ', "-"));
+                }
+                Event::End(TagEnd::CodeBlock) => page.blocks.push((std::mem::take(&mut language), std::mem::take(&mut text))),
+                _ => {}
+            }
+        }
+        page
+    }
+
+    fn blocks(&self, language: &str) -> impl Iterator<Item = &str> {
+        self.blocks.iter().filter(move |(name, _)| name == language).map(|(_, text)| text.as_str())
+    }
+}
+
+/// The pages that describe today's product: `docs/` and the top level, without the changelog.
+fn manual() -> impl Iterator<Item = Page> {
+    let folders = [root(), root().join("docs")];
+    let in_manual = move |path: &Path| folders.iter().any(|folder| path.parent() == Some(folder)) && !path.ends_with("CHANGELOG.md");
+    pages().into_iter().filter(move |page| in_manual(&page.path))
+}
+
+/// Every Markdown file outside hidden directories and build output.
+fn pages() -> Vec<Page> {
+    let mut pages = Vec::new();
+    let mut folders = vec![root()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if entry.file_type().unwrap().is_dir() {
+                let skipped = name.starts_with('.') || ["target", "node_modules"].contains(&name.as_str());
+                folders.extend((!skipped).then(|| entry.path()));
+            } else if entry.path().extension().is_some_and(|extension| extension == "md") {
+                pages.push(Page::read(&entry.path()));
+            }
+        }
+    }
+    pages
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().canonicalize().unwrap()
+}

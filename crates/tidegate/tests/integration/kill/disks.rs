@@ -1,0 +1,110 @@
+//! An edge whose disk is full, has room again, or is mounted for reading only.
+//!
+//! The disks are mounted in a namespace of their own, in which the test starts itself again. Where that is not allowed it says so and passes.
+
+#![expect(clippy::print_stderr, reason = "a skipped proof says so")]
+
+use std::io::Read;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use tidegate_provider_sim::{Sim, SimSpec};
+use tidegate_testkit::SmallDisk;
+
+use super::{Edge, ask, config, get, wait_for};
+
+const INSIDE: &str = "TIDEGATE_TEST_HAS_ITS_OWN_MOUNTS";
+
+/// Runs the test of this name where its mounts are nobody else's; true inside of it.
+fn has_its_own_mounts(test: &str) -> bool {
+    if std::env::var_os(INSIDE).is_some() {
+        return true;
+    }
+    let unshare = |program: &Path, arguments: &[&str]| {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount"]).arg(program).args(arguments).env(INSIDE, "1");
+        command.output()
+    };
+    match unshare(Path::new("mount"), &["-t", "tmpfs", "tidegate-test", "/mnt"]) {
+        Ok(output) if output.status.success() => {}
+        Ok(output) => {
+            eprintln!("skipped, mounts are not allowed here: {}", String::from_utf8_lossy(&output.stderr).trim());
+            return false;
+        }
+        Err(error) => {
+            eprintln!("skipped, `unshare` cannot be run: {error}");
+            return false;
+        }
+    }
+    let output = unshare(&std::env::current_exe().unwrap(), &["--exact", test, "--nocapture"]).unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && said.contains("1 passed"), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    false
+}
+
+fn served(edge: &Edge) -> bool {
+    let mut answer = String::new();
+    ask(edge, false).read_to_string(&mut answer).unwrap();
+    answer.starts_with("HTTP/1.1 200")
+}
+
+#[test]
+fn an_edge_serves_on_without_room_and_keeps_its_books_when_there_is_some() {
+    if !has_its_own_mounts("kill::disks::an_edge_serves_on_without_room_and_keeps_its_books_when_there_is_some") {
+        return;
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let _entered = runtime.enter();
+    let sim = Sim::start(SimSpec::default()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let mounted = directory.path().join("disk");
+    let disk = SmallDisk::mount(mounted.to_str().unwrap(), 1).unwrap();
+    let path = directory.path().join("tidegate.yaml");
+    let log = mounted.join("access.log");
+    let text = config(&mounted, &sim, None, "").replace("ledger: {", "ledger: {required: true, ");
+    std::fs::write(&path, format!("{text}access_log: \"file:{}\"\n", log.display())).unwrap();
+    let ready = |edge: &Edge| get(edge.operations, "/readyz", "").starts_with("HTTP/1.1 200");
+
+    let mut edge = Edge::start(&path);
+    wait_for(|| ready(&edge).then_some(()));
+    assert!(served(&edge));
+    wait_for(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
+    disk.fill("else", 0);
+    let mut requests = 1;
+    // The last page of each file still has room.
+    while ready(&edge) {
+        assert!(served(&edge), "request {requests}");
+        requests += 1;
+    }
+    wait_for(|| edge.said.lock().contains("lines of the access log are lost").then_some(()));
+    let (code, status) = edge.status();
+    assert!(code == Some(1) && status.contains("`ledger.required`") && status.contains(mounted.to_str().unwrap()), "{status}");
+
+    // A crash does not make it worse: it starts on the full disk, and its load balancer hears why it should wait.
+    edge.process.kill();
+    let edge = Edge::start(&path);
+    assert!(edge.said.lock().contains("make room on its disk"), "{}", edge.said.lock());
+    assert!(!ready(&edge), "{}", edge.said.lock());
+    assert!(served(&edge));
+    disk.remove("else");
+    wait_for(|| ready(&edge).then_some(()));
+    assert!(served(&edge));
+    wait_for(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
+    let lines = std::fs::read_to_string(&log).unwrap();
+    let torn = lines.lines().filter(|line| serde_json::from_str::<Value>(line).is_err()).count();
+    assert!(torn <= 1 && serde_json::from_str::<Value>(lines.lines().last().unwrap()).is_ok(), "{torn} torn lines:\n{lines}");
+    drop(edge);
+
+    // Nothing that the next start reads is damaged.
+    let edge = Edge::start(&path);
+    assert!(!edge.said.lock().contains("damaged"), "{}", edge.said.lock());
+    drop(edge);
+
+    let remounted = Command::new("mount").args(["-o", "remount,ro"]).arg(&mounted).status().unwrap();
+    assert!(remounted.success());
+    let refused =
+        Command::new(env!("CARGO_BIN_EXE_tidegate")).args(["edge", "--config"]).arg(&path).env("KILL_TEST_KEY", "k").output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains(mounted.to_str().unwrap()) && said.contains("mount its disk for writing"), "{said}");
+}

@@ -1,0 +1,15 @@
+//! Golden files and properties of the client APIs and provider dialects.
+//!
+//! They are one binary, because each further one is compiled and linked on its own.
+
+mod apis;
+mod completions;
+mod golden_openai_chat;
+mod golden_translated;
+mod hidden_reasoning;
+mod media;
+mod prompt_prefix;
+mod properties;
+mod texts;
+mod visit;
+mod whole_responses;
