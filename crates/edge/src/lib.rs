@@ -53,6 +53,7 @@ mod worker;
 pub use active_config::auth::{self, limits_of};
 pub use active_config::problems::FileDifference;
 pub use active_config::state::{StateProblem, check, routing_snapshot};
+pub use api::handler::routes;
 pub use api::openapi::document as openapi_document;
 pub use api::operations::EdgeSource;
 pub use edge::{Bound, Edge, Services, StartError, Stopped};

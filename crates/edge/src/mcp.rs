@@ -98,7 +98,7 @@ async fn serve(
         return Err(Failure::of(ErrorType::PermissionDenied, "mcp_origin", message));
     }
     match head.method {
-        Method::POST | Method::GET | Method::DELETE => {}
+        _ if SERVED.contains(&head.method) => {}
         Method::OPTIONS => return Ok(preflight(&head)),
         _ => return Err(EdgeError::MethodNotAllowed { allowed: METHODS }.into()),
     }
@@ -166,4 +166,6 @@ fn preflight(head: &Head) -> Reply {
     reply
 }
 
+/// The methods of both addresses.
+pub(crate) const SERVED: [Method; 3] = [Method::POST, Method::GET, Method::DELETE];
 const METHODS: &str = "GET, POST, DELETE, OPTIONS";

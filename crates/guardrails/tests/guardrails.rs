@@ -156,7 +156,7 @@ fn filtered(scanner: &Scanner, redactor: &mut Redactor, api: Api, is_json: bool,
     let early = str::from_utf8(&out).unwrap().matches("\n\n").count();
     filter.finish(scanner, redactor, &mut out);
     let delta =
-        |event: &str| serde_json::from_str::<Value>(&event[6..]).unwrap().pointer(self::event(api, is_json, "").1).cloned().unwrap();
+        |event: &str| tidegate_json::from_str::<Value>(&event[6..]).unwrap().pointer(self::event(api, is_json, "").1).cloned().unwrap();
     (str::from_utf8(&out).unwrap().split_terminator("\n\n").map(|event| delta(event).as_str().unwrap().to_owned()).collect(), early)
 }
 

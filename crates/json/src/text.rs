@@ -66,7 +66,7 @@ impl<'a> JsonStr<'a> {
         if memchr::memchr(b'\\', self.0.as_bytes()).is_none() {
             return Cow::Borrowed(self.inner());
         }
-        match serde_json::from_str::<String>(self.0) {
+        match crate::from_str::<String>(self.0) {
             Ok(text) => Cow::Owned(text),
             // Only an escape sequence for half a surrogate pair can pass the scan and fail here; the undecoded text is the best that we have.
             Err(_) => Cow::Borrowed(self.inner()),
@@ -181,7 +181,7 @@ mod tests {
 
     #[inline]
     fn literal(source: &str) -> JsonStr<'_> {
-        serde_json::from_str(source).unwrap()
+        crate::from_str(source).unwrap()
     }
 
     #[test]
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn other_values_are_refused() {
-        assert!(serde_json::from_str::<JsonStr<'_>>("1").is_err());
-        assert!(serde_json::from_str::<Option<JsonStr<'_>>>("null").unwrap().is_none());
+        assert!(crate::from_str::<JsonStr<'_>>("1").is_err());
+        assert!(crate::from_str::<Option<JsonStr<'_>>>("null").unwrap().is_none());
     }
 }

@@ -338,7 +338,7 @@ mod tests {
         #[test]
         fn written_strings_read_back(plain in 0..200_usize, text in any::<String>()) {
             let text = "x".repeat(plain) + &text;
-            prop_assert_eq!(serde_json::from_slice::<String>(&quoted(&text)).unwrap(), text);
+            prop_assert_eq!(crate::from_slice::<String>(&quoted(&text)).unwrap(), text);
         }
 
         #[test]
@@ -383,12 +383,12 @@ mod tests {
         let text: String = [b'x'; 150].into_iter().chain(0..=127).map(char::from).chain("é漢🦀".chars()).collect();
         let mut out = BytesMut::new();
         Json::new(&mut out).string(&text);
-        assert_eq!(serde_json::from_slice::<String>(&out).unwrap(), text);
+        assert_eq!(crate::from_slice::<String>(&out).unwrap(), text);
     }
 
     #[test]
     fn literals_join_into_one_string() {
-        let pieces: Vec<JsonStr<'_>> = serde_json::from_str(r#"["a\n","","b"]"#).unwrap();
+        let pieces: Vec<JsonStr<'_>> = crate::from_str(r#"["a\n","","b"]"#).unwrap();
         let mut out = BytesMut::new();
         Json::new(&mut out).joined(&pieces);
         assert_eq!(&out[..], br#""a\nb""#);

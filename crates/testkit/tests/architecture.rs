@@ -187,6 +187,8 @@ fn the_clippy_lists_of_the_pure_crates_are_the_same() -> TestResult {
         .iter()
         .filter(|(_, row)| row.pure)
         .map(|(name, _)| fs::read_to_string(root().join("crates").join(name).join("clippy.toml")))
+        // The crates of the data path also forbid the readers of JSON that have no limit.
+        .map(|list| list.map(|list| list.lines().filter(|line| !line.contains("serde_json")).collect()))
         .collect::<Result<_, _>>()?;
     assert_eq!(lists.len(), 1, "the clippy.toml files of the pure crates differ");
     Ok(())

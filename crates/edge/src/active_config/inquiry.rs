@@ -116,6 +116,9 @@ impl<'a> Inquiry<'a> {
         if !head.status.is_success() {
             return Err(format!("{path} responds with {}", head.status));
         }
-        serde_json::from_slice(&body).map_err(|_| format!("the response to {path} is not JSON"))
+        tidegate_json::tree(&body, MAX_VALUES).map_err(|_| format!("the response to {path} is not JSON"))
     }
 }
+
+/// Values and field names in a response. An aggregator's list of models has over 100 for each model.
+pub(crate) const MAX_VALUES: usize = 500_000;

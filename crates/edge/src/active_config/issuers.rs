@@ -85,7 +85,7 @@ impl Issuers {
     fn verify(&self, token: &[u8], now: u64) -> Result<(Arc<Caller>, u64), AuthFailure> {
         let token = str::from_utf8(token).map_err(|_| AuthFailure::Unknown)?;
         let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
-        let claims: Value = payload.and_then(|json| serde_json::from_slice(&json).ok()).ok_or(AuthFailure::Unknown)?;
+        let claims: Value = payload.and_then(|json| tidegate_json::from_slice(&json).ok()).ok_or(AuthFailure::Unknown)?;
         let mut named = self.all.iter().enumerate().filter(|(_, issuer)| claims["iss"] == *issuer.config.issuer).peekable();
         named.peek().ok_or(AuthFailure::Token("The token's issuer (`iss`) is not one that this gateway accepts."))?;
         let is_addressed = |issuer: &Issuer| texts(&claims["aud"]).any(|audience| issuer.config.audiences.contains(&audience));
@@ -161,7 +161,7 @@ impl SigningKeys {
 
     /// Takes a JWK set. Symmetric keys are skipped: whoever can read the set could sign with them.
     pub(crate) fn replace(&self, set: &[u8]) -> Result<(), String> {
-        let set: Value = serde_json::from_slice(set).map_err(|_| "the key set is not JSON")?;
+        let set: Value = tidegate_json::from_slice(set).map_err(|_| "the key set is not JSON")?;
         let key = |jwk: &Value| {
             let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
             (key.family() != AlgorithmFamily::Hmac && jwk["use"] != "enc").then(|| (jwk["kid"].as_str().map(str::to_owned), key))

@@ -200,6 +200,13 @@ pub(crate) static ROUTES: &[Route] = &[
     Route { method: Method::GET, path: "/activity", action: Action::Account(Account::Activity), operation: &openapi::ACTIVITY },
 ];
 
+/// The method and path of each route that serves clients: the table, and the MCP gateway. Tests that must cover every route iterate over this.
+pub fn routes() -> impl Iterator<Item = (Method, String)> {
+    let table = ROUTES.iter().map(|route| (route.method.clone(), format!("/v1{}", route.path)));
+    let of_mcp = |path| mcp::SERVED.map(|method| (method, format!("{}{path}", Api::Mcp.path())));
+    table.chain(["", "/{server}"].into_iter().flat_map(of_mcp))
+}
+
 /// Prefixes under which every route of the table answers.
 pub(crate) const PREFIXES: [&str; 2] = ["/api/v1", "/v1"];
 

@@ -522,12 +522,12 @@ pub(crate) static ACTIVITY: Operation = Operation {
 /// Schemas of requests and answers. Requests are described by what is checked here, no more: unknown fields go on to the provider. Answers
 /// name the members that callers can rely on and allow others, because providers add their own.
 fn schemas() -> Value {
-    serde_json::from_str(include_str!("openapi/schemas.json")).expect("a part of this program, read by its tests")
+    tidegate_json::from_str(include_str!("openapi/schemas.json")).expect("a part of this program, read by its tests")
 }
 
 /// What can come in paths, queries and headers, each name with one meaning.
 fn parameters() -> Vec<Value> {
-    serde_json::from_str(include_str!("openapi/parameters.json")).expect("a part of this program, read by its tests")
+    tidegate_json::from_str(include_str!("openapi/parameters.json")).expect("a part of this program, read by its tests")
 }
 
 /// [`document`] as JSON. It is made when it is first asked for: that takes milliseconds and 3 MB, and most edges are never asked.

@@ -42,7 +42,7 @@ pub(super) async fn serve(client: &Arc<Client>, message: Option<Message>) -> Res
             ("", _) => pass_response(client, message).await?,
             // IDs are unique within a session, so only one server knows this one. The client's reason stays here: no guardrail has seen it.
             ("notifications/cancelled", Some(session)) => {
-                let params = Object::of(&json!({ "requestId": message.param::<Value>("requestId") }));
+                let params = Object::of(&json!({ "requestId": message.params.as_ref().and_then(|params| params.id("requestId")) }));
                 tell_all(client, session, Some(&Message::new(&message.method, None, params))).await;
             }
             ("notifications/roots/list_changed", Some(session)) => {
@@ -187,7 +187,7 @@ async fn call(client: &Arc<Client>, mut message: Message, session: Option<&Sessi
     let link = within(client, &server, PROTOCOL_TIMEOUT, Link::to(client, &server, session)).await;
     let link = link.inspect_err(|failure| attempt.end(Err(failure)))?;
     if link.is_stateless() && !is_stateless {
-        headers = known.param_headers(&tool, &message.param("arguments").unwrap_or_default());
+        headers = known.param_headers(&tool, message.params.as_ref().and_then(|params| params.raw("arguments")));
     }
     headers.extend(link.headers());
     let capabilities = relayed(message.meta().object(META_CAPABILITIES));

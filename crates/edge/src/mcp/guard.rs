@@ -46,7 +46,7 @@ impl MessageGuard {
     /// Edits a server's message.
     pub(super) async fn check_response(&mut self, message: &mut Object) -> Result<()> {
         let Some(guard) = &mut self.0 else { return Ok(()) };
-        let id = message.get::<serde_json::Value>("id");
+        let id = message.raw("id").map(ToOwned::to_owned);
         message.retain(|name| name != "id");
         *message = check(guard, message, Direction::Response).await?;
         id.iter().for_each(|id| message.set("id", id));

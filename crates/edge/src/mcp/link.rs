@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Number, Value, json};
 use tidegate_routing::AttemptEnd;
 
 use super::client::{Client, Server};
@@ -51,7 +51,7 @@ impl Link {
         let stored = client.shared().storage.get(&name(client, server, session)).await.ok().flatten();
         let owner = Self::owner(client, server);
         let sealed = || session?.links.iter().find(|(of, _)| *of == owner).map(|(_, link)| link.clone());
-        stored.and_then(|json| serde_json::from_slice(&json).ok()).or_else(sealed)
+        stored.and_then(|json| tidegate_json::from_slice(&json).ok()).or_else(sealed)
     }
 
     /// Tries the client's own kind of protocol first, because only then can the server ask the client for input.
@@ -125,7 +125,7 @@ impl Link {
             Some("ping") => json!({ "result": {} }),
             _ => json!({ "error": { "code": METHOD_NOT_FOUND, "message": "This client cannot be asked through the gateway." } }),
         };
-        let response = Message { method: String::new(), id: request.get("id"), params: None, outcome: Object::of(&outcome) };
+        let response = Message { method: String::new(), id: request.id("id"), params: None, outcome: Object::of(&outcome) };
         upstream::send(client, server, Method::POST, self.headers(), Some(&response)).await.map(drop)
     }
 
@@ -173,7 +173,7 @@ impl Link {
                 }
             },
         };
-        let code = message.object("error").get::<Value>("code").filter(Value::is_number).unwrap_or_default();
+        let code = message.object("error").get::<Number>("code").map_or(Value::Null, Value::Number);
         Ok(message.get("result").ok_or_else(|| format!("{} and the JSON-RPC error {code}", response.status)))
     }
 }

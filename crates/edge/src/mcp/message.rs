@@ -34,7 +34,7 @@ impl Object {
     }
 
     pub(super) fn read(json: &[u8]) -> Option<Self> {
-        serde_json::from_slice(json).ok()
+        tidegate_json::from_slice(json).ok()
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -43,7 +43,21 @@ impl Object {
 
     /// `None` also if it has another type.
     pub(super) fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        serde_json::from_str(self.0.get(name)?.get()).ok()
+        tidegate_json::from_str(self.0.get(name)?.get()).ok()
+    }
+
+    /// A value as it was written.
+    pub(super) fn raw(&self, name: &str) -> Option<&RawValue> {
+        self.0.get(name).map(AsRef::as_ref)
+    }
+
+    pub(super) fn has_object(&self, name: &str) -> bool {
+        self.raw(name).is_some_and(|value| value.get().starts_with('{'))
+    }
+
+    /// An ID. `None` also if it is too long to be one.
+    pub(super) fn id(&self, name: &str) -> Option<Value> {
+        self.raw(name).filter(|id| id.get().len() <= MAX_WRITTEN_ID).and_then(|_| self.get(name))
     }
 
     /// Empty if there is none.
@@ -68,7 +82,8 @@ impl Object {
 
     /// On one line. Line breaks in JSON are never inside a string.
     pub(super) fn to_json(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default().replace(['\r', '\n'], " ")
+        let json = serde_json::to_string(self).unwrap_or_default();
+        if memchr::memchr2(b'\r', b'\n', json.as_bytes()).is_some() { json.replace(['\r', '\n'], " ") } else { json }
     }
 
     /// Whether this message of a server ends a request.
@@ -84,8 +99,9 @@ impl Message {
 
     pub(super) fn read(json: &[u8]) -> Result<Self> {
         let invalid = |problem: &str| Err(Failure::invalid(INVALID_REQUEST, format!("The body is not a JSON-RPC message: {problem}.")));
-        let mut fields: Object = match serde_json::from_slice(json) {
+        let mut fields: Object = match tidegate_json::from_slice(json) {
             Ok(fields) => fields,
+            Err(error) if error.is_data() && json.trim_ascii_start().starts_with(b"{") => return invalid("it has too many fields"),
             Err(error) if error.is_data() => return invalid("send one object per request; batches are not supported"),
             Err(error) => return Err(Failure::invalid(PARSE_ERROR, format!("The body is not JSON: {error}."))),
         };
@@ -97,7 +113,7 @@ impl Message {
         if fields.get::<String>("jsonrpc").as_deref() != Some("2.0") {
             return invalid("`jsonrpc` must be \"2.0\"");
         }
-        let (method, id) = (fields.get::<String>("method").unwrap_or_default(), fields.get::<Value>("id"));
+        let (method, id) = (fields.get::<String>("method").unwrap_or_default(), fields.id("id"));
         if method.is_empty() != fields.is_response() || !method.is_empty() && (fields.has("result") || fields.has("error")) {
             return invalid("it needs either a `method`, or a `result` or an `error`");
         }
@@ -109,9 +125,16 @@ impl Message {
             return invalid("only notifications have no `id`");
         }
         let params = match fields.get::<Option<Object>>("params") {
+            None if fields.has_object("params") => return invalid("`params` has too many fields"),
             None if fields.has("params") => return invalid("`params` must be an object"),
             params => params.flatten(),
         };
+        // The gateway decides by these objects, so one that it cannot read must not pass as an empty one.
+        let is_unreadable =
+            |name: &&str| params.as_ref().is_some_and(|params| params.has_object(name) && params.get::<Object>(name).is_none());
+        if let Some(name) = ["_meta", "capabilities", "notifications"].into_iter().find(is_unreadable) {
+            return invalid(&format!("`params.{name}` has too many fields"));
+        }
         // Go's parser ignores case, so it could take such a field for the tool's name.
         if params.iter().flat_map(|params| params.0.keys()).any(|name| name != "name" && name.eq_ignore_ascii_case("name")) {
             return invalid("write `params.name` in lower case");
@@ -234,3 +257,5 @@ pub(super) const UNSUPPORTED_VERSION: i32 = -32_022;
 const BASE64: &str = "=?base64?";
 /// Bytes of an ID or a tool's name; errors repeat them.
 const MAX_ID: usize = 1024;
+/// With quotes, and each byte as an escape sequence.
+const MAX_WRITTEN_ID: usize = 6 * MAX_ID + 2;

@@ -107,6 +107,9 @@ impl Relay {
     async fn edit(&mut self, message: &mut Object) -> Result<bool> {
         let (client, server, is_response) = (&*self.client, &self.server, message.is_response());
         let mut result = message.get::<Object>("result");
+        if result.is_none() && message.has_object("result") {
+            return Err(Failure::of_server(&server.target, AttemptEnd::Malformed, "sent a result with too many fields"));
+        }
         let responded = match &result {
             Some(result) if result.get("isError") == Some(true) => Responded::ToolError,
             Some(_) => Responded::Result,
@@ -150,7 +153,7 @@ impl Relay {
         let Mode::Linked { link, has_session, is_stateless } = &self.mode else { return Ok(true) };
         let (client, server) = (&*self.client, &self.server);
         if !message.is_response() {
-            match message.get::<Value>("id") {
+            match message.id("id") {
                 None => {
                     return Ok(matches!(
                         message.get::<String>("method").as_deref(),
@@ -176,7 +179,7 @@ impl Relay {
                 AttemptEnd::Rejected(400),
                 "needs input that only a client of MCP 2026-07-28 can give",
             ));
-        } else if result.get::<Object>("structuredContent").is_none() {
+        } else if !result.has_object("structuredContent") {
             // Older versions allow only an object. `content` has the same as text.
             result.retain(|name| name != "structuredContent");
         }

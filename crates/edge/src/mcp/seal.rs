@@ -25,7 +25,7 @@ pub(super) fn seal(client: &Client, purpose: &str, value: &impl Serialize) -> Re
 pub(super) fn open<T: DeserializeOwned>(client: &Client, purpose: &str, sealed: &[u8]) -> Option<T> {
     let bytes = URL_SAFE_NO_PAD.decode(sealed).ok()?;
     let (nonce, sealed) = bytes.split_first_chunk::<24>()?;
-    serde_json::from_slice(&cipher(client, purpose).decrypt(&XNonce::from(*nonce), sealed).ok()?).ok()
+    tidegate_json::from_slice(&cipher(client, purpose).decrypt(&XNonce::from(*nonce), sealed).ok()?).ok()
 }
 
 /// What the request's session ID holds, if it has one. Status 404 makes a client begin a new session.

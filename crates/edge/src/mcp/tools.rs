@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use tidegate_json::scan::Checked;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::ErrorType;
 
@@ -95,10 +97,12 @@ impl Known {
     }
 
     /// The headers that a stateless client would send with these arguments.
-    pub(super) fn param_headers(&self, tool: &str, arguments: &Value) -> Headers {
+    pub(super) fn param_headers(&self, tool: &str, arguments: Option<&RawValue>) -> Headers {
         let header = |(name, pointer): &(String, String)| {
-            let text = match arguments.pointer(pointer)? {
-                Value::String(text) => text.clone(),
+            let step = |value, name: &str| field(value, &name.replace("~1", "/").replace("~0", "~"));
+            let argument = pointer.split('/').skip(1).try_fold(Checked::alone(arguments?.get()), step)?;
+            let text = match tidegate_json::from_str(Some(argument.get()).filter(|json| !json.starts_with(['[', '{']))?).ok()? {
+                Value::String(text) => text,
                 value @ (Value::Number(_) | Value::Bool(_)) => value.to_string(),
                 Value::Null | Value::Array(_) | Value::Object(_) => return None,
             };
@@ -109,19 +113,27 @@ impl Known {
 
     async fn load(client: &Client, server: &Server) -> Result<Self, String> {
         let stored = client.shared().storage.get(&name(client, server)).await?;
-        Ok(stored.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
+        Ok(stored.and_then(|json| tidegate_json::from_slice(&json).ok()).unwrap_or_default())
     }
 }
 
 impl Tool {
     fn of(listed: &Object) -> Self {
         let description = listed.get::<String>("description").unwrap_or_default();
+        let (schema, mut headers) = (listed.raw("inputSchema").map_or("null", RawValue::get), Vec::new());
+        if schema.contains(HEADER) {
+            find_headers(Checked::alone(schema), &mut String::new(), &mut headers);
+        }
         // Only fields that all versions have, so that clients of different versions do not look like a change.
-        let mut definition = json!([description, listed.get::<Value>("inputSchema")]);
-        definition.sort_all_objects();
-        let mut headers = Vec::new();
-        find_headers(&definition[1], &mut String::new(), &mut headers);
-        let digest = blake3::hash(definition.to_string().as_bytes()).to_hex()[..32].to_owned();
+        let definition = match tidegate_json::from_str::<Value>(schema) {
+            Ok(mut schema) => {
+                schema.sort_all_objects();
+                format!("[{},{schema}]", json!(description))
+            }
+            // Too large for a tree, so another order of its fields counts as a change.
+            Err(_) => format!("[{},{schema}]", json!(description)),
+        };
+        let digest = blake3::hash(definition.as_bytes()).to_hex()[..32].to_owned();
         Self { digest, description: format!("{description:.300}"), changed_at: None, headers }
     }
 }
@@ -168,18 +180,26 @@ pub(super) fn not_allowed(server: &Server, what: &str) -> Box<Failure> {
     Failure::of(ErrorType::PermissionDenied, "mcp_tool_not_allowed", message).with_code(INVALID_PARAMS).about(&server.target)
 }
 
-/// The recursion is as deep as `serde_json` reads.
-fn find_headers(schema: &Value, pointer: &mut String, found: &mut Vec<(String, String)>) {
-    for (name, property) in schema["properties"].as_object().into_iter().flatten() {
+/// The recursion ends with the deepest nesting that the scanner reads.
+fn find_headers(schema: Checked<'_>, pointer: &mut String, found: &mut Vec<(String, String)>) {
+    let Some(properties) = field(schema, "properties") else { return };
+    let _ = properties.each_field(|name, property| {
         let length = pointer.len();
         pointer.push('/');
         pointer.push_str(&name.replace('~', "~0").replace('/', "~1"));
-        if let Some(header) = property["x-mcp-header"].as_str().filter(|_| found.len() < MAX_HEADERS) {
-            found.push((header.to_owned(), pointer.clone()));
+        if found.len() < MAX_HEADERS && pointer.len() <= MAX_POINTER {
+            found.extend(field(property, HEADER).and_then(|header| header.read().ok()).map(|header| (header, pointer.clone())));
+            find_headers(property, pointer, found);
         }
-        find_headers(property, pointer, found);
         pointer.truncate(length);
-    }
+    });
+}
+
+/// The last field with this name, if `object` is an object.
+fn field<'a>(object: Checked<'a>, wanted: &str) -> Option<Checked<'a>> {
+    let mut found = None;
+    object.each_field(|name, value| found = if name == wanted { Some(value) } else { found }).ok()?;
+    found
 }
 
 fn name(client: &Client, server: &Server) -> Name {
@@ -194,6 +214,10 @@ const MAX_TOOLS: usize = 2_000;
 const MAX_PAGES: usize = 100;
 /// Servers reject a request with more headers.
 const MAX_HEADERS: usize = 64;
+/// Bytes of the path to an argument that a header repeats. Each header keeps a copy.
+const MAX_POINTER: usize = 4_096;
+/// Marks a property whose value is repeated in a header.
+const HEADER: &str = "x-mcp-header";
 const DAY: u64 = 86_400;
 /// Seconds for which a change is shown, and for which tools that nobody lists are remembered.
 const SHOWN_FOR: u64 = 30 * DAY;

@@ -190,7 +190,7 @@ mod tests {
         fields.number(key!("n"), 7);
         fields.flag(key!("f"), true);
         fields.end();
-        let value: serde_json::Value = serde_json::from_slice(&line).expect("valid JSON");
+        let value: serde_json::Value = tidegate_json::from_slice(&line).expect("valid JSON");
         assert_eq!(value, serde_json::json!({"name": "a\"b\\c\nd\u{1}é", "ms": 1234.005, "n": 7, "f": true}));
     }
 }

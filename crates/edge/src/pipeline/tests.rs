@@ -114,7 +114,7 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
     fixture.edge.shutdown().await;
     let totals = shared.ledger.rollups().total(&Filter::default());
     assert_eq!((totals.requests, totals.failed, totals.cache_savings), (1, 0, Money::from_picodollars(7)));
-    let line: Value = serde_json::from_slice(&std::fs::read(fixture.folder.path().join("access.log")).unwrap()).unwrap();
+    let line: Value = tidegate_json::from_slice(&std::fs::read(fixture.folder.path().join("access.log")).unwrap()).unwrap();
     assert_eq!(json!([line["id"], line["key"], line["status"], line["attempts"]]), json!([&*id, "tester", 200, 0]));
 }
 

@@ -42,7 +42,7 @@ async fn fetch(config: &IssuerConfig) -> Result<Bytes, String> {
         KeySource::Url(url) => get(external()?, url, None).await,
         KeySource::Discovery => {
             let url = format!("{}/.well-known/openid-configuration", config.issuer.trim_end_matches('/'));
-            let document: Value = serde_json::from_slice(&get(external()?, &url, None).await?).unwrap_or_default();
+            let document: Value = tidegate_json::from_slice(&get(external()?, &url, None).await?).unwrap_or_default();
             let is_safe = |keys: &&str| keys.starts_with("https://") || !url.starts_with("https://");
             let keys = document["jwks_uri"].as_str().filter(is_safe).ok_or_else(|| format!("{url} has no `jwks_uri` with HTTPS"))?;
             get(external()?, keys, None).await

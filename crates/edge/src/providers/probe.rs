@@ -28,7 +28,10 @@ pub async fn probe(config: &ProviderConfig, credential: &CredentialConfig, now: 
     let origin = &provider.origin;
     let (head, body) = Inquiry::new(&pool, &provider, credential, now)?.send(origin, &format!("{}{path}", origin.base_path), None).await?;
     if head.status.is_success() {
-        return Ok(serde_json::from_slice(&body).ok().and_then(|list| names(&list)).filter(|_| !is_cloud));
+        return Ok(tidegate_json::tree(&body, crate::active_config::inquiry::MAX_VALUES)
+            .ok()
+            .and_then(|list| names(&list))
+            .filter(|_| !is_cloud));
     }
     match end_of(&classify(head.status.as_u16(), &*head.fields, &body, now)) {
         end if end != AttemptEnd::RateLimited && end.blocks_account().is_some() => {

@@ -170,7 +170,7 @@ fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
 }
 
 fn body(bytes: &[u8], json: bool) -> Body<'_> {
-    let raw = if json { serde_json::from_slice::<&RawValue>(bytes).ok() } else { None };
+    let raw = if json { tidegate_json::from_slice::<&RawValue>(bytes).ok() } else { None };
     // A line end within JSON is white space only, but it would break the line.
     match raw.filter(|raw| !raw.get().contains(['\n', '\r'])) {
         Some(raw) => Body::Json(raw),

@@ -1,3 +1,5 @@
+#![expect(clippy::disallowed_methods, reason = "`serde_json` is the reference")]
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;

@@ -3,6 +3,8 @@
 //! `serde_json` reads every byte of a value that it only skips or borrows, and again at each level that is read later. Here a [`Cursor`] walks
 //! through objects and arrays instead, and jumps along the outline. Numbers and escape sequences are still decoded by `serde_json`.
 
+#![expect(clippy::disallowed_methods, reason = "the limits were applied when the document was accepted")]
+
 use serde::{
     de::{
         DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor,
@@ -63,7 +65,7 @@ impl<'a> Deserializer<'a> for &mut Reader<'_, 'a> {
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         let string = self.cursor.string().map_err(unread)?;
         if string.is_escaped() {
-            return visitor.visit_string(serde_json::from_str(self.text(string.outer()))?);
+            return visitor.visit_string(crate::from_str(self.text(string.outer()))?);
         }
         visitor.visit_borrowed_str(self.text(string.inner))
     }

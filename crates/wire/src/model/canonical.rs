@@ -207,7 +207,7 @@ impl<'a> Request<'a> {
         };
         match JsonStr::from_raw(raw) {
             Some(one) => Ok(vec![one]),
-            None => serde_json::from_str(raw.get()).map_err(|_| RequestError::invalid("stop", "expected a string or a list of strings")),
+            None => tidegate_json::from_str(raw.get()).map_err(|_| RequestError::invalid("stop", "expected a string or a list of strings")),
         }
     }
 

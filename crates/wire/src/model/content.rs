@@ -171,7 +171,7 @@ pub(crate) fn write_input(arguments: Fragment<'_>, json: &mut Json<'_>) {
     let text = text.trim();
     if text.is_empty() {
         json.raw("{}");
-    } else if text.starts_with('{') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
+    } else if text.starts_with('{') && tidegate_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
         json.raw(text);
     } else {
         json.open_object();

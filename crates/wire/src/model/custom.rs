@@ -183,7 +183,7 @@ pub(crate) fn is_in(names: &[Box<str>], name: JsonStr<'_>) -> bool {
 
 /// The text that a model meant when its arguments have another form: their only string, or all of them.
 fn meant_by(arguments: &str) -> Cow<'_, str> {
-    let Ok(members) = serde_json::from_str::<Map<String, Value>>(arguments) else { return arguments.into() };
+    let Ok(members) = tidegate_json::from_str::<Map<String, Value>>(arguments) else { return arguments.into() };
     let only = if members.len() == 1 { members.values().next() } else { None };
     match members.get(INPUT).or(only) {
         Some(Value::String(text)) => text.clone().into(),
@@ -235,7 +235,7 @@ mod tests {
             let mut out = BytesMut::new();
             reader.push(Fragment::Json(&piece.iter().collect::<String>()), &mut out);
             let piece = std::str::from_utf8(&out).unwrap();
-            let alone: Result<String, _> = serde_json::from_str(&format!("\"{piece}\""));
+            let alone: Result<String, _> = tidegate_json::from_str(&format!("\"{piece}\""));
             assert!(alone.is_ok(), "a client reads each piece alone: {piece}");
             text.push_str(piece);
         }
@@ -243,7 +243,7 @@ mod tests {
         reader.finish(&mut out);
         text.push_str(std::str::from_utf8(&out).unwrap());
         text.push('"');
-        serde_json::from_str(&text).unwrap()
+        tidegate_json::from_str(&text).unwrap()
     }
 
     #[test]
@@ -275,11 +275,11 @@ mod tests {
             let mut out = BytesMut::new();
             let mut json = Json::new(&mut out);
             json.open_object();
-            let format: Format<'_> = serde_json::from_str(format).unwrap();
-            let description = description.map(|text| serde_json::from_str(text).unwrap());
+            let format: Format<'_> = tidegate_json::from_str(format).unwrap();
+            let description = description.map(|text| tidegate_json::from_str(text).unwrap());
             let spoken = describe(description, Some(&format), &mut json);
             json.close_object();
-            let function: Value = serde_json::from_slice(&out).unwrap();
+            let function: Value = tidegate_json::from_slice(&out).unwrap();
             assert_eq!(function["parameters"]["required"][0], INPUT);
             (function["description"].as_str().map(ToOwned::to_owned), spoken)
         };

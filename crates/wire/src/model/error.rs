@@ -380,7 +380,7 @@ mod tests {
     use crate::Api;
 
     fn parse(bytes: &[u8]) -> serde_json::Value {
-        serde_json::from_slice(bytes).unwrap()
+        tidegate_json::from_slice(bytes).unwrap()
     }
 
     #[test]

@@ -15,6 +15,9 @@ pub(crate) const MAX_OPTIONS: usize = 64 << 10;
 /// Values and field names in a JSON Schema that is rewritten. The parsed tree takes up to 400 bytes for each.
 pub(crate) const MAX_SCHEMA_VALUES: usize = 100_000;
 
+/// Values and field names in a response of Converse, which is converted as a tree. A model cannot write so many.
+pub(crate) const MAX_CONVERSE_VALUES: usize = 250_000;
+
 /// Size of the definitions that are inlined into a schema, as a multiple of the size of the schema. Each definition is inlined once, so only
 /// definitions that contain each other can exceed it.
 pub(crate) const MAX_SCHEMA_EXPANSION: usize = 4;

@@ -151,7 +151,7 @@ impl ServerTool {
             return None;
         }
         // A field that is given twice could hide a model from the key's policy.
-        let Ok(fields) = serde_json::from_str::<Fields>(json) else { return Some(Self::named(kind, ToolCost::Unknown)) };
+        let Ok(fields) = tidegate_json::from_str::<Fields>(json) else { return Some(Self::named(kind, ToolCost::Unknown)) };
         let is_hosted = fields.environment.is_some_and(|place| place["type"].as_str().is_some_and(|kind| kind.starts_with("container")));
         let tool = tool.or_else(|| is_hosted.then(|| Self::named(kind, ToolCost::PerUse("code_interpreter"))))?;
         let model = fields.model.as_ref().and_then(Value::as_str).map(|model| model.chars().take(MAX_MODEL_NAME).collect());

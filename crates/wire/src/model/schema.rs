@@ -53,7 +53,7 @@ pub(crate) fn parse(schema: &str) -> Result<Option<Value>, TooComplex> {
             return Err(TooComplex::Size(cursor.count().values));
         }
     }
-    Ok(serde_json::from_str(schema).ok())
+    Ok(tidegate_json::tree(schema.as_bytes(), MAX_SCHEMA_VALUES).ok())
 }
 
 /// The result of closing a schema, which means that objects allow no other keys than those listed.
@@ -293,7 +293,7 @@ pub(crate) fn without_choice(schema: &str) -> Result<Option<String>, TooComplex>
         all_of: Option<IgnoredAny>,
     }
 
-    if serde_json::from_str::<Probe>(schema).ok().and_then(|probe| probe.any_of.or(probe.one_of).or(probe.all_of)).is_none() {
+    if tidegate_json::from_str::<Probe>(schema).ok().and_then(|probe| probe.any_of.or(probe.one_of).or(probe.all_of)).is_none() {
         return Ok(None);
     }
     let Some(mut root) = parse(schema)? else { return Ok(None) };
@@ -384,7 +384,7 @@ mod tests {
 
     fn close(schema: &Value) -> Option<(Value, bool)> {
         match closed(&schema.to_string()).unwrap() {
-            Closed::Possible { schema, loosened } => Some((serde_json::from_str(&schema).unwrap(), loosened)),
+            Closed::Possible { schema, loosened } => Some((tidegate_json::from_str(&schema).unwrap(), loosened)),
             Closed::Impossible => None,
         }
     }
@@ -444,14 +444,14 @@ mod tests {
     fn a_choice_of_arguments_keeps_every_key() {
         let schema = json!({"oneOf": [{"$ref": "#/$defs/text"}, {"properties": {"url": {"type": "string"}, "to": {"type": "string"}},
             "required": ["url", "to"]}], "$defs": {"text": {"properties": {"text": {"type": "string"}}, "required": ["text", "to"]}}});
-        let plain: Value = serde_json::from_str(&without_choice(&schema.to_string()).unwrap().unwrap()).unwrap();
+        let plain: Value = tidegate_json::from_str(&without_choice(&schema.to_string()).unwrap().unwrap()).unwrap();
         assert_eq!(plain["type"], "object");
         let keys: Vec<&str> = plain["properties"].as_object().unwrap().keys().map(String::as_str).collect();
         assert_eq!((keys, &plain["required"]), (vec!["text", "url", "to"], &json!(["to"])));
         assert!(plain.get("oneOf").is_none() && plain["description"].as_str().unwrap().contains("oneOf"), "{plain}");
         let only_required =
             json!({"type": "object", "properties": {"a": {"type": "string"}}, "anyOf": [{"required": ["a"]}, {"required": ["b"]}]});
-        let plain: Value = serde_json::from_str(&without_choice(&only_required.to_string()).unwrap().unwrap()).unwrap();
+        let plain: Value = tidegate_json::from_str(&without_choice(&only_required.to_string()).unwrap().unwrap()).unwrap();
         assert_eq!((&plain["required"], plain.get("anyOf")), (&json!([]), None));
     }
 }

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     fn literal(text: &str) -> JsonStr<'_> {
-        serde_json::from_str(text).unwrap()
+        tidegate_json::from_str(text).unwrap()
     }
 
     fn sealed(detail: &Detail<'_>) -> String {
@@ -156,7 +156,7 @@ mod tests {
             let mut out = BytesMut::from(&b"["[..]);
             assert!(give_back(literal(&seal), &[literal("\"so\"")], 1, &mut Json::new(&mut out)));
             out.extend_from_slice(b"]");
-            let entries: Vec<serde_json::Value> = serde_json::from_slice(&out).unwrap();
+            let entries: Vec<serde_json::Value> = tidegate_json::from_slice(&out).unwrap();
             let entry = entries.last().unwrap();
             for (name, value) in expected.as_object().unwrap() {
                 assert_eq!(&entry[name], value, "{entry}");

@@ -53,7 +53,7 @@ impl ToolVerdict {
         if calls.calls.is_empty() {
             return None;
         }
-        let tools: Vec<Tool<'_>> = serde_json::from_str(tools).ok()?;
+        let tools: Vec<Tool<'_>> = tidegate_json::from_str(tools).ok()?;
         let mut steps = fit::STEPS;
         let wrong = calls.calls.iter().map(|call| call.judge(&tools, &mut steps)).find(|verdict| *verdict != Self::Valid);
         Some(wrong.unwrap_or(Self::Valid))
@@ -203,7 +203,7 @@ impl Called {
         let arguments = decode(&self.arguments);
         // Many hosts write nothing if a tool has no parameters, and every client reads that as an empty object.
         let arguments = if arguments.trim_ascii().is_empty() { "{}" } else { &*arguments };
-        let Ok(arguments) = serde_json::from_str::<Value>(arguments) else { return ToolVerdict::InvalidJson };
+        let Ok(arguments) = tidegate_json::from_str::<Value>(arguments) else { return ToolVerdict::InvalidJson };
         let name = decode(&self.name);
         let mut functions = tools.iter().enumerate().map(|(at, tool)| tool.function(at).ok());
         let named = functions.clone().flatten().find(|function| function.name.decode() == name);
@@ -211,12 +211,12 @@ impl Called {
             // If there are tools of other kinds, the name may be one of theirs, which we cannot know.
             return if functions.all(|function| function.is_some()) { ToolVerdict::UnknownName } else { ToolVerdict::Valid };
         };
-        let schema = function.parameters.and_then(|schema| serde_json::from_str::<Value>(schema.get()).ok());
+        let schema = function.parameters.and_then(|schema| tidegate_json::from_str::<Value>(schema.get()).ok());
         let takes_words = || schema.as_ref().is_some_and(|schema| schema["properties"].get(MODELS_WORDS).is_some());
         if self.is_object
             && let Some(words) = arguments.get(MODELS_WORDS).and_then(Value::as_str).filter(|_| !takes_words())
         {
-            let is_json = serde_json::from_str::<IgnoredAny>(words).is_ok();
+            let is_json = tidegate_json::from_str::<IgnoredAny>(words).is_ok();
             return if is_json { ToolVerdict::SchemaMismatch } else { ToolVerdict::InvalidJson };
         }
         match schema.map(|schema| fit::fits(&schema, &arguments, steps)) {

@@ -124,7 +124,7 @@ impl Billing<'_> {
             return Some(format!("{ticks}e-10"));
         }
         let text = self.cost?.get();
-        let value: Value = serde_json::from_str(text).ok()?;
+        let value: Value = tidegate_json::from_str(text).ok()?;
         match self.cost_details["upstream_inference_cost"].as_f64().filter(|_| self.is_byok == true) {
             Some(own_account) => Some(format!("{:.12}", value.as_f64()? + own_account)),
             None if value.is_number() => Some(text.to_owned()),
@@ -141,7 +141,11 @@ impl Raw {
         if !self.has_billing {
             return;
         }
-        let billing: Billing<'_> = serde::Deserialize::deserialize(&mut serde_json::Deserializer::from_slice(object)).unwrap_or_default();
+        let billing: Billing<'_> = tidegate_json::scan::Cursor::resume(object, 0)
+            .skip()
+            .ok()
+            .and_then(|json| tidegate_json::from_slice(json.of(object)).ok())
+            .unwrap_or_default();
         if let Some(cost) = billing.cost() {
             facts.upstream_cost = Some(cost);
         }

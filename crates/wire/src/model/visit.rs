@@ -7,9 +7,10 @@
 //! Tool definitions, names, URLs, citations and unknown blocks are listed only by [`Texts::with_other_strings`], and base64 data never is.
 
 mod collector;
+mod leaves;
 mod other;
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -19,6 +20,7 @@ use tidegate_json::{
 };
 
 pub(crate) use self::collector::{Collector, Node, Object, Signed};
+use self::leaves::Leaves;
 
 /// The texts of one document, and the replacements for some of them.
 #[derive(Debug)]
@@ -27,6 +29,10 @@ pub struct Texts {
     /// Where each JSON value begins: one for a request or response, and one per event for a stream.
     roots: SmallVec<[usize; 2]>,
     entries: Vec<Entry>,
+    /// The number of texts in all entries.
+    count: usize,
+    /// JSON strings, by the index of the text that they replace.
+    replacements: BTreeMap<usize, Box<[u8]>>,
     /// Tool arguments that the API writes as JSON inside a string: the span of that string, and its decoded JSON.
     embedded: Vec<(Span, Bytes)>,
 }
@@ -103,43 +109,49 @@ pub enum ReplaceError {
     NoSuchText,
 }
 
+/// One text, or all texts of a JSON value. Those are found again when they are needed: a list of numbers has one in every 2 bytes.
 #[derive(Debug)]
 struct Entry {
-    /// A string with its quotes, or a number.
+    /// A JSON value.
     span: Span,
     /// The index in [`Texts::embedded`] of the JSON that `span` lies in; `None` for the document itself.
     within: Option<u32>,
     info: TextInfo,
-    /// As a JSON string.
-    replacement: Option<Box<[u8]>>,
+    /// The index of its first text.
+    first: usize,
 }
 
 impl Texts {
     /// The texts, message by message. Each is decoded when it is reached.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = TextRef<'_>> {
-        self.entries.iter().enumerate().map(|(index, entry)| {
-            let json = entry.within.map_or(&self.document, |within| &self.embedded[within as usize].1);
-            let text = match Cursor::resume(entry.span.of(json), 0).string() {
-                Ok(string) => string.decode(entry.span.of(json)),
-                Err(_) => entry.span.text(json).into(),
+        let mut texts = self.entries.iter().flat_map(|entry| self.leaves(entry).map(move |leaf| (entry, leaf)));
+        (0..self.count).map(move |index| {
+            let (entry, (span, form)) = texts.next().expect("`push` has counted the same leaves");
+            let json = self.json(entry);
+            let text = match Cursor::resume(span.of(json), 0).string() {
+                Ok(string) => string.decode(span.of(json)),
+                Err(_) => span.text(json).into(),
             };
-            TextRef { index, text, info: entry.info }
+            TextRef { index, text, info: TextInfo { form, ..entry.info } }
         })
     }
 
     /// Replaces the text with this [`TextRef::index`]. The last replacement counts.
     pub fn replace(&mut self, index: usize, text: &str) -> Result<(), ReplaceError> {
-        let entry = self.entries.get_mut(index).ok_or(ReplaceError::NoSuchText)?;
+        if index >= self.count {
+            return Err(ReplaceError::NoSuchText);
+        }
+        let entry = &self.entries[self.entries.partition_point(|entry| entry.first <= index) - 1];
         if !entry.info.is_editable {
             return Err(ReplaceError::Signed);
         }
-        entry.replacement = Some(quoted(text).into());
+        self.replacements.insert(index, quoted(text).into());
         Ok(())
     }
 
     /// Like [`Texts::iter`], but with the replacements so far.
     pub fn current(&self) -> impl Iterator<Item = TextRef<'_>> {
-        self.iter().zip(&self.entries).map(|(text, entry)| match entry.replacement.as_deref() {
+        self.iter().map(|text| match self.replacements.get(&text.index) {
             Some(json) => TextRef { text: Cursor::resume(json, 0).string().map(|string| string.decode(json)).unwrap_or_default(), ..text },
             None => text,
         })
@@ -147,20 +159,20 @@ impl Texts {
 
     /// Whether any text was replaced.
     pub fn is_edited(&self) -> bool {
-        self.entries.iter().any(|entry| entry.replacement.is_some())
+        !self.replacements.is_empty()
     }
 
     /// The document with its replacements. Without any, it is not copied.
-    pub fn finish(self) -> Bytes {
+    pub fn finish(mut self) -> Bytes {
         if !self.is_edited() {
             return self.document;
         }
         let mut edits = Edits::default();
-        let mut entries = self.entries;
-        // The values of one embedded JSON are listed together.
-        for group in entries.chunk_by_mut(|one, next| one.within == next.within) {
-            let embedded = group[0].within.map(|within| &self.embedded[within as usize]);
-            let mut replacements = group.iter_mut().filter_map(|entry| Some((entry.span, entry.replacement.take()?))).peekable();
+        let mut all = std::mem::take(&mut self.replacements);
+        for entry in &self.entries {
+            let embedded = entry.within.map(|within| &self.embedded[within as usize]);
+            let numbered = self.leaves(entry).zip(entry.first..);
+            let mut replacements = numbered.filter_map(|((span, _), index)| Some((span, all.remove(&index)?))).peekable();
             match embedded {
                 None => replacements.for_each(|(span, text)| edits.replace(span, text)),
                 Some((string, json)) if replacements.peek().is_some() => {
@@ -172,5 +184,21 @@ impl Texts {
             }
         }
         edits.apply(&self.document).concat().into()
+    }
+
+    /// Adds the texts of the value at `span`.
+    fn push(&mut self, span: Span, within: Option<u32>, info: TextInfo) {
+        let entry = Entry { span, within, info, first: self.count };
+        let count = self.leaves(&entry).count();
+        self.count += count;
+        self.entries.extend((count > 0).then_some(entry));
+    }
+
+    fn leaves(&self, entry: &Entry) -> Leaves<'_> {
+        Leaves::of(self.json(entry), entry.span, entry.info.form)
+    }
+
+    fn json(&self, entry: &Entry) -> &[u8] {
+        entry.within.map_or(&self.document, |within| &self.embedded[within as usize].1)
     }
 }

@@ -199,7 +199,7 @@ impl ResponseOptions {
             tool_aliases: tool_aliases.unwrap_or_default(),
             seals_reasoning,
             warms_cache: call.paid_options().is_some_and(|paid| paid.warms_cache),
-            stop_sequences: stops.and_then(|stops| serde_json::from_str(stops).ok()).unwrap_or_default(),
+            stop_sequences: stops.and_then(|stops| tidegate_json::from_str(stops).ok()).unwrap_or_default(),
             thoughts,
             usage_apart: call.wants_usage_apart(),
             context,

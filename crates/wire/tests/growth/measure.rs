@@ -86,7 +86,7 @@ fn profile(cases: &[Case]) -> Option<Costs> {
 fn run_from(folder: &Path) {
     let read = |name: &str| fs::read(folder.join(name)).unwrap();
     let upstreams = Upstream::all();
-    for (index, mut case) in serde_json::from_slice::<Vec<Case>>(&read("cases")).unwrap().into_iter().enumerate() {
+    for (index, mut case) in tidegate_json::from_slice::<Vec<Case>>(&read("cases")).unwrap().into_iter().enumerate() {
         (case.request, case.response) = (read(&format!("request-{index}")).into(), read(&format!("response-{index}")).into());
         case.run(&upstreams, &mut |_, work| work());
     }

@@ -89,7 +89,7 @@ fn forwarded(api: Api, model: &str, request: &Value) -> Value {
         user: None,
         stream: false,
     };
-    serde_json::from_slice(&encode(&read(api, request), &target).unwrap().contiguous_body()).unwrap()
+    tidegate_json::from_slice(&encode(&read(api, request), &target).unwrap().contiguous_body()).unwrap()
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn requests_are_read_as_expected() {
                     continue;
                 }
             };
-            expect(".chat.json", &serde_json::from_slice(call.body()).unwrap());
+            expect(".chat.json", &tidegate_json::from_slice(call.body()).unwrap());
             let (dialect, provider, model) = own(api);
             let provider = ProviderCatalog::shipped().get(provider).unwrap();
             let target = Target {
@@ -136,7 +136,7 @@ fn requests_are_read_as_expected() {
                 stream: call.stream(),
             };
             let sent = encode(&call, &target).unwrap();
-            let body: Value = serde_json::from_slice(&sent.contiguous_body()).unwrap();
+            let body: Value = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
             expect(".forwarded.json", &json!({ "path": sent.path, "dropped": sent.dropped.as_slice(), "body": body }));
         }
     }
@@ -235,7 +235,7 @@ fn events(text: &str) -> Vec<Value> {
     let blocks = text.split_terminator("\n\n").filter(|block| !block.starts_with(':'));
     let event = |block: &str| {
         let (name, data) = block.strip_prefix("event: ").and_then(|rest| rest.split_once("\ndata: ")).unwrap_or_else(|| panic!("{block}"));
-        let data: Value = serde_json::from_str(data).unwrap_or_else(|error| panic!("{error}: {data}"));
+        let data: Value = tidegate_json::from_str(data).unwrap_or_else(|error| panic!("{error}: {data}"));
         assert_eq!(data["type"], name);
         data
     };
@@ -247,7 +247,7 @@ fn pieces(text: &str) -> Vec<Value> {
     let mut pieces: Vec<Value> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         let data = line.strip_prefix("data: ");
-        let piece = serde_json::from_str(data.unwrap_or(line)).unwrap_or_else(|error| panic!("{error}: {line}"));
+        let piece = tidegate_json::from_str(data.unwrap_or(line)).unwrap_or_else(|error| panic!("{error}: {line}"));
         match data {
             Some(_) => pieces.push(piece),
             None => assert_eq!(pieces.last(), Some(&piece), "{text}"),
@@ -396,7 +396,7 @@ fn huge_arguments_arrive_whole() {
 fn google_also_streams_an_array() {
     for (dialect, path, stream) in streams() {
         let text = written(&ask_google(Framing::Array), dialect, stream.chunks(50));
-        let array: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}: {text}", path.display()));
+        let array: Vec<Value> = tidegate_json::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}: {text}", path.display()));
         assert_eq!(array, relay(Api::Gemini, dialect, stream.chunks(50)), "{}", path.display());
     }
 }
@@ -447,7 +447,7 @@ fn whole_answers_have_the_shape_of_the_api() {
                     continue;
                 }
                 let Ok(completion) = read_completion(dialect, fs::read(&path).unwrap().into(), Some(&ask(api)), &stamp()) else { continue };
-                let answer: Value = serde_json::from_slice(&completion.write(&closing()).0).unwrap();
+                let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
                 if api == Api::Gemini {
                     // Google's own answer is handed on as it is.
                     if dialect != Dialect::Gemini {
@@ -499,7 +499,7 @@ fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
             [start, begin].into_iter().chain(pieces).chain(end.into_iter().map(event)).collect()
         }
         Dialect::Gemini => {
-            let args: Value = serde_json::from_str(arguments).unwrap();
+            let args: Value = tidegate_json::from_str(arguments).unwrap();
             let parts = json!([{ "functionCall": { "name": "patch", "args": args } }]);
             vec![event(json!({ "candidates": [{ "index": 0, "content": { "role": "model", "parts": parts }, "finishReason": "STOP" }] }))]
         }
@@ -535,7 +535,7 @@ proptest! {
                 check_message(&events);
             }
             let pieces: String = events.iter().filter_map(|event| event["delta"]["partial_json"].as_str()).collect();
-            prop_assert_eq!(serde_json::from_str::<Value>(&pieces).unwrap(), json!({ "input": text }));
+            prop_assert_eq!(tidegate_json::from_str::<Value>(&pieces).unwrap(), json!({ "input": text }));
 
             let form = ResponseForm { fits: false, ..dialect.into() };
             let (mut reader, mut out) = (StreamReader::answering(&for_chat, form, stamp()), BytesMut::new());
@@ -545,7 +545,7 @@ proptest! {
             reader.end_into(&mut out).unwrap();
             let chunks = std::str::from_utf8(&out).unwrap().lines().filter_map(|line| line.strip_prefix("data: "));
             let calls: Vec<Value> = chunks
-                .map(|chunk| serde_json::from_str::<Value>(chunk).unwrap()["choices"][0]["delta"]["tool_calls"][0].clone())
+                .map(|chunk| tidegate_json::from_str::<Value>(chunk).unwrap()["choices"][0]["delta"]["tool_calls"][0].clone())
                 .filter(|call| !call.is_null())
                 .collect();
             prop_assert_eq!((&calls[0]["type"], &calls[0]["custom"]["name"]), (&json!("custom"), &json!("patch")));
@@ -595,7 +595,7 @@ proptest! {
                     dialect, model, provider, quirks: &quirks, supports: &|_| true, context_length: None, max_output: None, user: None, stream: true,
                 };
                 if let Ok(sent) = encode(&call, &target) {
-                    prop_assert!(serde_json::from_slice::<Value>(&sent.contiguous_body()).is_ok(), "{api:?} {dialect:?}");
+                    prop_assert!(tidegate_json::from_slice::<Value>(&sent.contiguous_body()).is_ok(), "{api:?} {dialect:?}");
                 }
             }
         }

@@ -51,7 +51,7 @@ fn prompts_become_conversations() {
     let mut missing = 0;
     for case in files("apis/completions", ".request.json") {
         let actual = match Api::Completions.read(fs::read(&case).unwrap().into(), &ReadLimits::default()) {
-            Ok(call) => serde_json::from_slice(call.body()).unwrap(),
+            Ok(call) => tidegate_json::from_slice(call.body()).unwrap(),
             Err(error) => json!({ "refused": { "param": error.param, "message": error.message } }),
         };
         let (path, actual) = (case.to_string_lossy().replace(".request.json", ".chat.json"), format!("{actual:#}\n"));
@@ -100,7 +100,7 @@ fn relay(call: &Call, dialect: Dialect, stream: &[u8]) -> Vec<Value> {
     let chunks = text.strip_suffix("data: [DONE]\n\n").unwrap_or_else(|| panic!("{text}"));
     let chunks = chunks.split_terminator("\n\n").filter(|block| !block.starts_with(':'));
     chunks
-        .map(|block| serde_json::from_str(block.strip_prefix("data: ").unwrap()).unwrap_or_else(|error| panic!("{error}: {block}")))
+        .map(|block| tidegate_json::from_str(block.strip_prefix("data: ").unwrap()).unwrap_or_else(|error| panic!("{error}: {block}")))
         .collect()
 }
 
@@ -145,7 +145,7 @@ fn whole_answers_have_the_old_shape() {
             let body = Bytes::from(fs::read(&path).unwrap());
             let answer = |members: Value| {
                 let completion = read_completion(dialect, body.clone(), Some(&ask(&members)), &stamp()).ok()?;
-                serde_json::from_slice::<Value>(&completion.write(&closing()).0).ok()
+                tidegate_json::from_slice::<Value>(&completion.write(&closing()).0).ok()
             };
             let Some(plain) = answer(json!({})) else { continue };
             assert_eq!((&plain["object"], &plain["model"]), (&json!("text_completion"), &json!("author/model")), "{}", path.display());
@@ -169,7 +169,7 @@ fn probabilities_stand_side_by_side() {
     });
     let call = ask(&json!({ "logprobs": 1, "echo": true }));
     let completion = read_completion(Dialect::OpenaiChat, body.to_string().into(), Some(&call), &stamp()).unwrap();
-    let answer: Value = serde_json::from_slice(&completion.write(&closing()).0).unwrap();
+    let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
     let expected = json!({ "tokens": ["Hi"], "token_logprobs": [-0.5], "top_logprobs": [{ "Hi": -0.5 }], "text_offset": [8] });
     assert_eq!(answer["choices"][0]["logprobs"], expected);
 }

@@ -24,7 +24,7 @@ use tidegate_wire::{
 #[test]
 fn requests_are_sent_as_expected() {
     for path in cases("request.json") {
-        let case: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        let case: Value = tidegate_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         let body = Bytes::from(case["body"].to_string());
         let call = Api::Chat.read(body, &ReadLimits::default()).unwrap();
         let unsupported: Vec<&str> = case["unsupported"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -42,7 +42,7 @@ fn requests_are_sent_as_expected() {
             stream: call.stream(),
         };
         let sent = encode(&call, &target).unwrap();
-        let body: Value = serde_json::from_slice(&sent.contiguous_body()).unwrap();
+        let body: Value = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
         let mut actual = serde_json::json!({"path": sent.path, "dropped": sent.dropped.as_slice(), "body": body});
         for change in &sent.changed {
             actual["changed"][change.field] = change.instead.into();
@@ -59,7 +59,7 @@ fn answers_are_read_as_expected() {
         let actual = match read_completion(Dialect::OpenaiChat, body, None, &stamp()) {
             Ok(completion) => {
                 let facts = learnt(completion.facts());
-                let answer: Value = serde_json::from_slice(&completion.write(&closing()).0).unwrap();
+                let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
                 serde_json::json!({"facts": facts, "answer": answer})
             }
             Err(failure) => serde_json::json!({"failure": failed(&failure)}),

@@ -132,7 +132,7 @@ impl Case {
     }
 
     fn encoded(&self, request: String) -> Value {
-        let target: Value = self.read("target.json").map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
+        let target: Value = self.read("target.json").map_or(Value::Null, |text| tidegate_json::from_str(&text).unwrap());
         match encode_for(self.dialect, Bytes::from(request), &target) {
             Ok(upstream) => upstream,
             Err(refusal) => json!({"refused": {
@@ -151,7 +151,7 @@ impl Case {
         };
         let facts = shown(completion.facts());
         let (answer, _) = completion.write(&closing());
-        json!({"answer": serde_json::from_slice::<Value>(&answer).unwrap(), "facts": facts})
+        json!({"answer": tidegate_json::from_slice::<Value>(&answer).unwrap(), "facts": facts})
     }
 }
 
@@ -186,7 +186,7 @@ fn encode_for(dialect: Dialect, request: Bytes, target: &Value) -> Result<Value,
         "path": upstream.path,
         "headers": headers,
         "dropped": upstream.dropped.as_slice(),
-        "body": serde_json::from_slice::<Value>(&body).unwrap(),
+        "body": tidegate_json::from_slice::<Value>(&body).unwrap(),
     });
     for change in &upstream.changed {
         sent["changed"][change.field] = change.instead.into();
@@ -301,7 +301,7 @@ fn every_written_chunk_is_json_with_a_delta() {
     for (dialect, stream) in streams() {
         let text = streamed(dialect, std::iter::once(stream.as_bytes()));
         for line in text.lines().filter_map(|line| line.strip_prefix("data: ")).filter(|line| *line != "[DONE]") {
-            let chunk: Value = serde_json::from_str(line).unwrap();
+            let chunk: Value = tidegate_json::from_str(line).unwrap();
             assert_eq!(chunk["object"], "chat.completion.chunk");
             for choice in chunk["choices"].as_array().unwrap() {
                 assert!(choice["delta"].is_object(), "{line}");
@@ -434,7 +434,7 @@ proptest! {
         let _ = reader.push(Bytes::from(bytes.clone()), &mut out).map(|_| reader.end_into(&mut out));
         if let Ok(completion) = read_completion(*dialect, Bytes::from(bytes), None, &stamp()) {
             let (answer, _) = completion.write(&closing());
-            prop_assert!(serde_json::from_slice::<Value>(&answer).is_ok());
+            prop_assert!(tidegate_json::from_slice::<Value>(&answer).is_ok());
         }
     }
 

@@ -76,7 +76,7 @@ fn translate(api: Api, (dialect, provider, model): (Dialect, &str, &str), reques
     let call = api.read(request.to_string().into(), &ReadLimits::default()).unwrap();
     let body = String::from_utf8(encode(&call, &target).unwrap().contiguous_body().to_vec()).unwrap();
     assert!(body.matches("cache_control").count() <= 4);
-    let mut body: Value = serde_json::from_str(&body.replace(r#","cache_control":{"type":"ephemeral"}"#, "")).unwrap();
+    let mut body: Value = tidegate_json::from_str(&body.replace(r#","cache_control":{"type":"ephemeral"}"#, "")).unwrap();
     let conversation = ["messages", "input", "contents"].into_iter().find_map(|name| body.as_object_mut()?.remove(name)).unwrap();
     (body, conversation.as_array().unwrap().clone())
 }

@@ -61,7 +61,10 @@ fn expected(mut chunk: Value) -> Value {
 /// The events of `out`, each of one line, as the simplest reader takes them.
 fn events(out: &[u8]) -> Vec<Value> {
     let text = std::str::from_utf8(out).unwrap();
-    text.lines().filter(|line| !line.is_empty()).map(|line| serde_json::from_str(line.strip_prefix("data: ").unwrap()).unwrap()).collect()
+    text.lines()
+        .filter(|line| !line.is_empty())
+        .map(|line| tidegate_json::from_str(line.strip_prefix("data: ").unwrap()).unwrap())
+        .collect()
 }
 
 /// Chunks that differ only in their text, which stands for `$`, and in their padding, which stands for `%`.
@@ -191,7 +194,7 @@ proptest! {
         }
         let body = Value::Object(answer.clone()).to_string();
         let read = read_completion(Dialect::OpenaiChat, body.into(), None, &stamp()).unwrap();
-        let written: Value = serde_json::from_slice(&read.write(&Closing::default()).0).unwrap();
+        let written: Value = tidegate_json::from_slice(&read.write(&Closing::default()).0).unwrap();
         prop_assert_eq!(&written["x_vendor"], &answer["x_vendor"]);
         prop_assert_eq!(&written["created"], &answer["created"]);
         prop_assert_eq!(&written["choices"][0]["message"], &answer["choices"][0]["message"]);

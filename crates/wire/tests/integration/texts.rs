@@ -77,7 +77,7 @@ fn every_provider_is_asked_in_its_own_shape() {
                     let one = |of: &(&str, &str)| {
                         let sent = match sent(&call, *of) {
                             Ok(sent) => {
-                                let body: Value = serde_json::from_slice(&sent.contiguous_body()).unwrap();
+                                let body: Value = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
                                 json!({ "path": sent.path, "dropped": sent.dropped.as_slice(), "body": body })
                             }
                             Err(error) => refused(error),
@@ -111,7 +111,7 @@ fn answered(api: Api, request: &Value, answer: &Value) -> Result<Value, Failure>
     assert!(completion.facts().content_seen);
     let cost = Cost { total: "0.1", upstream: "0.1", upstream_prompt: "0.1", upstream_completion: "0", is_byok: false };
     let closing = Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata" };
-    Ok(serde_json::from_slice(&completion.write(&closing).0).unwrap())
+    Ok(tidegate_json::from_slice(&completion.write(&closing).0).unwrap())
 }
 
 #[test]
@@ -220,7 +220,7 @@ proptest! {
             let Ok(call) = api.read(request.into(), &ReadLimits::default()) else { continue };
             for model in models {
                 if let Ok(sent) = sent(&call, *model) {
-                    prop_assert!(serde_json::from_slice::<Value>(&sent.contiguous_body()).is_ok(), "{api:?} {model:?}");
+                    prop_assert!(tidegate_json::from_slice::<Value>(&sent.contiguous_body()).is_ok(), "{api:?} {model:?}");
                 }
             }
         }

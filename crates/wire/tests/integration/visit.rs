@@ -222,7 +222,7 @@ fn a_replacement_cannot_break_the_json_of_arguments() {
     assert_eq!(texts.iter().map(|text| text.text).collect::<Vec<_>>(), ["card", "4111111111111111", "note", "a\nA"]);
     texts.replace(1, "\"}\n\\").unwrap();
     assert_eq!(texts.replace(4, ""), Err(ReplaceError::NoSuchText));
-    let edited: Value = serde_json::from_slice(&texts.finish()).unwrap();
+    let edited: Value = tidegate_json::from_slice(&texts.finish()).unwrap();
     let arguments = edited["choices"][0]["message"]["tool_calls"][0]["function"]["arguments"].as_str().unwrap();
     assert_eq!(arguments, r#"{"card": "\"}\n\\", "note": "a\n\u0041"}"#);
 }

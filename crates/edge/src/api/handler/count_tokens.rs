@@ -4,10 +4,12 @@
 //! are not public, and asking the one that would serve costs a call. An inference server with `count_tokens` is asked instead.
 //! Either counts as one request for the key's limits.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::json;
+use serde_json::value::{RawValue, to_raw_value};
 use tidegate_quota::ForModel;
 use tidegate_routing::{Intent, Plan, Timestamp};
 use tidegate_wire::Api;
@@ -63,10 +65,12 @@ async fn by_server(worker: &Worker, state: &RoutingState, caller: &Caller, model
     let target = state.target(endpoint);
     target.provider.server.as_ref().filter(|server| server.config.count_tokens)?;
     Plan::new(&state.snapshot, Intent { preferences: caller.preferences(), ..Intent::new(model, Timestamp(u64::MAX), 0) }).ok()?;
-    let mut request: Value = serde_json::from_slice(body).ok()?;
-    request.as_object_mut()?.insert("model".to_owned(), target.upstream_model.as_ref().into());
+    let upstream_model = to_raw_value(&*target.upstream_model).ok()?;
+    let mut request: BTreeMap<String, &RawValue> = tidegate_json::from_slice(body).ok()?;
+    request.insert("model".to_owned(), &upstream_model);
+    let request = serde_json::to_vec(&request).ok()?;
     let (origin, now) = (&target.provider.origin, worker.shared.clock.unix_seconds());
     let inquiry = Inquiry::of(&worker.pool, &target.provider, &state.config.providers, now)?;
-    let response = inquiry.json(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.to_string().into())).await;
+    let response = inquiry.json(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
     response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?["input_tokens"].as_u64()
 }

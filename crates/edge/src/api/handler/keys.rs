@@ -79,7 +79,7 @@ pub(super) async fn answer(
             retry_after: (reply.retry_after > 0).then(|| Duration::from_secs(reply.retry_after.into())),
         });
     }
-    let mut reply = match serde_json::from_slice::<Value>(&reply.body) {
+    let mut reply = match tidegate_json::from_slice::<Value>(&reply.body) {
         Ok(mut answer) => {
             let keys: &mut [Value] = match answer.get_mut("data") {
                 Some(Value::Array(keys)) => keys.as_mut_slice(),
@@ -150,7 +150,7 @@ fn with_seconds(body: &[u8]) -> Result<String, EdgeError> {
         message: format!("The body cannot be used: {reason}."),
         retry_after: None,
     };
-    let mut body: Value = serde_json::from_slice(body).map_err(|error| broken(error.to_string()))?;
+    let mut body: Value = tidegate_json::from_slice(body).map_err(|error| broken(error.to_string()))?;
     let Some(fields) = body.as_object_mut() else { return Err(broken("it is no JSON object".to_owned())) };
     if let Some(moment) = fields.get_mut("expires_at").filter(|moment| !moment.is_null()) {
         let read = moment.as_str().and_then(UnixMillis::parse);

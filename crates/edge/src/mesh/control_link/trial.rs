@@ -150,7 +150,7 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
         Err(Refusal { resource, ..Refusal::new(Stage::Compile, reason) })
     };
     for preset in &config.presets {
-        if let Err(error) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&preset.fields) {
+        if let Err(error) = tidegate_json::from_str::<serde_json::Map<String, serde_json::Value>>(&preset.fields) {
             return refuse(Kind::Preset, &preset.slug, format!("its fields are not a JSON object: {error}"));
         }
     }

@@ -98,7 +98,7 @@ async fn look_up(request: &mut ModelRequest<'_>, name: &Name) -> Result<Option<B
     let shared = &request.worker.shared;
     let stored = shared.storage.get(name).await.inspect_err(|problem| failed(request.worker, problem)).ok().flatten().unwrap_or_default();
     let Some(end) = memchr::memchr(b'\n', &stored) else { return Ok(None) };
-    let Ok(entry) = serde_json::from_slice::<Entry>(&stored[..end]) else { return Ok(None) };
+    let Ok(entry) = tidegate_json::from_slice::<Entry>(&stored[..end]) else { return Ok(None) };
     let model = request.state.model(request.models[0]).as_limited();
     shared.quotas.count_request(&request.caller, &request.account, model, &request.arrived.id).await?;
 

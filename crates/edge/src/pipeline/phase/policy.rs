@@ -144,7 +144,7 @@ fn also_serves(state: &RoutingState, model: ModelIndex, task: Task) -> bool {
 /// Merges the request's `provider` object into the preferences of the key.
 fn merged_preferences(raw: &str, caller: &Caller) -> Result<Arc<Preferences>, EdgeError> {
     let requested: Preferences =
-        serde_json::from_str(raw).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
+        tidegate_json::from_str(raw).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
     Ok(Arc::new(Preferences::merge(&caller.preferences(), requested)))
 }
 

@@ -8,5 +8,5 @@ pub(super) fn reservation_bytes(reservation: &Reservation) -> Vec<u8> {
 
 /// `None` when there was none, or it is of a newer version.
 pub(super) fn reservation_of(bytes: &[u8]) -> Option<Reservation> {
-    if bytes.is_empty() { None } else { serde_json::from_slice(bytes).ok() }
+    if bytes.is_empty() { None } else { tidegate_json::from_slice(bytes).ok() }
 }

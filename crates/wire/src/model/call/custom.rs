@@ -20,7 +20,7 @@ pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
     let mut names = Vec::new();
     for tool in tools.body.objects(tools.span.start).map_err(not_json)? {
         if let Some(custom) = custom_in(tools.body, &tools.body.members(tool).map_err(not_json)?) {
-            let name: Option<Named<'_>> = serde_json::from_str(custom.text(tools.body)).ok();
+            let name: Option<Named<'_>> = tidegate_json::from_str(custom.text(tools.body)).ok();
             names.extend(name.map(|custom| custom.name.inner().into()));
         }
     }
@@ -108,7 +108,7 @@ fn tool_as_function(custom: &str, json: &mut Json<'_>) -> bool {
     json.string_at("type", "function");
     json.object_at("function");
     // If a tool has no name, the provider will refuse it.
-    if let Ok(tool) = serde_json::from_str::<Named<'_>>(custom) {
+    if let Ok(tool) = tidegate_json::from_str::<Named<'_>>(custom) {
         json.literal_at("name", tool.name);
         spoken = custom::describe(tool.description, tool.format.as_ref(), json);
     }
@@ -122,7 +122,7 @@ fn call_of_function(id: Option<&str>, custom: &str, json: &mut Json<'_>) {
     }
     json.string_at("type", "function");
     json.object_at("function");
-    if let Ok(call) = serde_json::from_str::<Named<'_>>(custom) {
+    if let Ok(call) = tidegate_json::from_str::<Named<'_>>(custom) {
         json.literal_at("name", call.name);
         json.string_at("arguments", &custom::arguments(call.input.map_or("\"\"", RawValue::get)));
     }

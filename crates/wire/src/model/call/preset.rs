@@ -92,7 +92,7 @@ fn read_members(object: &[u8]) -> Result<Vec<(String, Kind, Span)>, RequestError
 /// for another region.
 fn keep_policy(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), RequestError> {
     let parse = |provider: &[u8]| -> Result<serde_json::Map<String, serde_json::Value>, RequestError> {
-        serde_json::from_slice(provider).map_err(|_| RequestError::invalid("provider", "`provider` must be an object"))
+        tidegate_json::from_slice(provider).map_err(|_| RequestError::invalid("provider", "`provider` must be an object"))
     };
     let (mut ours, theirs) = (parse(ours)?, parse(theirs)?);
     for (name, value) in theirs.into_iter().filter(|(name, _)| DATA_POLICY.contains(&name.as_str())) {
@@ -108,7 +108,7 @@ fn keep_policy(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), Requ
 /// name, or, without a name, the same definition.
 fn unite_tools(out: &mut Vec<u8>, ours: &[u8], theirs: &[u8]) -> Result<(), RequestError> {
     let parse = |tools| -> Result<Vec<&RawValue>, RequestError> {
-        serde_json::from_slice(tools).map_err(|_| RequestError::invalid("tools", "`tools` must be an array"))
+        tidegate_json::from_slice(tools).map_err(|_| RequestError::invalid("tools", "`tools` must be an array"))
     };
     let known: HashSet<String> = parse(ours)?.into_iter().map(identity).collect();
     let mut comma = !known.is_empty();
@@ -140,9 +140,9 @@ fn identity(tool: &RawValue) -> String {
     }
 
     let text = tool.get();
-    match serde_json::from_str::<Tool>(text) {
+    match tidegate_json::from_str::<Tool>(text) {
         Ok(tool) => tool.function.name,
         Err(_) if text.len() > MAX_OPTIONS => text.to_owned(),
-        Err(_) => serde_json::from_str::<serde_json::Value>(text).map_or_else(|_| text.to_owned(), |tool| tool.to_string()),
+        Err(_) => tidegate_json::from_str::<serde_json::Value>(text).map_or_else(|_| text.to_owned(), |tool| tool.to_string()),
     }
 }

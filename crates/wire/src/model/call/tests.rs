@@ -171,7 +171,7 @@ fn a_preset_lies_under_the_request() {
     let preset = r#"{"model":"p/q","temperature":0.5,"top_p":0.9,"system_prompt":"be brief","seed":3,
         "tools":[{"function":{"name":"a","description":"theirs"}},{"function":{"name":"b"}}]}"#;
     let merged = read(&request).unwrap().with_preset(preset).unwrap();
-    let value: serde_json::Value = serde_json::from_slice(merged.body()).unwrap();
+    let value: serde_json::Value = tidegate_json::from_slice(merged.body()).unwrap();
     assert_eq!(
         value,
         serde_json::json!({
@@ -203,7 +203,7 @@ proptest! {
     #[test]
     fn tools_are_what_serde_json_finds_in_them(tools in prop::collection::vec(tool(), 0..6)) {
         let body = with(&format!(r#""tools":[{}],"seed":1"#, tools.join(",")));
-        let theirs: serde_json::Value = serde_json::from_str(&body).unwrap();
+        let theirs: serde_json::Value = tidegate_json::from_str(&body).unwrap();
         let theirs = theirs["tools"].as_array().unwrap();
         match (read(&body), theirs.iter().position(|tool| !tool.is_object())) {
             (Err(error), wrong) => prop_assert_eq!(error.param, wrong.map(|at| format!("tools[{at}]"))),
@@ -228,7 +228,7 @@ proptest! {
         body[at] = byte;
         if let Ok(call) = ChatCall::read(body.into(), &ReadLimits::default()) {
             let _ = (call.model(), call.prompt_tokens_estimate(), call.conversation_hash(), call.metadata_user_id());
-            prop_assert!(serde_json::from_slice::<serde_json::Value>(call.body()).is_ok());
+            prop_assert!(tidegate_json::from_slice::<serde_json::Value>(call.body()).is_ok());
         }
     }
 }

@@ -19,7 +19,7 @@ struct Wish {
 impl RequestFacts {
     /// Combines the spellings: `reasoning` wins over the shorthand, and the shorthand over the old flag.
     pub(crate) fn thinking(&self) -> Thinking {
-        let wish: Wish = self.raw(Field::Reasoning).and_then(|raw| serde_json::from_str(raw).ok()).unwrap_or_default();
+        let wish: Wish = self.raw(Field::Reasoning).and_then(|raw| tidegate_json::from_str(raw).ok()).unwrap_or_default();
         let shorthand = || self.raw(Field::ReasoningEffort).map(|raw| raw.trim_matches('"').to_owned());
         if wish.enabled == Some(false) {
             return Thinking::Off;

@@ -246,7 +246,7 @@ impl Function<'_> {
         if trimmed.is_empty() {
             return EMPTY;
         }
-        let is_object = trimmed.starts_with('{') && serde_json::from_str::<&RawValue>(trimmed).is_ok();
+        let is_object = trimmed.starts_with('{') && tidegate_json::from_str::<&RawValue>(trimmed).is_ok();
         if !is_object {
             return wrap(text.literal());
         }
@@ -375,7 +375,7 @@ mod tests {
 
     fn arguments(json: &str) -> String {
         let source = format!(r#"{{"name":"f","arguments":{json}}}"#);
-        let function: Function<'_> = serde_json::from_str(&source).unwrap();
+        let function: Function<'_> = tidegate_json::from_str(&source).unwrap();
         function.arguments_object().into_owned()
     }
 
@@ -400,7 +400,7 @@ mod tests {
             ("7", r#"{"arguments":7}"#),
         ] {
             assert_eq!(arguments(given), object, "{given}");
-            assert!(serde_json::from_str::<serde_json::Value>(&arguments(given)).unwrap().is_object());
+            assert!(tidegate_json::from_str::<serde_json::Value>(&arguments(given)).unwrap().is_object());
         }
     }
 
@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn foreign_reasoning_is_not_echoed() {
-        let detail = |json: &'static str| serde_json::from_str::<ReasoningDetail<'_>>(json).unwrap();
+        let detail = |json: &'static str| tidegate_json::from_str::<ReasoningDetail<'_>>(json).unwrap();
         assert!(detail(r#"{"format":"a"}"#).is_of("a"));
         assert!(!detail(r#"{"format":"b"}"#).is_of("a"));
         assert!(detail(r#"{"format":"unknown"}"#).is_of("a"));

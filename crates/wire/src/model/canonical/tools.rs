@@ -95,7 +95,7 @@ impl<'a> ToolChoice<'a> {
                 _ => Err(invalid()),
             };
         }
-        let named: Named<'a> = serde_json::from_str(raw.get()).map_err(|_| invalid())?;
+        let named: Named<'a> = tidegate_json::from_str(raw.get()).map_err(|_| invalid())?;
         named.function.or(named.custom).map(|tool| ToolChoice::Named(tool.name)).ok_or_else(invalid)
     }
 }

@@ -16,7 +16,7 @@ impl ErrorFields {
     /// Reads any of the known shapes; the result is empty for any other body.
     pub(super) fn read(body: &[u8]) -> Self {
         let mut said = Self::default();
-        match serde_json::from_slice(body) {
+        match tidegate_json::from_slice(body) {
             Ok(value) => said.value(&value, 0),
             // Ollama and some proxies answer with plain text; an HTML page says nothing useful.
             Err(_) => {

@@ -67,7 +67,7 @@ fn calls_are_found_in_whole_answers_of_every_api() {
         let response = json!({"output": [{"type": "reasoning", "summary": []}, patch, call]});
         assert_eq!(verdict(Api::Responses, response), Some(expected), "{arguments}");
         // In the form that the writer of this API uses.
-        let input = serde_json::from_str(arguments).unwrap_or_else(|_| json!({"arguments": arguments}));
+        let input = tidegate_json::from_str(arguments).unwrap_or_else(|_| json!({"arguments": arguments}));
         let parts = json!([{"text": "x"}, {"functionCall": {"name": "sky__weather", "args": input}}]);
         let message = json!({"content": [{"type": "text", "text": "x"}, {"type": "tool_use", "name": "sky__weather", "input": input}]});
         assert_eq!(verdict(Api::Messages, message), Some(expected), "{arguments}");

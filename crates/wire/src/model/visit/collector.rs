@@ -3,13 +3,13 @@
 //! A check must see whatever a provider may read. So a field that is given twice is visited twice, and names match in any case, with or without
 //! underscores: Google accepts `snake_case`, and servers written in Go ignore case.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use tidegate_json::scan::{self, Cursor, Kind, ScanError, Span};
+use tidegate_json::scan::{self, Kind, ScanError, Span};
 
-use super::{Entry, TextForm, TextInfo, TextRole, Texts};
+use super::{TextForm, TextInfo, TextRole, Texts};
 use crate::model::call::{Body, JsonField};
 
 /// Collects the texts of one document.
@@ -63,7 +63,14 @@ impl Collector {
 
     fn new(document: Bytes) -> Self {
         Self {
-            texts: Texts { document, roots: SmallVec::new(), entries: Vec::new(), embedded: Vec::new() },
+            texts: Texts {
+                document,
+                roots: SmallVec::new(),
+                entries: Vec::new(),
+                count: 0,
+                replacements: BTreeMap::new(),
+                embedded: Vec::new(),
+            },
             offset: 0,
             is_stream: false,
             item: 0,
@@ -105,10 +112,7 @@ impl Collector {
 
     /// Adds the field names, strings and numbers of a JSON value.
     pub(crate) fn values(&mut self, node: Node<'_>, role: TextRole) {
-        // The document was checked, so this cannot fail.
-        let _ = leaves(&mut node.body.cursor(node.span.start), &mut |span, form| {
-            self.push(self.in_document(span), None, self.info(role, form));
-        });
+        self.push(self.in_document(node.span), None, self.info(role, TextForm::Whole));
     }
 
     /// Adds arguments that are JSON inside a string. If they are not JSON, they are one text.
@@ -118,10 +122,9 @@ impl Collector {
             return self.string(node, TextRole::ToolArguments, TextForm::Whole);
         }
         let within = u32::try_from(self.texts.embedded.len()).ok();
-        let _ = leaves(&mut Cursor::resume(json.as_bytes(), 0), &mut |span, form| {
-            self.push(span, within, self.info(TextRole::ToolArguments, form));
-        });
+        let all = Span { start: 0, end: json.len() };
         self.texts.embedded.push((self.in_document(node.span), json.into_owned().into()));
+        self.push(all, within, self.info(TextRole::ToolArguments, TextForm::Whole));
     }
 
     /// Calls `visit` for each element of the lists in the field `name`, with [`Collector::item`] set to its index.
@@ -151,30 +154,8 @@ impl Collector {
     }
 
     fn push(&mut self, span: Span, within: Option<u32>, info: TextInfo) {
-        self.texts.entries.push(Entry { span, within, info, replacement: None });
+        self.texts.push(span, within, info);
     }
-}
-
-/// Consumes a value, and reports its field names, strings and numbers. The recursion is as deep as the JSON, at most [`scan::MAX_DEPTH`].
-fn leaves(cursor: &mut Cursor<'_>, leaf: &mut impl FnMut(Span, TextForm)) -> Result<(), ScanError> {
-    match cursor.kind()? {
-        Kind::Object => {
-            let mut object = cursor.enter_object()?;
-            while let Some(key) = cursor.next_key(&mut object)? {
-                leaf(key.outer(), TextForm::FieldName);
-                leaves(cursor, leaf)?;
-            }
-        }
-        Kind::Array => {
-            let mut array = cursor.enter_array()?;
-            while cursor.next_element(&mut array)? {
-                leaves(cursor, leaf)?;
-            }
-        }
-        Kind::String | Kind::Number => leaf(cursor.skip()?, TextForm::Whole),
-        Kind::Bool | Kind::Null => _ = cursor.skip()?,
-    }
-    Ok(())
 }
 
 /// A value of a checked document. A value of an unexpected type has no fields and no text.

@@ -1,26 +1,28 @@
 //! The strings of a document that its API does not list as texts. A check that must see everything reads them too.
 
-use std::collections::HashSet;
-
 use tidegate_json::scan::{Cursor, Kind, ScanError, Span};
 
-use super::{Entry, TextForm, TextInfo, TextRole, Texts};
+use super::{TextForm, TextInfo, TextRole, Texts};
 
 impl Texts {
     /// Adds all other strings as [`TextRole::Other`], except signatures, base64 data, and the fields that only the gateway reads.
     #[must_use]
     pub fn with_other_strings(mut self) -> Self {
-        let plain = self.entries.iter().filter(|entry| entry.within.is_none()).map(|entry| entry.span.start);
-        let listed: HashSet<usize> = plain.chain(self.embedded.iter().map(|(string, _)| string.start)).collect();
+        let plain = self.entries.iter().filter(|entry| entry.within.is_none()).map(|entry| entry.span);
+        let mut listed: Vec<Span> = plain.chain(self.embedded.iter().map(|(string, _)| *string)).collect();
+        listed.sort_unstable_by_key(|span| span.start);
+        let (mut listed, document, roots) = (listed.into_iter().peekable(), self.document.clone(), self.roots.clone());
         let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true };
         let mut add = |span: Span| {
-            if !listed.contains(&span.start) {
-                self.entries.push(Entry { span, within: None, info, replacement: None });
+            // Strings are found in the order of the document.
+            while listed.next_if(|value| value.end <= span.start).is_some() {}
+            if listed.peek().is_none_or(|value| value.start > span.start) {
+                self.push(span, None, info);
             }
         };
-        for root in &self.roots {
+        for root in roots {
             // The document was checked, so this cannot fail.
-            let _ = strings(&mut Cursor::resume(&self.document, *root), b"", &OF_GATEWAY, &mut add);
+            let _ = strings(&mut Cursor::resume(&document, root), b"", &OF_GATEWAY, &mut add);
         }
         self
     }

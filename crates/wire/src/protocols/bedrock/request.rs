@@ -12,8 +12,12 @@ use crate::model::{
 
 /// Converts `request`. `has_limit` says whether the client set an output limit: Bedrock reserves quota for any that is sent.
 pub(crate) fn to_converse(request: &mut UpstreamRequest, target: &Target<'_>, has_limit: bool) -> Result<(), RequestError> {
-    let fields: Map<String, Value> =
-        serde_json::from_slice(&request.contiguous_body()).map_err(|error| RequestError::invalid("messages", error.to_string()))?;
+    // The limits of the client's body apply. Tool arguments that were a string there are JSON here, so the values are counted again.
+    let tree = tidegate_json::tree(&request.contiguous_body(), crate::ReadLimits::default().max_values);
+    let fields: Map<String, Value> = match tree.map_err(|error| RequestError::invalid("messages", error.to_string()))? {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
+    };
     // Other models reject cache points, and reasoning that is sent back.
     let is_claude = target.model.contains("claude");
     let mut writer = Writer { is_claude, caches: is_claude || target.model.contains("nova"), ..Writer::default() };

@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::model::failure::{Failure, FailureKind};
+use crate::model::{
+    failure::{Failure, FailureKind},
+    limits::MAX_CONVERSE_VALUES,
+};
 
 pub(crate) fn to_message(body: &[u8]) -> Result<Bytes, Failure> {
-    let response: Value = serde_json::from_slice(body).unwrap_or_default();
+    let response: Value = tidegate_json::tree(body, MAX_CONVERSE_VALUES).unwrap_or_default();
     let malformed = || Failure::seen(FailureKind::Malformed, "the provider's response is not one of Converse");
     let content: Vec<Value> = response["output"]["message"]["content"].as_array().ok_or_else(malformed)?.iter().filter_map(block).collect();
     let (stop_reason, usage) = (stop_reason(&response)?, usage(&response));

@@ -33,7 +33,7 @@ impl EventConverter {
     /// Appends the events that the chunk completes. After an error, `out` has those before it.
     pub(crate) fn push(&mut self, chunk: &[u8], out: &mut BytesMut) -> Result<(), Failure> {
         self.frames.push(chunk, |Frame { event, error, payload }| {
-            let payload: Value = serde_json::from_slice(payload).unwrap_or_default();
+            let payload = tidegate_json::tree(payload, crate::model::limits::MAX_CONVERSE_VALUES).unwrap_or_default();
             match event {
                 _ if !error.is_empty() => {
                     Err(failure::reported_in_body(json!({ "type": error, "message": payload["message"] }).to_string().as_bytes()))
@@ -131,7 +131,10 @@ mod tests {
         let stream: Vec<u8> = frames.iter().flat_map(|(name, payload)| frame(header(name), name, payload)).collect();
         let mut out = BytesMut::new();
         let result = EventConverter::default().push(&stream, &mut out);
-        (str::from_utf8(&out).unwrap().lines().filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok()).collect(), result)
+        (
+            str::from_utf8(&out).unwrap().lines().filter_map(|line| tidegate_json::from_str(line.strip_prefix("data: ")?).ok()).collect(),
+            result,
+        )
     }
 
     #[test]

@@ -131,7 +131,7 @@ struct Blob<'a> {
 
 /// A response as OpenAI would write it.
 pub(super) fn to_openai(body: &[u8], stamp: &Stamp) -> Result<Bytes, Failure> {
-    let response: Response<'_> = serde_json::from_slice(body).map_err(malformed)?;
+    let response: Response<'_> = tidegate_json::from_slice(body).map_err(malformed)?;
     if let Some(error) = response.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }

@@ -5,7 +5,10 @@ use memchr::memmem;
 use serde_json::{Map, Value};
 use smallvec::SmallVec;
 
-use crate::model::error::{ErrorType, RequestError};
+use crate::model::{
+    error::{ErrorType, RequestError},
+    limits::MAX_OPTIONS,
+};
 
 /// An uploaded file. Its name may be personal data, so only the extension is kept.
 #[derive(Debug, Clone)]
@@ -85,11 +88,15 @@ pub(super) fn nested(fields: &Map<String, Value>, field: &str) -> Result<Option<
         value
             .as_str()
             .filter(|text| text.len() <= MAX_JSON)
-            .and_then(|text| serde_json::from_str(text).ok())
+            .and_then(|text| tidegate_json::from_str(text).ok())
             .unwrap_or_else(|| value.clone())
     };
+    let parts = || fields.iter().filter(|(name, _)| base_name(name) == field);
+    if parts().filter_map(|(_, value)| value.as_str()).map(str::len).sum::<usize>() > MAX_OPTIONS {
+        return Err(RequestError::invalid(field, format!("the parts of `{field}` have more than {MAX_OPTIONS} bytes together")));
+    }
     let mut root = Value::Null;
-    for (name, value) in fields.iter().filter(|(name, _)| base_name(name) == field) {
+    for (name, value) in parts() {
         let invalid =
             || RequestError::invalid(field, format!("`{name}` is nested too deeply, or conflicts with another part of `{field}`"));
         let mut place = &mut root;

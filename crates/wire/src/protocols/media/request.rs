@@ -58,8 +58,9 @@ impl MediaCall {
     fn of_json(kind: Media, json: Bytes, files: Vec<File>, limits: &ReadLimits) -> Result<Self, RequestError> {
         // This applies the limits, and rejects a field that is given twice.
         Source::read(json.clone(), &ReadLimits { max_values: limits.max_values.min(MAX_VALUES), ..*limits })?;
-        let mut fields: Map<String, Value> = serde_json::from_slice(&json)
+        let tree = tidegate_json::tree(&json, MAX_VALUES)
             .map_err(|error| RequestError::of(ErrorType::InvalidRequest, format!("the request body is not valid JSON: {error}")))?;
+        let mut fields = if let Value::Object(fields) = tree { fields } else { Map::new() };
         fields.retain(|_, value| !value.is_null());
         let reader = Reader { kind, fields: &fields, files: &files };
         let (work, size) = reader.measure()?;
@@ -175,7 +176,8 @@ impl Reader<'_> {
                 "model" | "user" | "session_id" | "preset" => Some(self.text(name)?.ok_or_else(|| not_a_string(name))?.into()),
                 _ if OF_GATEWAY.contains(&name) => self.value(name)?,
                 _ if own_fields(self.kind).contains(&name) || Field::from_name(name.as_bytes()).is_some() => None,
-                _ => self.value(name)?,
+                // Only the name of an unknown field is needed.
+                _ => Some(true.into()),
             };
             settings.extend(value.map(|value| (name.to_owned(), value)));
         }

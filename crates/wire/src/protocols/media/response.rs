@@ -58,7 +58,7 @@ impl Document {
     }
 
     pub(super) fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        serde_json::from_slice(self.raw(name)?).ok()
+        tidegate_json::from_slice(self.raw(name)?).ok()
     }
 
     pub(super) fn usage(&self) -> Option<RawUsage> {
@@ -148,7 +148,7 @@ pub(crate) fn read_response(body: Bytes, call: &MediaCall, dialect: Dialect, sta
 
 /// Appends usage, cost and router metadata to an object that has at least one field.
 pub(crate) fn write_closing(out: &mut Vec<u8>, task: Task, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
-    let mut usage: Map<String, Value> = upstream.and_then(|usage| serde_json::from_slice(usage.bytes()).ok()).unwrap_or_default();
+    let mut usage: Map<String, Value> = upstream.and_then(|usage| tidegate_json::from_slice(usage.bytes()).ok()).unwrap_or_default();
     usage.retain(|name, _| !["cost", "cost_details", "is_byok"].contains(&name.as_str()));
     let seconds = facts.extras.iter().flat_map(|extras| &extras.metered).find(|metered| metered.unit == Metered::INPUT_SECONDS);
     let mut fields = Json::continuing(out);

@@ -178,7 +178,7 @@ impl MediaStream {
         match (self.kind.task(), whole.raw("text")) {
             (Task::Draw, _) => {
                 let images: Vec<&serde_json::value::RawValue> =
-                    serde_json::from_slice(whole.raw("data").unwrap_or_default()).map_err(malformed)?;
+                    tidegate_json::from_slice(whole.raw("data").unwrap_or_default()).map_err(malformed)?;
                 let image = Document::read(Bytes::copy_from_slice(images.first().map_or("", |image| image.get()).as_bytes()))?;
                 image.copy(&mut fields, |name| name != "type");
                 fields.integer_at("created_at", stamp.created);

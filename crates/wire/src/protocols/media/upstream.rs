@@ -70,7 +70,7 @@ impl MediaCall {
             if !self.files.is_empty() {
                 return Err(RequestError::invalid("provider", "these rules cannot be passed to an aggregator with an upload"));
             }
-            fields.insert("provider".to_owned(), serde_json::from_slice(&constraints).unwrap_or_default());
+            fields.insert("provider".to_owned(), tidegate_json::from_slice(&constraints).unwrap_or_default());
         }
         Ok((fields, dropped))
     }

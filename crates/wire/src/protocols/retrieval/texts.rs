@@ -146,7 +146,7 @@ impl Counted<'_> {
 
 /// Usage that cannot be read counts as empty, because the answer itself can still be used.
 fn read<'a, T: Deserialize<'a> + Default>(raw: Option<&'a RawValue>) -> T {
-    raw.and_then(|raw| serde_json::from_str(raw.get()).ok()).unwrap_or_default()
+    raw.and_then(|raw| tidegate_json::from_str(raw.get()).ok()).unwrap_or_default()
 }
 
 /// Some vendors write integers as floats, such as `12.0`.

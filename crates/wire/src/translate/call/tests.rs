@@ -56,7 +56,7 @@ fn recorded() -> Vec<(Api, String, String)> {
         let apis = [("/messages", Api::Messages), ("/responses", Api::Responses), ("enerateContent", Api::Gemini)];
         let (_, api) = apis.into_iter().find(|(path, _)| line.contains(path))?;
         // Long lists are shortened with a note in place of their last elements.
-        let mut body = serde_json::from_str(body).ok()?;
+        let mut body = tidegate_json::from_str(body).ok()?;
         remove_notes(&mut body);
         Some((api, path.display().to_string(), body.to_string()))
     };
@@ -231,7 +231,7 @@ fn check_variants(of: Api) {
         .chain(recorded())
         .filter(|(api, _, body)| *api == of && compare(of, body, &ReadLimits::default()) == Some(true))
     {
-        for variant in variants(&serde_json::from_str(&body).unwrap()) {
+        for variant in variants(&tidegate_json::from_str(&body).unwrap()) {
             match compare(api, &variant, &ReadLimits::default()) {
                 Some(was_scanned) => scanned += usize::from(was_scanned),
                 None => invalid += 1,

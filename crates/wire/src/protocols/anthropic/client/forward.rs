@@ -137,7 +137,7 @@ pub(crate) fn encode(
 }
 
 fn budget(thinking: &[u8]) -> u64 {
-    serde_json::from_slice::<serde_json::Value>(thinking).ok().and_then(|thinking| thinking["budget_tokens"].as_u64()).unwrap_or(0)
+    tidegate_json::from_slice::<serde_json::Value>(thinking).ok().and_then(|thinking| thinking["budget_tokens"].as_u64()).unwrap_or(0)
 }
 
 /// The whole answer of an upstream that speaks this API. `facts` are already known from it.

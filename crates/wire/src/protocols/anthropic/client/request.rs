@@ -96,8 +96,8 @@ impl<'a> Writer<'_, 'a> {
             "messages" => self.messages = Some(checked),
             "system" => self.system = Some(checked),
             "stop_sequences" => {
-                let stops: Vec<&RawValue> =
-                    serde_json::from_str(value).map_err(|_| RequestError::invalid(name, "`stop_sequences` must be an array of strings"))?;
+                let stops: Vec<&RawValue> = tidegate_json::from_str(value)
+                    .map_err(|_| RequestError::invalid(name, "`stop_sequences` must be an array of strings"))?;
                 if stops.len() > MOST_STOPS {
                     self.lost.need(name, "only an endpoint of Anthropic's API takes more than four stop sequences");
                 } else if !stops.is_empty() {
@@ -112,7 +112,7 @@ impl<'a> Writer<'_, 'a> {
                     #[serde(borrow, default)]
                     user_id: Option<JsonStr<'a>>,
                 }
-                let metadata: Metadata<'a> = serde_json::from_str(value)
+                let metadata: Metadata<'a> = tidegate_json::from_str(value)
                     .map_err(|_| RequestError::invalid(name, "`metadata` must be an object whose `user_id` is a string"))?;
                 if let Some(user) = metadata.user_id {
                     self.json.literal_at("user", user);
@@ -120,12 +120,12 @@ impl<'a> Writer<'_, 'a> {
                 }
             }
             "thinking" => {
-                let thinking = serde_json::from_str(value);
+                let thinking = tidegate_json::from_str(value);
                 let invalid = "`thinking` must be an object of type enabled with `budget_tokens`, adaptive, between_tools or disabled";
                 self.thinking = Some(thinking.map_err(|_| RequestError::invalid(name, invalid))?);
             }
             "output_config" => {
-                let config: OutputConfig<'a> = serde_json::from_str(value)
+                let config: OutputConfig<'a> = tidegate_json::from_str(value)
                     .map_err(|_| RequestError::invalid(name, "`output_config` must be an object; its `effort` is a string"))?;
                 if let Some(effort) = config.effort {
                     if Effort::parse(&effort).is_none() {
@@ -151,7 +151,7 @@ impl<'a> Writer<'_, 'a> {
                     #[serde(borrow)]
                     model: JsonStr<'a>,
                 }
-                let models: Vec<Fallback<'_>> = serde_json::from_str(value)
+                let models: Vec<Fallback<'_>> = tidegate_json::from_str(value)
                     .map_err(|_| RequestError::invalid(name, "`fallbacks` must be `default` or a list of objects with a `model`"))?;
                 self.json.array_at("models");
                 models.iter().for_each(|fallback| self.json.literal(fallback.model));
@@ -188,7 +188,7 @@ impl<'a> Writer<'_, 'a> {
             #[serde(borrow)]
             schema: &'a RawValue,
         }
-        let format: Format<'_> = serde_json::from_str(value)
+        let format: Format<'_> = tidegate_json::from_str(value)
             .map_err(|_| RequestError::invalid(path, format!("`{path}` must be an object of type json_schema with a `schema`")))?;
         self.json.object_at("response_format");
         self.json.string_at("type", "json_schema");

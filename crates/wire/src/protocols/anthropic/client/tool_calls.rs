@@ -8,7 +8,7 @@ use crate::model::tools::ToolCalls;
 
 /// Adds the tool calls of `body` to `calls`. A body that cannot be parsed has none.
 pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
-    let blocks = serde_json::from_slice(body).map_or_else(|_| Vec::new(), |message: Message<'_>| message.content);
+    let blocks = tidegate_json::from_slice(body).map_or_else(|_| Vec::new(), |message: Message<'_>| message.content);
     for (index, block) in (0..).zip(&blocks) {
         if let (Some(name), "tool_use") = (block.name, &*block.kind) {
             calls.with_object(index, name, block.input);

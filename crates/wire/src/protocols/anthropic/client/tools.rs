@@ -106,7 +106,7 @@ pub(super) fn write_choice(raw: &str, json: &mut Json<'_>, lost: &mut Untranslat
     }
 
     let invalid = || RequestError::invalid("tool_choice", "`tool_choice` must be an object of type auto, any, none, or tool with a `name`");
-    let choice: Choice<'_> = serde_json::from_str(raw).map_err(|_| invalid())?;
+    let choice: Choice<'_> = tidegate_json::from_str(raw).map_err(|_| invalid())?;
     match (&*choice.kind, choice.name) {
         (word @ ("auto" | "none"), _) => json.string_at("tool_choice", word),
         ("any", _) => json.string_at("tool_choice", "required"),

@@ -163,7 +163,7 @@ impl<'a> Encoder<'_, 'a> {
         };
         // This additional parse is needed only if the schema contains something that might be a choice.
 
-        let Ok(probe) = serde_json::from_str::<Probe>(schema) else { return json.raw(schema) };
+        let Ok(probe) = tidegate_json::from_str::<Probe>(schema) else { return json.raw(schema) };
         if probe.kind.is_some() {
             return json.raw(schema);
         }

@@ -71,7 +71,8 @@ impl Reported<'_> {
 
 /// An iteration whose tokens are not in the top-level counts, which cover only those that wrote the message.
 fn step(iteration: &RawValue, facts: &mut Facts) -> Option<Step> {
-    let (Ok(Iteration { kind, model }), Ok(reported)) = (serde_json::from_str(iteration.get()), serde_json::from_str(iteration.get()))
+    let (Ok(Iteration { kind, model }), Ok(reported)) =
+        (tidegate_json::from_str(iteration.get()), tidegate_json::from_str(iteration.get()))
     else {
         facts.set_metered("unreadable_iteration", 1);
         return None;

@@ -136,7 +136,7 @@ pub(super) fn logprobs(chat: &BytesMut, json: &mut Json<'_>) {
         json.close_object();
     }
 
-    let Ok(Logprobs { content: Some(tokens) }) = serde_json::from_slice(chat) else { return };
+    let Ok(Logprobs { content: Some(tokens) }) = tidegate_json::from_slice(chat) else { return };
     json.object_at("logprobsResult");
     json.array_at("chosenCandidates");
     tokens.iter().for_each(|token| write(token, json));

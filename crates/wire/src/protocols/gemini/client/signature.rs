@@ -41,7 +41,7 @@ pub(super) fn marked(signature: JsonStr<'_>) -> Option<String> {
         return None;
     }
     let decoded = decode(&signature.decode()).and_then(|seal| String::from_utf8(seal).ok()).map(|seal| format!("\"{seal}\""));
-    Some(decoded.filter(|seal| serde_json::from_str::<IgnoredAny>(seal).is_ok()).unwrap_or_default())
+    Some(decoded.filter(|seal| tidegate_json::from_str::<IgnoredAny>(seal).is_ok()).unwrap_or_default())
 }
 
 /// Decodes base64 in either of its alphabets, as Google does: SDKs for Python write the URL-safe one.

@@ -8,7 +8,7 @@ use crate::model::tools::ToolCalls;
 
 /// Adds the tool calls of `body` to `calls`. A body that cannot be parsed has none.
 pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
-    let candidates = serde_json::from_slice(body).map_or_else(|_| Vec::new(), |response: Generated<'_>| response.candidates);
+    let candidates = tidegate_json::from_slice(body).map_or_else(|_| Vec::new(), |response: Generated<'_>| response.candidates);
     let parts = candidates.into_iter().next().map_or_else(Vec::new, |candidate| candidate.content.parts);
     for (index, call) in (0..).zip(parts.iter().filter_map(|part| part.call.as_ref())) {
         calls.with_object(index, call.name, call.args);

@@ -309,7 +309,7 @@ fn write_output(json: &mut Json<'_>, texts: &[JsonStr<'_>]) {
         && text.inner().starts_with('{')
     {
         let decoded = text.decode();
-        if serde_json::from_str::<&serde_json::value::RawValue>(&decoded).is_ok() {
+        if tidegate_json::from_str::<&serde_json::value::RawValue>(&decoded).is_ok() {
             return json.raw(decoded.trim_end());
         }
     }

@@ -149,13 +149,13 @@ impl<'a> GenerateContentResponse<'a> {
     pub(super) fn parse(body: &'a [u8]) -> Result<GenerateContentResponse<'a>, Failure> {
         let malformed = |_| Failure::seen(FailureKind::Malformed, "the upstream's answer is not of the Gemini dialect");
         let answer: GenerateContentResponse<'a> = if body.trim_ascii_start().starts_with(b"[") {
-            let mut answers: Vec<GenerateContentResponse<'a>> = serde_json::from_slice(body).map_err(malformed)?;
+            let mut answers: Vec<GenerateContentResponse<'a>> = tidegate_json::from_slice(body).map_err(malformed)?;
             if answers.is_empty() {
                 return Err(Failure::seen(FailureKind::Empty, "the upstream's answer had nothing in it"));
             }
             answers.swap_remove(0)
         } else {
-            serde_json::from_slice(body).map_err(malformed)?
+            tidegate_json::from_slice(body).map_err(malformed)?
         };
         match &answer.error {
             None => Ok(answer),

@@ -70,7 +70,7 @@ pub(crate) fn fitted(own: &str, call: &RequestFacts, target: &Target<'_>) -> Res
     let quirks = target.quirks;
     let able = (target.supports)("reasoning") && quirks.reasoning != ReasoningStyle::None && quirks.thinking != ThinkingStyle::None;
     // If it cannot be read, Google decides what is wrong with it.
-    let Ok(Own { level, budget }) = serde_json::from_str(own) else { return Ok(Fitted::AsSent) };
+    let Ok(Own { level, budget }) = tidegate_json::from_str(own) else { return Ok(Fitted::AsSent) };
     let range = quirks.thinking_budget.unwrap_or(ANY_BUDGET);
     let is_taken = match (level.and_then(|level| Effort::parse(&level.to_ascii_lowercase())), budget) {
         _ if !able => false,

@@ -57,7 +57,7 @@ mod tests {
         write_stream_error(&stamp, &ErrorBody { code: 502, message: "cut", ..ErrorBody::default() }, &mut out);
         let text = std::str::from_utf8(&out).unwrap();
         let chunk = text.strip_prefix("data: ").unwrap().strip_suffix("\n\ndata: [DONE]\n\n").unwrap();
-        let chunk = serde_json::from_str::<serde_json::Value>(chunk).unwrap();
+        let chunk = tidegate_json::from_str::<serde_json::Value>(chunk).unwrap();
         assert_eq!(chunk["error"]["code"], 502);
         assert_eq!(chunk["choices"][0]["finish_reason"], "error");
         assert_eq!(chunk["choices"][0]["delta"]["content"], "");

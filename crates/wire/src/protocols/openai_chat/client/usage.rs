@@ -79,7 +79,7 @@ mod tests {
         let mut out = b"{\"id\":1".to_vec();
         write_closing(&mut out, Some(&usage), Some(&upstream), &closing);
         out.push(b'}');
-        let value: serde_json::Value = serde_json::from_slice(&out).unwrap();
+        let value: serde_json::Value = tidegate_json::from_slice(&out).unwrap();
         assert_eq!(
             value,
             serde_json::json!({

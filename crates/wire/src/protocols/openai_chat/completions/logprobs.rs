@@ -28,7 +28,7 @@ struct Alternative {
 
 /// The probabilities in the old shape. `offset` is where the text of these tokens begins, in characters; it is moved to the end of that text.
 pub(super) fn in_lists(chat: &[u8], offset: &mut usize) -> Option<String> {
-    let tokens = serde_json::from_slice::<Logprobs>(chat).ok()?.content?;
+    let tokens = tidegate_json::from_slice::<Logprobs>(chat).ok()?.content?;
     let mut offsets = Vec::with_capacity(tokens.len());
     for token in &tokens {
         offsets.push(*offset);
@@ -55,7 +55,7 @@ mod tests {
         let chat = br#"{"content":[{"token":"\u00e9t","logprob":-0.5,"bytes":[1],"top_logprobs":[{"token":"\u00e9t","logprob":-0.5},{"token":"x","logprob":-2.0}]},
             {"token":"e","logprob":-1}],"refusal":null}"#;
         let mut offset = 10;
-        let lists: serde_json::Value = serde_json::from_str(&in_lists(chat, &mut offset).unwrap()).unwrap();
+        let lists: serde_json::Value = tidegate_json::from_str(&in_lists(chat, &mut offset).unwrap()).unwrap();
         let expected = json!({
             "tokens": ["ét", "e"],
             "token_logprobs": [-0.5, -1.0],

@@ -81,10 +81,10 @@ pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translat
 
 /// One text, or a list of one.
 fn read_prompt(value: &str) -> Result<JsonStr<'_>, RequestError> {
-    if let Ok(text) = serde_json::from_str(value) {
+    if let Ok(text) = tidegate_json::from_str(value) {
         return Ok(text);
     }
-    match serde_json::from_str::<Vec<&RawValue>>(value).as_deref() {
+    match tidegate_json::from_str::<Vec<&RawValue>>(value).as_deref() {
         Ok(&[one]) if let Some(text) = JsonStr::from_raw(one) => Ok(text),
         Ok([first, _, ..]) if first.get().starts_with('"') => {
             Err(RequestError::invalid(PROMPT, "one prompt at a time is answered here: send the others in requests of their own"))
@@ -111,7 +111,7 @@ pub(crate) fn echo(call: &RequestFacts, sent: &[u8]) -> Option<Echo> {
         return None;
     }
 
-    let source: EchoFields<'_> = serde_json::from_slice(sent).ok()?;
+    let source: EchoFields<'_> = tidegate_json::from_slice(sent).ok()?;
     let prompt = source.echo?.then(|| read_prompt(source.prompt?.get()).ok()).flatten()?;
     Some(Echo { text: prompt.inner().into(), characters: prompt.decode().chars().count(), choices: call.field("n").map_or(1, count_of) })
 }

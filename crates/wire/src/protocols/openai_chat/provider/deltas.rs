@@ -124,7 +124,7 @@ struct Page<'a> {
 pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelta, out: &mut BytesMut) -> Result<(), Failure> {
     for chunk in chunks.split(|byte| *byte == b'\n').filter_map(|line| line.strip_prefix(b"data: ")) {
         // A chunk that still cannot be read has unknown members that were not corrected; it is skipped.
-        let Ok(answer) = serde_json::from_slice::<ChatResponse<'_>>(chunk) else { continue };
+        let Ok(answer) = tidegate_json::from_slice::<ChatResponse<'_>>(chunk) else { continue };
         for choice in &answer.choices {
             // Writers keep state for every choice up to the highest index.
             if choice.index >= MAX_CHOICES {
@@ -139,7 +139,7 @@ pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelt
 /// Writes a whole answer for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.
 pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Completion {
     let whole = [answer, b"}"].concat();
-    let answer: ChatResponse<'_> = serde_json::from_slice(&whole).unwrap_or(ChatResponse { choices: Vec::new() });
+    let answer: ChatResponse<'_> = tidegate_json::from_slice(&whole).unwrap_or(ChatResponse { choices: Vec::new() });
     let choices = answer.choices.iter().map(UpstreamChoice::choice).collect::<Vec<_>>();
     let head = write(wanted, stamp, &facts, &choices);
     Completion::new(wanted.api, facts, head, None)

@@ -309,9 +309,9 @@ impl History<'_> {
     fn mend_arguments(&mut self, function: Span) -> Result<(), ScanError> {
         let members = self.body.members(function.start)?;
         let Some(arguments) = members.iter().find(|member| member.key.is(self.body, "arguments")) else { return Ok(()) };
-        let text: Option<String> = serde_json::from_str(arguments.value.text(self.body)).ok();
-        if text.is_none_or(|text| serde_json::from_str::<IgnoredAny>(&text).is_err())
-            && let Ok(function) = serde_json::from_str::<Function<'_>>(function.text(self.body))
+        let text: Option<String> = tidegate_json::from_str(arguments.value.text(self.body)).ok();
+        if text.is_none_or(|text| tidegate_json::from_str::<IgnoredAny>(&text).is_err())
+            && let Ok(function) = tidegate_json::from_str::<Function<'_>>(function.text(self.body))
         {
             self.edits.replace(arguments.value, quoted(&function.arguments_object()));
         }
@@ -370,7 +370,7 @@ fn thoughts_of(details: &[u8]) -> Option<String> {
         summary: Option<String>,
     }
 
-    let details: Vec<Detail> = serde_json::from_slice(details).ok()?;
+    let details: Vec<Detail> = tidegate_json::from_slice(details).ok()?;
     let thoughts: String = details.into_iter().filter_map(|detail| detail.text.or(detail.summary)).collect();
     (!thoughts.is_empty()).then_some(thoughts)
 }

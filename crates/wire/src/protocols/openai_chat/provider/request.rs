@@ -195,7 +195,7 @@ impl Writer<'_> {
             return FieldAction::Remove;
         }
         let raw = member.value.of(self.call.body());
-        let mut options: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(raw).unwrap_or_default();
+        let mut options: serde_json::Map<String, serde_json::Value> = tidegate_json::from_slice(raw).unwrap_or_default();
         if options.get("include_usage") == Some(&serde_json::Value::Bool(true)) {
             return FieldAction::Keep;
         }
@@ -291,7 +291,7 @@ impl Writer<'_> {
     /// Asks for any JSON by the vendor's own setting, and puts the schema into a system message before the conversation.
     fn schema_in_words(&mut self, member: &JsonField) -> FieldAction {
         let raw = member.value.text(self.call.body());
-        let format: Option<OutputFormat<'_>> = serde_json::from_str(raw).ok();
+        let format: Option<OutputFormat<'_>> = tidegate_json::from_str(raw).ok();
         if let Some(OutputShape::Schema(schema)) = format.as_ref().and_then(|format| format.shape().ok()) {
             self.instruction = Some(in_words(Some(schema)));
         }

@@ -17,12 +17,12 @@ struct Message<'a> {
 pub fn to_text_completion(request: &mut UpstreamRequest) -> Result<(), RequestError> {
     let chat = request.body.concat();
     let unusable = || RequestError::invalid("prompt", "this server takes a prompt without any other message");
-    let mut fields: BTreeMap<String, &RawValue> = serde_json::from_slice(&chat).map_err(|_| unusable())?;
+    let mut fields: BTreeMap<String, &RawValue> = tidegate_json::from_slice(&chat).map_err(|_| unusable())?;
     if fields.contains_key("logprobs") {
         return Err(RequestError::invalid("logprobs", "`logprobs` is not passed through to this server. Use POST /v1/chat/completions"));
     }
     let [message]: [Message<'_>; 1] =
-        fields.remove("messages").and_then(|list| serde_json::from_str(list.get()).ok()).ok_or_else(unusable)?;
+        fields.remove("messages").and_then(|list| tidegate_json::from_str(list.get()).ok()).ok_or_else(unusable)?;
     fields.insert("prompt".to_owned(), message.content);
     if let Some(limit) = fields.remove("max_completion_tokens") {
         fields.insert("max_tokens".to_owned(), limit);

@@ -177,7 +177,7 @@ impl Writer<'_> {
     }
 
     fn include(&mut self, span: Span, raw: &str) {
-        let mut wanted: Vec<String> = serde_json::from_str(raw).unwrap_or_default();
+        let mut wanted: Vec<String> = tidegate_json::from_str(raw).unwrap_or_default();
         let had = wanted.iter().any(|one| one == SEALED);
         if had == self.able {
             return;
@@ -190,7 +190,7 @@ impl Writer<'_> {
     /// Replaces the effort by the nearest one that this model knows.
     fn reasoning(&mut self, span: Span, raw: &str) {
         let efforts = &self.target.quirks.efforts;
-        let Ok(mut wish) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(raw) else { return };
+        let Ok(mut wish) = tidegate_json::from_str::<serde_json::Map<String, serde_json::Value>>(raw) else { return };
         let Some(asked) = wish.get("effort").and_then(|effort| Effort::parse(effort.as_str()?)) else { return };
         if let Some(nearest) = asked.nearest(efforts).filter(|nearest| *nearest != asked) {
             wish.insert("effort".to_owned(), nearest.as_str().into());

@@ -136,7 +136,7 @@ impl<'a> Writer<'_, 'a> {
 
         let invalid =
             |_| RequestError::invalid("text", "`text` must be an object; its `format` has a `type`, and with json_schema a `schema`");
-        let options: Options<'_> = serde_json::from_str(value).map_err(invalid)?;
+        let options: Options<'_> = tidegate_json::from_str(value).map_err(invalid)?;
         let json = &mut self.json;
         if let Some(verbosity) = options.verbosity.filter(|verbosity| verbosity.get() != "null") {
             json.copy("verbosity", verbosity.get());

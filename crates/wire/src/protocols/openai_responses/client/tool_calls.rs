@@ -8,7 +8,7 @@ use crate::model::{content::Fragment, tools::ToolCalls};
 
 /// Adds the tool calls of `body` to `calls`. A body that cannot be parsed has none.
 pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
-    let items = serde_json::from_slice(body).map_or_else(|_| Vec::new(), |response: Response<'_>| response.output);
+    let items = tidegate_json::from_slice(body).map_or_else(|_| Vec::new(), |response: Response<'_>| response.output);
     for (index, item) in (0..).zip(&items) {
         let Some(name) = item.name else { continue };
         let arguments = match &*item.kind {
@@ -21,7 +21,7 @@ pub(crate) fn read_tool_calls(body: &[u8], calls: &mut ToolCalls) {
             // The request's tools have a single name each, without a namespace.
             Some(namespace) => {
                 let flat = serde_json::Value::from(flat_name(&namespace.decode(), &name.decode())).to_string();
-                if let Ok(name) = serde_json::from_str(&flat) {
+                if let Ok(name) = tidegate_json::from_str(&flat) {
                     calls.begins(index, name);
                 }
             }

@@ -262,8 +262,8 @@ pub(super) fn write_choice(raw: &str, json: &mut Json<'_>, lost: &mut Untranslat
         return Ok(());
     }
     let invalid = |_| RequestError::invalid("tool_choice", "`tool_choice` must be auto, none, required, or an object with a `type`");
-    let of_other_type = |_| serde_json::from_str(raw).map(|Typed { kind }| Choice { kind, name: None, namespace: None, mode: None });
-    let choice: Choice<'_> = serde_json::from_str(raw).or_else(of_other_type).map_err(invalid)?;
+    let of_other_type = |_| tidegate_json::from_str(raw).map(|Typed { kind }| Choice { kind, name: None, namespace: None, mode: None });
+    let choice: Choice<'_> = tidegate_json::from_str(raw).or_else(of_other_type).map_err(invalid)?;
     match (&*choice.kind, choice.name, choice.mode) {
         ("function" | "custom", Some(name), _) => {
             json.object_at("tool_choice");

@@ -360,7 +360,7 @@ fn write_search(json: &mut Json<'_>, options: &RawValue) -> Result<(), RequestEr
     }
 
     let invalid = |_| RequestError::invalid("web_search_options", "expected search_context_size and user_location");
-    let options: Options<'_> = serde_json::from_str(options.get()).map_err(invalid)?;
+    let options: Options<'_> = tidegate_json::from_str(options.get()).map_err(invalid)?;
     json.open_object();
     json.string_at("type", "web_search");
     if let Some(size) = options.search_context_size {

@@ -233,7 +233,7 @@ impl<'a> Response<'a> {
         for (item, summary) in items.iter().zip(summaries) {
             match &*item.kind {
                 "reasoning" => {
-                    let summary = summary.as_deref().and_then(|summary| serde_json::from_str(summary).ok());
+                    let summary = summary.as_deref().and_then(|summary| tidegate_json::from_str(summary).ok());
                     let summary = summary.map(|text| DetailBody::Summary { text });
                     let open = item.content.iter().flatten().filter_map(|part| part.text);
                     let open = open.map(|text| DetailBody::Text { text: Some(text), signature: None });

@@ -173,7 +173,7 @@ impl EventDecoder {
         match &*item.kind {
             "reasoning" => {
                 let summary = item.summary().filter(|_| !said);
-                if let Some(text) = summary.as_deref().and_then(|summary| serde_json::from_str(summary).ok()) {
+                if let Some(text) = summary.as_deref().and_then(|summary| tidegate_json::from_str(summary).ok()) {
                     self.thought(at, place, DetailBody::Summary { text });
                     while self.growing.pop(&place).is_some() {}
                 }

@@ -54,7 +54,7 @@ pub(super) fn read(tool_usage: &RawValue, facts: &mut Facts) {
 }
 
 fn parse(json: Option<&RawValue>) -> Value {
-    json.and_then(|json| serde_json::from_str(json.get()).ok()).unwrap_or_default()
+    json.and_then(|json| tidegate_json::from_str(json.get()).ok()).unwrap_or_default()
 }
 
 /// The unit of generated images whose tokens the response does not report.

@@ -85,9 +85,9 @@ impl<'a> ProviderResponse<'a> {
     fn vectors(&mut self) -> Option<Vec<Vector<'a>>> {
         let embeddings = match (self.data.take(), self.embeddings) {
             (Some(data), _) => data,
-            (None, Some(embeddings)) if embeddings.get().starts_with('[') => serde_json::from_str(embeddings.get()).ok()?,
+            (None, Some(embeddings)) if embeddings.get().starts_with('[') => tidegate_json::from_str(embeddings.get()).ok()?,
             (None, Some(embeddings)) => {
-                let forms: ByForm<'a> = serde_json::from_str(embeddings.get()).ok()?;
+                let forms: ByForm<'a> = tidegate_json::from_str(embeddings.get()).ok()?;
                 return forms.base64.or(forms.float)?.into_iter().map(Vector::of).collect();
             }
             (None, None) if let Some(only) = self.embedding => return Some(vec![Vector::of(only)?]),
@@ -105,7 +105,7 @@ impl<'a> ProviderResponse<'a> {
 /// Reads an answer that came with a success status.
 pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let mut answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    let mut answer: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
@@ -124,7 +124,7 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
     }
     let format = call.options.format;
     let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata, tokens };
-    let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
+    let facts = counted.facts(answer.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
     // Leaves room for the members that are appended at the end.
     let mut head = Vec::with_capacity(body.len() + 1024);
     head.push(b'{');

@@ -90,7 +90,9 @@ impl<'a> Fields<'a> {
         for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
             let value = member.value.text(body);
             match &*member.key.decode(body) {
-                QUERY => query = Some(serde_json::from_str(value).map_err(|_| RequestError::invalid(QUERY, "`query` must be a string"))?),
+                QUERY => {
+                    query = Some(tidegate_json::from_str(value).map_err(|_| RequestError::invalid(QUERY, "`query` must be a string"))?)
+                }
                 DOCUMENTS => documents = Some(read_documents(body, value)?),
                 TOP_N => {
                     let whole = value.parse::<usize>().ok().filter(|top| *top > 0);
@@ -114,14 +116,14 @@ fn read_documents(body: &[u8], list: &str) -> Result<Vec<Document>, RequestError
         let start = json.as_bytes().first().and_then(|first| body.element_offset(first)).unwrap_or_default();
         Span { start, end: start + json.len() }
     };
-    let list: Vec<&RawValue> = serde_json::from_str(list)
+    let list: Vec<&RawValue> = tidegate_json::from_str(list)
         .map_err(|_| RequestError::invalid(DOCUMENTS, "`documents` must be a list of texts, or of objects with a `text`"))?;
     if list.is_empty() {
         return Err(RequestError::invalid(DOCUMENTS, "`documents` must not be empty"));
     }
     let read = |(index, raw): (usize, _)| match JsonStr::from_raw(raw) {
         Some(text) => Ok(Document { text: span(text.literal()), object: None }),
-        None => match serde_json::from_str::<Object<'_>>(raw.get()) {
+        None => match tidegate_json::from_str::<Object<'_>>(raw.get()) {
             Ok(object) => Ok(Document { text: span(object.text.literal()), object: Some(span(raw.get())) }),
             Err(_) => Err(RequestError::invalid(
                 format!("{DOCUMENTS}[{index}]"),

@@ -46,7 +46,7 @@ impl Ranked<'_> {
 /// Reads an answer that came with a success status.
 pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let answer: ProviderResponse<'_> = serde_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    let answer: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
     if let Some(error) = answer.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
@@ -66,7 +66,7 @@ pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Re
     }
     results.truncate(call.top);
     let counted = Counted { usage: answer.usage, meta: answer.meta, ..Counted::default() };
-    let facts = counted.facts(answer.id.and_then(|id| serde_json::from_str(id.get()).ok()));
+    let facts = counted.facts(answer.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
 
     let mut head = Vec::with_capacity(1024);
     head.push(b'{');

@@ -41,7 +41,7 @@ fn send(body: &Value, quirks: &str, stream: bool, unsupported: &[&str]) -> Sent 
     let request = encode(&call(body), &target).unwrap();
     assert_eq!(request.path, "/chat/completions");
     Sent {
-        body: serde_json::from_slice(&request.contiguous_body()).unwrap(),
+        body: tidegate_json::from_slice(&request.contiguous_body()).unwrap(),
         dropped: request.dropped.to_vec(),
         changed: request.changed.iter().map(|change| change.field).collect(),
     }
@@ -369,7 +369,7 @@ fn the_user_is_sent_only_as_the_hash() {
     };
     let call = call(&json!({"user": "jane@example.org", "messages": messages()}));
     let sent = encode(&call, &target).unwrap().contiguous_body();
-    assert_eq!(serde_json::from_slice::<Value>(&sent).unwrap()["user"], "hashed");
+    assert_eq!(tidegate_json::from_slice::<Value>(&sent).unwrap()["user"], "hashed");
     target.user = None;
     assert!(!String::from_utf8_lossy(&encode(&call, &target).unwrap().contiguous_body()).contains("jane"));
 }
@@ -456,7 +456,7 @@ proptest! {
  max_output: None, user: None, stream: true,
         };
         let sent = encode(&call, &target).unwrap();
-        let sent: serde_json::Map<String, Value> = serde_json::from_slice(&sent.contiguous_body()).unwrap();
+        let sent: serde_json::Map<String, Value> = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
 
         let mut expected = body.clone();
         expected.retain(|name, value| {
@@ -494,7 +494,7 @@ proptest! {
         quirks: &provider.quirks, supports: &|_| true, context_length: None,
  max_output: None, user: None, stream: false,
         };
-        let sent: Value = serde_json::from_slice(&encode(&call, &target).unwrap().contiguous_body()).unwrap();
+        let sent: Value = tidegate_json::from_slice(&encode(&call, &target).unwrap().contiguous_body()).unwrap();
         let mut expected = messages;
         for message in &mut expected {
             message.as_object_mut().unwrap().retain(|name, _| !refused.contains(&name.as_str()));
@@ -611,7 +611,7 @@ fn custom_tools_are_functions_where_no_others_are_known() {
         };
         let request = crate::encode(&crate::Call::Chat(call(&body)), &target).unwrap();
         let changed: Vec<&str> = request.changed.iter().map(|change| change.field).collect();
-        (serde_json::from_slice::<Value>(&request.contiguous_body()).unwrap(), changed.contains(&"tools"), request.answer_fits)
+        (tidegate_json::from_slice::<Value>(&request.contiguous_body()).unwrap(), changed.contains(&"tools"), request.answer_fits)
     };
     let (sent, changed, fits) = send(true, Dialect::OpenaiChat);
     assert_eq!((&sent["tools"], &sent["messages"], &sent["tool_choice"]), (&body["tools"], &body["messages"], &body["tool_choice"]));

@@ -1,0 +1,34 @@
+//! Finds the field names, strings and numbers of a JSON value, without memory for each.
+
+use tidegate_json::scan::{Cursor, Span};
+
+use super::TextForm;
+
+/// The texts of a value in a document that was checked.
+pub(super) struct Leaves<'a> {
+    json: &'a [u8],
+    /// What has not been read yet.
+    rest: Span,
+    /// The form of texts that are no field names.
+    form: TextForm,
+    /// The value is one string, which needs no search.
+    is_string: bool,
+}
+
+impl<'a> Leaves<'a> {
+    pub(super) fn of(json: &'a [u8], value: Span, form: TextForm) -> Self {
+        Self { json, rest: value, form, is_string: value.of(json).starts_with(b"\"") }
+    }
+}
+
+impl Iterator for Leaves<'_> {
+    type Item = (Span, TextForm);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let start = self.rest.start + self.rest.of(self.json).iter().position(|byte| matches!(byte, b'"' | b'-' | b'0'..=b'9'))?;
+        let leaf = if self.is_string { self.rest } else { Cursor::resume(self.json, start).skip().ok()? };
+        self.rest.start = leaf.end;
+        let is_name = self.rest.of(self.json).trim_ascii_start().starts_with(b":");
+        Some((leaf, if is_name { TextForm::FieldName } else { self.form }))
+    }
+}
