@@ -6,3 +6,5 @@ mod handler;
 pub(crate) mod openapi;
 pub(crate) mod operations;
 pub(crate) mod since;
+
+pub use handler::routes;

@@ -9,18 +9,18 @@
 //! | `relay` | passes one message to a server, and its responses back |
 //! | `link`, `tools` | the gateway as a client: handshakes and tool lists |
 //! | `attempt`, `guard`, `access` | health, limits and records; guardrails; allow-lists |
-//! | `upstream`, `events` | HTTP and server-sent events from a server |
-//! | `message`, `failure`, `seal`, `client` | the values that all of them use |
+//! | `upstream` | HTTP and server-sent events from a server |
+//! | `failure`, `seal`, `client` | the values that all of them use |
+//!
+//! Messages and events are parsed in [`tidegate_wire::mcp`].
 
 mod access;
 mod attempt;
 mod client;
 mod combined;
-mod events;
 mod failure;
 mod guard;
 mod link;
-mod message;
 mod relay;
 mod seal;
 mod single;
@@ -39,7 +39,6 @@ use tidegate_wire::{Api, ErrorType};
 
 use self::client::Client;
 use self::failure::{Failure, Result};
-use self::message::{INVALID_REQUEST, Message};
 use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
@@ -51,6 +50,7 @@ use crate::pipeline::admission::{Admitted, read_body};
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::pipeline::own_account;
 use crate::worker::Worker;
+use tidegate_wire::mcp::message::{INVALID_REQUEST, Message};
 
 /// Serves a request to `/mcp` or below it. Errors are JSON-RPC responses.
 pub(crate) async fn answer(

@@ -54,7 +54,7 @@ fn metered<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
 
 /// Texts up to this size are not metered. Options and stream chunks are shorter, so they pay one comparison.
 const SHORT: usize = 64 << 10;
-/// A list that grows by doubling may hold twice what it is charged.
+/// While a list grows, its old buffer adds half of this.
 const BYTES_PER_BYTE: usize = 3;
 const BASE_BUDGET: usize = 2 << 20;
 

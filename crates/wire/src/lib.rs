@@ -44,6 +44,7 @@ pub use model::{
 pub use prefetch::prefetch;
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;
 pub use protocols::{
+    mcp,
     media::{MediaCall, MediaOptions},
     openai_chat::client::write_echo,
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},

@@ -9,7 +9,7 @@
 pub(crate) mod anthropic;
 pub(crate) mod bedrock;
 pub(crate) mod gemini;
-pub(crate) mod mcp;
+pub mod mcp;
 pub(crate) mod media;
 pub(crate) mod openai_chat;
 pub(crate) mod openai_responses;

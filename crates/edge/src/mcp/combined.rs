@@ -15,16 +15,16 @@ use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::guard::MessageGuard;
 use super::link::{Link, Session};
-use super::message::{
-    self, CALL, INVALID_PARAMS, INVALID_REQUEST, LIST, META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION,
-    STATELESS, UNSUPPORTED_VERSION, VERSION, WITH_SESSIONS, implementation,
-};
 use super::relay::{Mode, Relay, SERVER_REQUEST};
 use super::seal;
 use super::tools::{self, Known, SEPARATOR};
 use super::upstream::{self, PROTOCOL_TIMEOUT, within};
 use crate::error::EdgeError;
 use crate::net::reply::{Content, Reply};
+use tidegate_wire::mcp::message::{
+    self, CALL, INVALID_PARAMS, INVALID_REQUEST, LIST, META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION,
+    STATELESS, UNSUPPORTED_VERSION, VERSION, WITH_SESSIONS, implementation,
+};
 
 /// `message` is the body of a POST.
 pub(super) async fn serve(client: &Arc<Client>, message: Option<Message>) -> Result<Reply> {

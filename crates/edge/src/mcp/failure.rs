@@ -7,6 +7,7 @@ use http::StatusCode;
 use http::header::RETRY_AFTER;
 use serde_json::{Value, json};
 use tidegate_routing::AttemptEnd;
+use tidegate_wire::mcp::message::Invalid;
 use tidegate_wire::{Api, ErrorType};
 
 use crate::active_config::state::Target;
@@ -107,6 +108,12 @@ impl Failure {
         reply.headers.extend(self.retry_after.map(|wait| (RETRY_AFTER, wait.as_secs().into())));
         reply.body = EdgeBody::full(self.to_json(id));
         reply
+    }
+}
+
+impl From<Invalid> for Box<Failure> {
+    fn from(Invalid { code, message, status }: Invalid) -> Self {
+        Failure::invalid(code, message).with_status(status)
     }
 }
 

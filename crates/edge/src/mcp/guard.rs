@@ -5,9 +5,9 @@ use tidegate_wire::Api;
 
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
-use super::message::{HEADER_MISMATCH, INVALID_REQUEST, Message, Object, PARAM, decode_header, encode_header};
 use super::upstream::Headers;
 use crate::pipeline::guarding::Guard;
+use tidegate_wire::mcp::message::{HEADER_MISMATCH, INVALID_REQUEST, Message, Object, PARAM, decode_header, encode_header};
 
 /// The guardrails of one message and its responses.
 #[derive(Default)]

@@ -9,11 +9,11 @@ use tidegate_routing::AttemptEnd;
 
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
-use super::message::{
-    META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION, STATELESS, VERSION, WITH_SESSIONS, implementation,
-};
 use super::upstream::{self, Body, Headers, Response};
 use crate::storage::Name;
+use tidegate_wire::mcp::message::{
+    META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION, STATELESS, VERSION, WITH_SESSIONS, implementation,
+};
 
 /// What every message to a server needs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,16 +13,16 @@ use tidegate_wire::ErrorType;
 
 use super::attempt::{Attempt, Responded};
 use super::client::{Client, Server};
-use super::events::Event;
 use super::failure::{Failure, Result};
 use super::guard::MessageGuard;
 use super::link::Link;
-use super::message::{Message, Object};
 use super::seal;
 use super::tools::Known;
 use super::upstream::{self, Body, Events, Headers, Response};
 use crate::net::body::EdgeBody;
 use crate::net::reply::{Content, Reply};
+use tidegate_wire::mcp::events::Event;
+use tidegate_wire::mcp::message::{Message, Object};
 
 /// One exchange with a server.
 pub(super) struct Relay {

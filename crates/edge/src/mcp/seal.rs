@@ -12,7 +12,7 @@ use tidegate_wire::ErrorType;
 
 use super::client::Client;
 use super::failure::{Failure, Result};
-use super::message::{INVALID_REQUEST, SESSION};
+use tidegate_wire::mcp::message::{INVALID_REQUEST, SESSION};
 
 pub(super) fn seal(client: &Client, purpose: &str, value: &impl Serialize) -> Result<String> {
     let mut nonce = [0; 24];

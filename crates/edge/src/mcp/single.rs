@@ -8,12 +8,12 @@ use super::attempt::Attempt;
 use super::client::Client;
 use super::failure::Result;
 use super::guard::MessageGuard;
-use super::message::{CALL, LIST, Message, Object, SESSION, VERSION};
 use super::relay::{Mode, Relay};
 use super::seal;
 use super::tools::{Known, not_allowed};
 use super::upstream::{Headers, PROTOCOL_TIMEOUT};
 use crate::net::reply::Reply;
+use tidegate_wire::mcp::message::{CALL, LIST, Message, Object, SESSION, VERSION};
 
 /// `message` is the body of a POST.
 pub(super) async fn serve(client: &Arc<Client>, name: &str, mut message: Option<Message>) -> Result<Reply> {

@@ -13,9 +13,9 @@ use tidegate_wire::ErrorType;
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::link::Link;
-use super::message::{INVALID_PARAMS, LIST, METHOD_NOT_FOUND, Object, PARAM, encode_header};
 use super::upstream::Headers;
 use crate::storage::Name;
+use tidegate_wire::mcp::message::{INVALID_PARAMS, LIST, METHOD_NOT_FOUND, Object, PARAM, encode_header};
 
 /// The tools that a server has listed, by name. Edges that share a storage share this.
 #[derive(Default, Serialize, Deserialize)]

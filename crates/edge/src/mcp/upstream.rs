@@ -7,11 +7,11 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidegate_routing::AttemptEnd;
 
 use super::client::{Client, Server};
-use super::events::{Event, Parser};
 use super::failure::{Failure, Result};
-use super::message::{CALL, METHOD, Message, NAME, Object, SESSION, encode_header};
 use crate::active_config::inquiry::{Inquiry, NotSent};
 use crate::net::upstream::{ResponseBody, SendError};
+use tidegate_wire::mcp::events::{Event, Parser};
+use tidegate_wire::mcp::message::{CALL, METHOD, Message, NAME, Object, SESSION, encode_header};
 
 /// Names and values.
 pub(super) type Headers = Vec<(String, String)>;

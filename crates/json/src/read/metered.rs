@@ -9,24 +9,32 @@ pub(super) struct Metered<'b, T> {
     inner: T,
     /// Bytes that are left.
     budget: &'b Cell<usize>,
-    /// For how many elements the next one is charged.
-    slots: usize,
+    /// The fields of a struct are part of its own size, so they are free.
+    is_struct: bool,
+    /// Elements so far.
+    length: usize,
 }
 
 impl<'b, T> Metered<'b, T> {
     pub(super) fn new(inner: T, budget: &'b Cell<usize>) -> Self {
-        Self { inner, budget, slots: FIRST_CAPACITY }
+        Self { inner, budget, is_struct: false, length: 0 }
     }
 
-    /// For the visitor of a struct, whose fields are part of the struct's own size.
     fn of_struct(inner: T, budget: &'b Cell<usize>) -> Self {
-        Self { inner, budget, slots: 0 }
+        Self { inner, budget, is_struct: true, length: 0 }
     }
 
+    /// Charges for the capacity of a container, which doubles when it is full.
     fn charge<E: Error>(&mut self, bytes: usize) -> Result<(), E> {
-        let left = self.budget.get().checked_sub(bytes * self.slots);
+        let growth = match self.length {
+            _ if self.is_struct => 0,
+            0 => FIRST_CAPACITY,
+            length if length >= FIRST_CAPACITY && length.is_power_of_two() => length,
+            _ => 0,
+        };
+        let left = self.budget.get().checked_sub(bytes.saturating_mul(growth));
         self.budget.set(left.ok_or_else(|| E::custom("too many list elements or fields for JSON of this size"))?);
-        self.slots = self.slots.min(1);
+        self.length += 1;
         Ok(())
     }
 }
@@ -99,11 +107,11 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Metered<'_, V> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_seq(Metered { inner: list, budget: self.budget, slots: self.slots })
+        self.inner.visit_seq(Metered { inner: list, budget: self.budget, is_struct: self.is_struct, length: 0 })
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_map(Metered { inner: map, budget: self.budget, slots: self.slots })
+        self.inner.visit_map(Metered { inner: map, budget: self.budget, is_struct: self.is_struct, length: 0 })
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, value: A) -> Result<V::Value, A::Error> {

@@ -1,8 +1,11 @@
-//! Where the texts are in a JSON-RPC message of MCP. The others are found by [`crate::Texts::with_other_strings`].
+//! The Model Context Protocol: its JSON-RPC messages, its streams, and where the texts are in a message.
+
+pub mod events;
+pub mod message;
 
 use crate::model::visit::{Collector, Object, TextForm, TextRole};
 
-/// Lists the arguments of a call, or its result.
+/// Lists the arguments of a call, or its result. Other strings are found by [`crate::Texts::with_other_strings`].
 pub(crate) fn message(message: &Object<'_>, texts: &mut Collector) {
     for params in message.objects("params") {
         params.all("arguments").for_each(|arguments| texts.values(arguments, TextRole::ToolArguments));

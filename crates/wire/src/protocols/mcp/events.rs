@@ -10,25 +10,28 @@ use bytes::Bytes;
 
 /// One event.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Event {
-    pub(super) id: Option<String>,
+pub struct Event {
+    /// Where the stream can be resumed.
+    pub id: Option<String>,
     /// Milliseconds before the stream is resumed.
-    pub(super) retry: Option<u64>,
-    pub(super) data: Vec<u8>,
+    pub retry: Option<u64>,
+    /// Its lines of data, joined by line feeds.
+    pub data: Vec<u8>,
 }
 
 /// Reads each byte once.
 #[derive(Default)]
-pub(super) struct Parser {
+pub struct Parser {
     line: Vec<u8>,
     event: Event,
     after_cr: bool,
-    pub(super) ready: VecDeque<Event>,
+    /// Complete events, oldest first.
+    pub ready: VecDeque<Event>,
 }
 
 impl Event {
     /// With `json` as its data, which must be on one line.
-    pub(super) fn write(&self, json: &str) -> Bytes {
+    pub fn write(&self, json: &str) -> Bytes {
         let id = self.id.as_ref().map(|id| format!("id: {id}\n")).unwrap_or_default();
         let retry = self.retry.map(|retry| format!("retry: {retry}\n")).unwrap_or_default();
         let name = if json.is_empty() { "" } else { "event: message\n" };
@@ -37,7 +40,8 @@ impl Event {
 }
 
 impl Parser {
-    pub(super) fn push(&mut self, mut chunk: &[u8]) {
+    /// Reads a chunk, which may end anywhere.
+    pub fn push(&mut self, mut chunk: &[u8]) {
         while let Some(first) = chunk.first() {
             if take(&mut self.after_cr) && *first == b'\n' {
                 chunk = &chunk[1..];
@@ -53,7 +57,7 @@ impl Parser {
     }
 
     /// Bytes of the event that is not complete yet.
-    pub(super) fn pending(&self) -> usize {
+    pub fn pending(&self) -> usize {
         self.line.len() + self.event.data.len()
     }
 

@@ -10,100 +10,125 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 use tidegate_http::Fields;
 
-use super::failure::{Failure, Result};
+/// A message that breaks the protocol.
+#[derive(Debug)]
+pub struct Invalid {
+    /// The JSON-RPC error code.
+    pub code: i32,
+    /// What is wrong, for the client.
+    pub message: String,
+    /// The HTTP status.
+    pub status: u16,
+}
+
+impl Invalid {
+    fn new(code: i32, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), status: 400 }
+    }
+}
 
 /// A JSON object whose values keep their bytes, so unknown fields and large numbers pass unchanged. Of a repeated field only the last is kept,
 /// so a server cannot read another value than the one that was checked.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct Object(BTreeMap<String, Box<RawValue>>);
+pub struct Object(BTreeMap<String, Box<RawValue>>);
 
 /// A request, a notification or a response of a client.
-pub(super) struct Message {
+pub struct Message {
     /// Empty for a response.
-    pub(super) method: String,
-    pub(super) id: Option<Value>,
-    pub(super) params: Option<Object>,
+    pub method: String,
+    /// Absent in a notification.
+    pub id: Option<Value>,
+    /// Absent if they are `null`.
+    pub params: Option<Object>,
     /// `result` or `error`.
-    pub(super) outcome: Object,
+    pub outcome: Object,
 }
 
 impl Object {
-    pub(super) fn of(value: &Value) -> Self {
+    /// Empty if `value` is no object.
+    pub fn of(value: &Value) -> Self {
         Self::read(value.to_string().as_bytes()).unwrap_or_default()
     }
 
-    pub(super) fn read(json: &[u8]) -> Option<Self> {
+    /// `None` if it is no object, or has too many fields.
+    pub fn read(json: &[u8]) -> Option<Self> {
         tidegate_json::from_slice(json).ok()
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    /// Whether the field is there, even as `null`.
+    pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
     /// `None` also if it has another type.
-    pub(super) fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+    pub fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         tidegate_json::from_str(self.0.get(name)?.get()).ok()
     }
 
     /// A value as it was written.
-    pub(super) fn raw(&self, name: &str) -> Option<&RawValue> {
+    pub fn raw(&self, name: &str) -> Option<&RawValue> {
         self.0.get(name).map(AsRef::as_ref)
     }
 
-    pub(super) fn has_object(&self, name: &str) -> bool {
+    /// Whether the field is an object, even one that is too large to read.
+    pub fn has_object(&self, name: &str) -> bool {
         self.raw(name).is_some_and(|value| value.get().starts_with('{'))
     }
 
     /// An ID. `None` also if it is too long to be one.
-    pub(super) fn id(&self, name: &str) -> Option<Value> {
+    pub fn id(&self, name: &str) -> Option<Value> {
         self.raw(name).filter(|id| id.get().len() <= MAX_WRITTEN_ID).and_then(|_| self.get(name))
     }
 
     /// Empty if there is none.
-    pub(super) fn object(&self, name: &str) -> Self {
+    pub fn object(&self, name: &str) -> Self {
         self.get(name).unwrap_or_default()
     }
 
-    pub(super) fn set(&mut self, name: &str, value: impl Serialize) {
+    /// Adds or replaces a field.
+    pub fn set(&mut self, name: &str, value: impl Serialize) {
         self.0.extend(to_raw_value(&value).ok().map(|value| (name.to_owned(), value)));
     }
 
     /// Edits an object in this one, and creates it if there is none.
-    pub(super) fn edit(&mut self, name: &str, edit: impl FnOnce(&mut Self)) {
+    pub fn edit(&mut self, name: &str, edit: impl FnOnce(&mut Self)) {
         let mut inner = self.object(name);
         edit(&mut inner);
         self.set(name, inner);
     }
 
-    pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+    /// Removes the other fields.
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
         self.0.retain(|name, _| keep(name));
     }
 
     /// On one line. Line breaks in JSON are never inside a string.
-    pub(super) fn to_json(&self) -> String {
+    pub fn to_json(&self) -> String {
         let json = serde_json::to_string(self).unwrap_or_default();
         if memchr::memchr2(b'\r', b'\n', json.as_bytes()).is_some() { json.replace(['\r', '\n'], " ") } else { json }
     }
 
     /// Whether this message of a server ends a request.
-    pub(super) fn is_response(&self) -> bool {
+    pub fn is_response(&self) -> bool {
         !self.has("method") && (self.has("result") || self.has("error"))
     }
 }
 
 impl Message {
-    pub(super) fn new(method: &str, id: Option<&str>, params: Object) -> Self {
+    /// A request or notification of the gateway's own.
+    pub fn new(method: &str, id: Option<&str>, params: Object) -> Self {
         Self { method: method.to_owned(), id: id.map(Into::into), params: Some(params), outcome: Object::default() }
     }
 
-    pub(super) fn read(json: &[u8]) -> Result<Self> {
-        let invalid = |problem: &str| Err(Failure::invalid(INVALID_REQUEST, format!("The body is not a JSON-RPC message: {problem}.")));
+    /// Reads and checks the body of a client's POST.
+    pub fn read(json: &[u8]) -> Result<Self, Invalid> {
+        let invalid = |problem: &str| Err(Invalid::new(INVALID_REQUEST, format!("The body is not a JSON-RPC message: {problem}.")));
         let mut fields: Object = match tidegate_json::from_slice(json) {
             Ok(fields) => fields,
             Err(error) if error.is_data() && json.trim_ascii_start().starts_with(b"{") => return invalid("it has too many fields"),
             Err(error) if error.is_data() => return invalid("send one object per request; batches are not supported"),
-            Err(error) => return Err(Failure::invalid(PARSE_ERROR, format!("The body is not JSON: {error}."))),
+            Err(error) => return Err(Invalid::new(PARSE_ERROR, format!("The body is not JSON: {error}."))),
         };
         if let Some(unknown) =
             fields.0.keys().find(|name| !["jsonrpc", "id", "method", "params", "result", "error"].contains(&name.as_str()))
@@ -144,20 +169,22 @@ impl Message {
     }
 
     /// The ID, if the message expects a response.
-    pub(super) fn request_id(&self) -> Option<&Value> {
+    pub fn request_id(&self) -> Option<&Value> {
         self.id.as_ref().filter(|_| !self.method.is_empty())
     }
 
-    pub(super) fn param<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+    /// `None` also if it has another type.
+    pub fn param<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         self.params.as_ref()?.get(name)
     }
 
-    pub(super) fn meta(&self) -> Object {
+    /// `params._meta`; empty if there is none.
+    pub fn meta(&self) -> Object {
         self.param("_meta").unwrap_or_default()
     }
 
     /// What `Mcp-Name` repeats.
-    pub(super) fn subject(&self) -> Option<String> {
+    pub fn subject(&self) -> Option<String> {
         match self.method.as_str() {
             CALL | "prompts/get" => self.param("name"),
             "resources/read" => self.param("uri"),
@@ -166,14 +193,14 @@ impl Message {
     }
 
     /// The name of the tool that it calls.
-    pub(super) fn tool(&self) -> Result<String> {
+    pub fn tool(&self) -> Result<String, Invalid> {
         let missing =
-            || Failure::invalid(INVALID_PARAMS, "`params.name` must be the name of a tool, of at most 1024 bytes.").with_status(200);
+            || Invalid { status: 200, ..Invalid::new(INVALID_PARAMS, "`params.name` must be the name of a tool, of at most 1024 bytes.") };
         self.param("name").filter(|name: &String| name.len() <= MAX_ID).ok_or_else(missing)
     }
 
     /// Rejects headers that say something else than the body. Stateless requests must have them.
-    pub(super) fn check_headers(&self, fields: &Fields) -> Result<()> {
+    pub fn check_headers(&self, fields: &Fields) -> Result<(), Invalid> {
         let version = self.meta().get::<String>(META_VERSION);
         let is_stateless = version.is_some() && self.request_id().is_some();
         let method = Some(self.method.clone()).filter(|method| !method.is_empty());
@@ -185,13 +212,14 @@ impl Message {
                 (_, None) => true,
             };
             if !is_right || sent.next().is_some() {
-                return Err(Failure::invalid(HEADER_MISMATCH, format!("Send the header `{name}` once, with the value that the body has.")));
+                return Err(Invalid::new(HEADER_MISMATCH, format!("Send the header `{name}` once, with the value that the body has.")));
             }
         }
         Ok(())
     }
 
-    pub(super) fn to_json(&self) -> String {
+    /// On one line.
+    pub fn to_json(&self) -> String {
         let mut fields = self.outcome.clone();
         fields.set("jsonrpc", "2.0");
         self.id.iter().for_each(|id| fields.set("id", id));
@@ -204,24 +232,25 @@ impl Message {
 }
 
 /// The successful response to the request with this `id`.
-pub(super) fn response(id: Option<&Value>, result: &Object) -> String {
+pub fn response(id: Option<&Value>, result: &Object) -> String {
     let mut fields = Object::of(&json!({ "jsonrpc": "2.0", "id": id }));
     fields.set("result", result);
     fields.to_json()
 }
 
 /// Name and version of the gateway.
-pub(super) fn implementation() -> Value {
+pub fn implementation() -> Value {
     json!({ "name": "tidegate", "version": env!("CARGO_PKG_VERSION") })
 }
 
 /// A value that HTTP would change is sent as base64.
-pub(super) fn encode_header(value: &str) -> String {
+pub fn encode_header(value: &str) -> String {
     let is_plain = value.bytes().all(|byte| (b' '..=b'~').contains(&byte)) && value.trim() == value && !value.starts_with(BASE64);
     if is_plain { value.to_owned() } else { format!("{BASE64}{}?=", STANDARD.encode(value)) }
 }
 
-pub(super) fn decode_header(value: &[u8]) -> Option<String> {
+/// Reverses [`encode_header`]. `None` if the value is not UTF-8.
+pub fn decode_header(value: &[u8]) -> Option<String> {
     let bytes = match value.strip_prefix(BASE64.as_bytes()).and_then(|rest| rest.strip_suffix(b"?=")) {
         Some(encoded) => STANDARD.decode(encoded).ok()?,
         None => value.to_vec(),
@@ -230,29 +259,42 @@ pub(super) fn decode_header(value: &[u8]) -> Option<String> {
 }
 
 /// The version without handshake and sessions.
-pub(super) const STATELESS: &str = "2026-07-28";
+pub const STATELESS: &str = "2026-07-28";
 /// The versions with a handshake, newest first.
-pub(super) const WITH_SESSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
+pub const WITH_SESSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
 
-pub(super) const CALL: &str = "tools/call";
-pub(super) const LIST: &str = "tools/list";
+/// The method that runs a tool.
+pub const CALL: &str = "tools/call";
+/// The method that lists tools.
+pub const LIST: &str = "tools/list";
 
-pub(super) const VERSION: &str = "mcp-protocol-version";
-pub(super) const METHOD: &str = "mcp-method";
-pub(super) const NAME: &str = "mcp-name";
-pub(super) const SESSION: &str = "mcp-session-id";
+/// The header with the protocol version.
+pub const VERSION: &str = "mcp-protocol-version";
+/// The header that repeats the method.
+pub const METHOD: &str = "mcp-method";
+/// The header that repeats [`Message::subject`].
+pub const NAME: &str = "mcp-name";
+/// The header with the ID of a session.
+pub const SESSION: &str = "mcp-session-id";
 /// Begins the headers that repeat arguments.
-pub(super) const PARAM: &str = "mcp-param-";
+pub const PARAM: &str = "mcp-param-";
 
-pub(super) const META_VERSION: &str = "io.modelcontextprotocol/protocolVersion";
-pub(super) const META_CAPABILITIES: &str = "io.modelcontextprotocol/clientCapabilities";
+/// The field of `_meta` with the version of a stateless request.
+pub const META_VERSION: &str = "io.modelcontextprotocol/protocolVersion";
+/// The field of `_meta` with a stateless client's capabilities.
+pub const META_CAPABILITIES: &str = "io.modelcontextprotocol/clientCapabilities";
 
 const PARSE_ERROR: i32 = -32_700;
-pub(super) const INVALID_REQUEST: i32 = -32_600;
-pub(super) const METHOD_NOT_FOUND: i32 = -32_601;
-pub(super) const INVALID_PARAMS: i32 = -32_602;
-pub(super) const HEADER_MISMATCH: i32 = -32_020;
-pub(super) const UNSUPPORTED_VERSION: i32 = -32_022;
+/// Error code: the body is no JSON-RPC message.
+pub const INVALID_REQUEST: i32 = -32_600;
+/// Error code: the method is unknown.
+pub const METHOD_NOT_FOUND: i32 = -32_601;
+/// Error code: `params` is wrong.
+pub const INVALID_PARAMS: i32 = -32_602;
+/// Error code: a header differs from the body.
+pub const HEADER_MISMATCH: i32 = -32_020;
+/// Error code: the protocol version is unknown.
+pub const UNSUPPORTED_VERSION: i32 = -32_022;
 
 const BASE64: &str = "=?base64?";
 /// Bytes of an ID or a tool's name; errors repeat them.

@@ -1,0 +1,253 @@
+//! A valid request for each route of the edge, and a valid response of each upstream to it.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::shapes::Case;
+
+/// One exchange. The shapes go into `document`.
+#[derive(Clone)]
+pub(crate) struct Sample {
+    pub(crate) name: String,
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    /// Who sends `document`.
+    pub(crate) side: Side,
+    pub(crate) document: Value,
+    pub(crate) encoding: Encoding,
+    /// What the other side sends.
+    pub(crate) other: String,
+    /// A text in the head of the edge's request that gets this exchange's response.
+    pub(crate) trigger: &'static str,
+    /// What the client gets while the document is unchanged.
+    pub(crate) status: u16,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    Client,
+    /// With the encoding of the client's request.
+    Upstream(Encoding),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Json,
+    Form,
+    /// Fields are segments of the path, or else parameters of the query.
+    Address,
+    /// A list of server-sent events.
+    Events,
+}
+
+pub(crate) const DIALECTS: [&str; 4] = ["openai-chat", "openai-responses", "anthropic-messages", "gemini"];
+
+pub(crate) fn all() -> Vec<Sample> {
+    tidegate_edge::routes().flat_map(|(method, path)| of_route(&method, &path)).collect()
+}
+
+fn of_route(method: &Method, path: &str) -> Vec<Sample> {
+    let route = Sample {
+        name: format!("{method} {path}"),
+        method: method.clone(),
+        path: path.to_owned(),
+        side: Side::Client,
+        document: Value::Null,
+        encoding: Encoding::Json,
+        other: "{}".to_owned(),
+        trigger: "HTTP/1.1",
+        status: 200,
+    };
+    let address = |status, document| vec![Sample { document, status, encoding: Encoding::Address, ..route.clone() }];
+    let local = |status, document| vec![Sample { document, status, path: filled(path, DIALECTS[0]), ..route.clone() }];
+    let json = |request, response| route.exchange(Encoding::Json, request, response);
+    let form = |request, response| route.exchange(Encoding::Form, request, response);
+    let usage = json!({ "input_tokens": 1, "output_tokens": 1, "total_tokens": 2 });
+    let image = json!({ "created": 1, "data": [{ "b64_json": "AAAA", "revised_prompt": "a" }], "usage": usage });
+    match (method.as_str(), path.strip_prefix("/v1").unwrap_or(path)) {
+        ("POST", "/chat/completions") => route.conversation(&chat()),
+        ("POST", "/responses") => route.conversation(&responses()),
+        ("POST", "/messages") => route.conversation(&messages()),
+        ("POST", "/completions") => route.conversation(&json!({ "model": "", "prompt": "a", "stop": ["b"], "echo": true, "unknown": 0 })),
+        (
+            "POST",
+            "/models/{model}:generateContent"
+            | "/models/{author}/{slug}:generateContent"
+            | "/models/{model}:streamGenerateContent"
+            | "/models/{author}/{slug}:streamGenerateContent",
+        ) => route.conversation(&gemini()),
+        ("POST", "/messages/count_tokens") => local(200, messages()),
+        ("POST", "/models/{model}:countTokens" | "/models/{author}/{slug}:countTokens") => local(200, gemini()),
+        ("POST", "/embeddings") => json(
+            json!({ "model": "test/embeddings", "input": ["a"], "encoding_format": "base64", "unknown": 0 }),
+            json!({ "data": [{ "index": 0, "embedding": [0.5] }], "model": "m", "usage": { "prompt_tokens": 1 } }),
+        ),
+        ("POST", "/rerank") => json(
+            json!({ "model": "test/rerank", "query": "a", "documents": [{ "text": "b" }], "top_n": 1, "unknown": 0 }),
+            json!({ "id": "r", "results": [{ "index": 0, "relevance_score": 0.5 }], "usage": { "total_tokens": 1 } }),
+        ),
+        ("POST", "/images/generations") => json(json!({ "model": "test/image", "prompt": "a", "n": 1, "unknown": 0 }), image),
+        ("POST", "/images/edits") => form(json!({ "model": "test/image", "prompt": "a", "image": "PNG", "n": 1, "unknown": 0 }), image),
+        ("POST", "/audio/speech") => {
+            json(json!({ "model": "test/speech", "input": "a", "voice": "b", "unknown": 0 }), json!({ "audio": 0 }))
+        }
+        ("POST", "/audio/transcriptions" | "/audio/translations") => form(
+            json!({ "model": "test/transcription", "file": "RIFF", "prompt": "a", "provider[sort]": "price", "unknown": 0 }),
+            json!({ "text": "a", "duration": 1, "segments": [{ "start": 0, "end": 1, "text": "a" }], "usage": { "type": "duration", "seconds": 1 } }),
+        ),
+        ("POST", "/moderations") => json(
+            json!({ "model": "test/moderation", "input": ["a"], "unknown": 0 }),
+            json!({ "id": "m", "results": [{ "flagged": false, "categories": { "hate": false } }] }),
+        ),
+        ("POST", "/mcp") => route.mcp("box__sum"),
+        ("POST", "/mcp/{server}") => route.mcp("sum"),
+        ("GET" | "DELETE", "/mcp") => address(405, json!({ "unknown": 0 })),
+        ("GET" | "DELETE", "/mcp/{server}") => address(200, json!({ "server": "box" })),
+        ("GET" | "DELETE", "/responses/{response_id}" | "/responses/{response_id}/input_items") => {
+            address(404, json!({ "response_id": "a" }))
+        }
+        ("GET", "/models" | "/models/count" | "/models/user" | "/embeddings/models" | "/endpoints/zdr" | "/providers" | "/key") => {
+            address(200, json!({ "supported_parameters": "tools" }))
+        }
+        ("GET", "/models/{model}") => address(200, json!({ "model": "test/gemini" })),
+        ("GET", "/models/{author}/{slug}" | "/model/{author}/{slug}" | "/models/{author}/{slug}/endpoints") => {
+            address(200, json!({ "author": "test", "slug": "gemini" }))
+        }
+        ("GET", "/generation") => address(404, json!({ "id": "a" })),
+        ("GET", "/credits" | "/activity") => address(200, json!({ "unknown": 0 })),
+        // Keys are managed by control nodes, and this edge has none.
+        ("GET" | "DELETE", "/keys" | "/keys/{hash}") => address(404, json!({ "hash": "a" })),
+        ("POST" | "PATCH", "/keys" | "/keys/{hash}") => local(404, json!({ "name": "a" })),
+        _ => panic!("the route `{method} {path}` has no sample: add one here"),
+    }
+}
+
+impl Sample {
+    /// The samples of both sides.
+    fn exchange(&self, encoding: Encoding, request: Value, response: Value) -> Vec<Self> {
+        let client = Self { document: request, encoding, other: response.to_string(), ..self.clone() };
+        let upstream = client.responding("response", Encoding::Json, response);
+        vec![client, upstream]
+    }
+
+    /// The sample of the upstream's response to this request.
+    fn responding(&self, name: &str, encoding: Encoding, document: Value) -> Self {
+        let (name, other) = (format!("{}, {name}", self.name), Case::unchanged(self).input(0).text);
+        Self { name, side: Side::Upstream(self.encoding), document, encoding, other, ..self.clone() }
+    }
+
+    /// The request to a provider of each dialect, and that provider's response, whole and streamed.
+    fn conversation(&self, request: &Value) -> Vec<Self> {
+        let mut samples = Vec::new();
+        for dialect in DIALECTS {
+            let (whole, events) = recorded(dialect);
+            let (name, path) = (format!("{} to {dialect}", self.name), filled(&self.path, dialect));
+            let mut client = Self { name, path, document: request.clone(), other: whole.to_string(), ..self.clone() };
+            if self.path.contains(":stream") {
+                samples.push(client.responding("stream", Encoding::Events, events));
+                continue;
+            }
+            if let Some(model) = client.document.get_mut("model") {
+                *model = format!("test/{dialect}").into();
+                let mut streaming = client.clone();
+                streaming.document["stream"] = true.into();
+                samples.push(streaming.responding("stream", Encoding::Events, events));
+            }
+            samples.extend([client.responding("response", Encoding::Json, whole), client]);
+        }
+        samples
+    }
+
+    fn mcp(&self, tool: &str) -> Vec<Self> {
+        let [_, (list, tools), (call, result)] = mcp_responses();
+        let request = |name: &str, trigger, method: &str, params: Value, response: &Value| {
+            let (name, path) = (format!("{} {name}", self.name), self.path.replace("{server}", "box"));
+            let document = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
+            let client = Self { name, path, trigger, document, other: response.to_string(), ..self.clone() };
+            [
+                client.responding("response", Encoding::Json, response.clone()),
+                client.responding("stream", Encoding::Events, json!([response])),
+                client,
+            ]
+        };
+        let params = json!({ "name": tool, "arguments": { "a": "ann@example.com" }, "_meta": { "progressToken": 1 } });
+        [request("list", list, "tools/list", json!({}), &tools), request("call", call, "tools/call", params, &result)].concat()
+    }
+}
+
+/// What an MCP server responds, by a text in the head of the request.
+pub(crate) fn mcp_responses() -> [(&'static str, Value); 3] {
+    let schema = json!({ "type": "object", "properties": { "a": { "type": "string", "x-mcp-header": "a" } } });
+    [
+        ("server/discover", json!({ "supportedVersions": ["2026-07-28"] })),
+        ("tools/list", json!({ "tools": [{ "name": "sum", "description": "a", "inputSchema": schema, "outputSchema": {}, "_meta": {} }] })),
+        ("tools/call", json!({ "content": [{ "type": "text", "text": "a" }], "structuredContent": { "a": 0 }, "isError": false })),
+    ]
+    .map(|(trigger, result)| (trigger, json!({ "jsonrpc": "2.0", "id": 1, "result": result })))
+}
+
+fn filled(path: &str, dialect: &str) -> String {
+    let path = path.replace("{author}/{slug}", &format!("test/{dialect}")).replace("{model}", &format!("test%2F{dialect}"));
+    if path.contains(":stream") { path + "?alt=sse" } else { path.replace("{hash}", "a") }
+}
+
+/// A whole response with tool calls and the events of a stream, from the golden files of `wire`.
+fn recorded(dialect: &str) -> (Value, Value) {
+    let name = if dialect == "openai-chat" { "tool_calls" } else { "tools" };
+    let base = format!("{}/../wire/testdata/{}/{name}", env!("CARGO_MANIFEST_DIR"), dialect.replace('-', "_"));
+    let read = |extension: &str| std::fs::read_to_string(format!("{base}.{extension}")).unwrap();
+    let event = |line: &str| line.strip_prefix("data: ").map(|data| serde_json::from_str(data).unwrap_or_else(|_| json!(data)));
+    (serde_json::from_str(&read("response.json")).unwrap(), read("sse").lines().filter_map(event).collect())
+}
+
+fn schema() -> Value {
+    json!({ "type": "object", "properties": { "a": { "type": "string", "enum": ["a"] } }, "required": ["a"] })
+}
+
+fn chat() -> Value {
+    json!({
+        "model": "", "stop": ["a"], "user": "a", "metadata": { "a": "b" }, "provider": { "ignore": [] }, "tool_choice": "auto", "unknown": 0,
+        "messages": [
+            { "role": "user", "content": [{ "type": "text", "text": "ann@example.com" }, { "type": "image_url", "image_url": { "url": "data:image/png;base64,AAAA" } }] },
+            { "role": "assistant", "content": "a", "reasoning_details": [], "tool_calls": [{ "id": "c", "type": "function", "function": { "name": "f", "arguments": "{}" } }] },
+            { "role": "tool", "tool_call_id": "c", "content": "a" },
+        ],
+        "tools": [{ "type": "function", "function": { "name": "f", "description": "a", "parameters": schema() } }],
+    })
+}
+
+fn responses() -> Value {
+    json!({
+        "model": "", "instructions": "a", "include": [], "metadata": { "a": "b" }, "tool_choice": "auto", "unknown": 0,
+        "input": [
+            { "role": "user", "content": [{ "type": "input_text", "text": "ann@example.com" }] },
+            { "type": "function_call", "call_id": "c", "name": "f", "arguments": "{}" },
+            { "type": "function_call_output", "call_id": "c", "output": "a" },
+        ],
+        "tools": [{ "type": "function", "name": "f", "description": "a", "parameters": schema() }],
+    })
+}
+
+fn messages() -> Value {
+    json!({
+        "model": "test/gemini", "max_tokens": 10, "system": "a", "stop_sequences": ["a"], "metadata": { "user_id": "a" }, "unknown": 0,
+        "messages": [
+            { "role": "user", "content": [{ "type": "text", "text": "ann@example.com", "cache_control": { "type": "ephemeral" } }] },
+            { "role": "assistant", "content": [{ "type": "tool_use", "id": "c", "name": "f", "input": { "a": 0 } }] },
+            { "role": "user", "content": [{ "type": "tool_result", "tool_use_id": "c", "content": "a" }] },
+        ],
+        "tools": [{ "name": "f", "description": "a", "input_schema": schema() }],
+    })
+}
+
+fn gemini() -> Value {
+    json!({
+        "systemInstruction": { "parts": [{ "text": "a" }] }, "generationConfig": { "stopSequences": ["a"] }, "unknown": 0,
+        "contents": [
+            { "role": "user", "parts": [{ "text": "ann@example.com" }] },
+            { "role": "model", "parts": [{ "functionCall": { "name": "f", "args": { "a": 0 } } }] },
+            { "role": "user", "parts": [{ "functionResponse": { "name": "f", "response": { "a": 0 } } }] },
+        ],
+        "tools": [{ "functionDeclarations": [{ "name": "f", "description": "a", "parameters": schema() }] }],
+    })
+}
