@@ -53,7 +53,8 @@ fn memory_is_bounded_by_the_size_of_the_input() {
         for bytes in [BYTES, 10 * BYTES] {
             let input = case.input(bytes / case.shape.map_or(1, Shape::element_bytes));
             let outcome = rig.run(case.sample, &input);
-            let share = outcome.peak as f64 / (8 * input.size + (4 << 20)) as f64;
+            let trees = if case.builds_tree() { TREE_VALUE * MAX_TREE_VALUES.min(input.size / 2) } else { 0 };
+            let share = outcome.peak as f64 / (8 * input.size + (4 << 20) + trees) as f64;
             let line = format!("{case}: {} bytes take {} ({share:.2} of the bound), status {}", input.size, outcome.peak, outcome.status);
             if share > 1.0 {
                 println!("{line}");
@@ -95,3 +96,6 @@ fn selected(samples: &[Sample], size: usize) -> Vec<Case<'_>> {
 
 /// The smaller size of a shape. The larger one exceeds the bound from 24 bytes of memory per byte.
 const BYTES: usize = 26_000;
+/// Bytes of memory for a value in a tree, and the documented limit of values. The shortest value has 2 bytes with its comma.
+const TREE_VALUE: usize = 400;
+const MAX_TREE_VALUES: usize = 100_000;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::samples::{Encoding, Sample};
+use crate::samples::{Encoding, Sample, Side};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Shape {
@@ -87,6 +87,13 @@ impl<'a> Case<'a> {
         let mut fields = Vec::new();
         pointers(&sample.document, "", &mut fields);
         fields.iter().flat_map(|field| Shape::ALL.map(|shape| Self { sample, field: field.clone(), shape: Some(shape) })).collect()
+    }
+
+    /// Whether the field becomes a tree, within a limit of values that `docs/request-limits.md` promises.
+    pub(crate) fn builds_tree(&self) -> bool {
+        let is_media = ["/images/", "/audio/", "/moderations"].iter().any(|route| self.sample.path.contains(route));
+        let is_schema = ["/parameters", "/input_schema"].iter().any(|name| self.field.contains(name));
+        self.sample.side == Side::Client && self.sample.encoding == Encoding::Json && (is_media || is_schema)
     }
 
     pub(crate) fn input(&self, n: usize) -> Input {
