@@ -61,7 +61,9 @@ fn input_items(record: &Record, reading: &Reading<'_>) -> Result<Reply, EdgeErro
 
 /// An item in its full form: with a type, an ID, and its content as a list.
 fn listed(item: &str, index: usize) -> Value {
-    let mut item: serde_json::Map<String, Value> = tidegate_json::from_str(item).unwrap_or_default();
+    // The item was accepted within this limit, and must be listed whole.
+    let tree = tidegate_json::tree(item.as_bytes(), tidegate_wire::ReadLimits::default().max_values);
+    let mut item = if let Ok(Value::Object(item)) = tree { item } else { serde_json::Map::new() };
     item.entry("type").or_insert("message".into());
     item.entry("id").or_insert(format!("item_{index}").into());
     let kind = if item.get("role").is_some_and(|role| role == "assistant") { "output_text" } else { "input_text" };
