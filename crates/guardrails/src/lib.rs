@@ -9,6 +9,7 @@
 
 mod builtin;
 mod channel;
+mod match_ends;
 mod passage;
 mod redactor;
 mod rule;

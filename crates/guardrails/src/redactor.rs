@@ -5,6 +5,7 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidegate_wire::Texts;
 
@@ -12,6 +13,7 @@ use crate::rule::Action;
 use crate::scanner::{Hit, Scanner};
 
 /// The masks and findings of one request. It holds the values, so it has no `Debug`.
+#[derive(Clone)]
 pub struct Redactor {
     key: [u8; 32],
     direction: Direction,
@@ -74,8 +76,13 @@ impl Redactor {
 
     /// Edits every text of a whole document, except signed reasoning.
     pub fn edit_all(&mut self, scanner: &Scanner, texts: &mut Texts) {
-        let editable = texts.current().filter(|text| text.info.is_editable);
-        let edits: Vec<_> = editable.filter_map(|text| Some((text.index, self.edit(scanner, &text.text, 0)?))).collect();
+        self.edit_all_until(scanner, texts, &AtomicBool::new(false));
+    }
+
+    /// Like [`Redactor::edit_all`], but gives up once `stop` is set. The texts must then be dropped.
+    pub fn edit_all_until(&mut self, scanner: &Scanner, texts: &mut Texts, stop: &AtomicBool) {
+        let editable = texts.current().take_while(|_| !stop.load(Ordering::Relaxed)).filter(|text| text.info.is_editable);
+        let edits: Vec<_> = editable.filter_map(|text| Some((text.index, self.edit_until(scanner, &text.text, 0, stop)?))).collect();
         for (index, text) in edits {
             // Only editable texts were listed.
             let _ = texts.replace(index, &text);
@@ -84,10 +91,14 @@ impl Redactor {
 
     /// `text` from `from` on with its replacements; `None` if there are none. A value that blocks is masked too.
     pub fn edit(&mut self, scanner: &Scanner, text: &str, from: usize) -> Option<String> {
-        for Hit { range, rule } in scanner.reported(text, from) {
+        self.edit_until(scanner, text, from, &AtomicBool::new(false))
+    }
+
+    fn edit_until(&mut self, scanner: &Scanner, text: &str, from: usize, stop: &AtomicBool) -> Option<String> {
+        for Hit { range, rule } in scanner.reported(text, from, stop) {
             rule.and_then(|rule| self.found(&rule.guardrail, rule.detector.name(), rule.action, &text[range]));
         }
-        let replacements = scanner.enforced(text, from).filter_map(|Hit { range, rule }| {
+        let replacements = scanner.enforced(text, from, stop).filter_map(|Hit { range, rule }| {
             let value = &text[range.clone()];
             let replacement = match rule {
                 Some(rule) => self.found(&rule.guardrail, rule.detector.name(), rule.action, value),

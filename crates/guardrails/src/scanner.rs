@@ -4,14 +4,16 @@
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::meta::Regex;
 use regex_automata::nfa::thompson::WhichCaptures;
-use regex_automata::util::pool::Pool;
+use regex_automata::util::pool::{Pool, PoolGuard};
 use regex_automata::util::{start, syntax};
 use regex_automata::{Input, MatchKind};
 
+use crate::match_ends::MatchEnds;
 use crate::rule::{Action, Detector, Rule};
 
 /// Compiled rules.
@@ -40,6 +42,9 @@ pub(crate) struct Hit<'a> {
 #[derive(Debug)]
 struct RuleSet {
     regex: Regex,
+    /// The same patterns, for [`MatchEnds`].
+    ends: DFA,
+    caches: Pool<Option<Cache>>,
     /// In the order of the patterns. A further pattern is that of placeholders.
     rules: Vec<Rule>,
 }
@@ -67,13 +72,13 @@ impl Scanner {
     }
 
     /// What there is to replace in `text` from `from` on, in order.
-    pub(crate) fn enforced<'a>(&'a self, text: &'a str, from: usize) -> impl Iterator<Item = Hit<'a>> {
-        self.enforcing.iter().flat_map(move |set| set.hits(text, from))
+    pub(crate) fn enforced<'a>(&'a self, text: &'a str, from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
+        self.enforcing.iter().flat_map(move |set| set.hits(text, from, stop))
     }
 
     /// What there is only to report.
-    pub(crate) fn reported<'a>(&'a self, text: &'a str, from: usize) -> impl Iterator<Item = Hit<'a>> {
-        self.reporting.iter().flat_map(move |set| set.hits(text, from))
+    pub(crate) fn reported<'a>(&'a self, text: &'a str, from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
+        self.reporting.iter().flat_map(move |set| set.hits(text, from, stop))
     }
 
     /// The last position after `from` that no match can reach or cross, whatever follows `text`; `from` if there is none.
@@ -108,13 +113,30 @@ impl RuleSet {
         let config = Regex::config().which_captures(WhichCaptures::Implicit).nfa_size_limit(Some(MAX_PROGRAM_BYTES));
         let regex = Regex::builder().configure(config).build_many(&patterns);
         let too_large = |_| PatternError("the patterns are too large; use lower repeat counts, and `[0-9]` for `\\d`".to_owned());
-        Ok(Some(Self { regex: regex.map_err(too_large)?, rules }))
+        let regex = regex.map_err(too_large)?;
+        let ends = DFA::builder().configure(DFA::config().skip_cache_capacity_check(true)).build_many(&patterns);
+        Ok(Some(Self { regex, ends: ends.map_err(|error| PatternError(error.to_string()))?, caches: Pool::new(|| None), rules }))
     }
 
-    fn hits<'a>(&'a self, text: &'a str, mut from: usize) -> impl Iterator<Item = Hit<'a>> {
+    /// If the searches exceed their limit, the rest of the text counts as one value of the strictest rule: nothing passes unchecked.
+    fn hits<'a>(&'a self, text: &'a str, mut from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
+        // Most texts have no candidate, and need only the first search.
+        let mut later: Option<(MatchEnds<'a>, PoolGuard<'a, Option<Cache>, _>)> = None;
         std::iter::from_fn(move || {
-            loop {
-                let found = self.regex.search(&Input::new(text).range(from..))?;
+            while !stop.load(Ordering::Relaxed) {
+                let end = match &mut later {
+                    None => text.len(),
+                    Some((ends, pooled)) => {
+                        let cache = pooled.get_or_insert_with(|| self.ends.create_cache());
+                        let Ok(end) = ends.next(&self.ends, cache, from) else {
+                            let range = std::mem::replace(&mut from, text.len())..text.len();
+                            return (!range.is_empty()).then(|| Hit { range, rule: self.rules.iter().max_by_key(|rule| rule.action) });
+                        };
+                        end?
+                    }
+                };
+                let found = self.regex.search(&Input::new(text).range(from..end))?;
+                later.get_or_insert_with(|| (MatchEnds::new(text), self.caches.get()));
                 let rule = self.rules.get(found.pattern().as_usize());
                 let Some(Rule { detector: Detector::Builtin(builtin), .. }) = rule else {
                     from = found.end();
@@ -126,6 +148,7 @@ impl RuleSet {
                 }
                 from = if builtin.is_numeric() { found.start() + 1 } else { found.end() };
             }
+            None
         })
     }
 }

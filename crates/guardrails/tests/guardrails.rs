@@ -220,3 +220,33 @@ fn no_part_of_a_blocked_value_is_sent() {
     let (deltas, _) = filtered(&scanner, &mut redactor, Api::Chat, false, &["Use, ", "5555 5555 ", "5555 44", "44, then", " pay."]);
     assert_eq!((deltas.concat().as_str(), redactor.blocked().is_some()), ("Use, ", true));
 }
+
+/// A scan that exceeded its limit would mask the rest of the text, so an intact end shows that the work was linear.
+#[test]
+fn repetitive_texts_are_scanned_within_the_limit() {
+    let mut rules = rules(Action::Mask);
+    rules.push(Rule { detector: Detector::Pattern { name: "own".into(), regex: "#+!|#".to_owned() }, ..rules[0].clone() });
+    let scanner = Scanner::new(&rules).unwrap();
+    for unit in [
+        "4000-",
+        "4000 ",
+        "415-555-0132-",
+        "+1-",
+        "DE00",
+        "sk-aaaaaaaaaaaaaaaaaaaa.",
+        "eyJaaaaaaaa-4000-4000-4000-4000-4000-",
+        "a@b.js-",
+        "#",
+    ] {
+        let text = unit.repeat(20_000 / unit.len()) + " the end";
+        assert!(masked(&scanner, &text).ends_with(" the end"), "{unit}");
+    }
+}
+
+#[test]
+fn the_rest_of_a_text_is_masked_when_a_pattern_needs_too_much_work() {
+    let detector = Detector::Pattern { name: "own".into(), regex: "(?:a{97})+!|a".to_owned() };
+    let scanner = Scanner::new(&[Rule { guardrail: "all".into(), detector, action: Action::Mask }]).unwrap();
+    let masked = masked(&scanner, &("a".repeat(5_000) + " the end"));
+    assert!(!masked.contains('a') && !masked.contains("the end"));
+}
