@@ -27,7 +27,10 @@ pub(crate) async fn token(
         }
         AwsSource::PodIdentity => {
             let url = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")?;
-            let token = read_file(&variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")?).await?;
+            let token = match variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+                Ok(path) => read_file(&path).await?,
+                Err(missing) => variable("AWS_CONTAINER_AUTHORIZATION_TOKEN").map_err(|_| missing)?,
+            };
             let response = issuer::json(&issuer::send(Request::get(url).header(AUTHORIZATION, token), Bytes::new()).await?)?;
             temporary(|name| response[if name == "SessionToken" { "Token" } else { name }].as_str(), region)?
         }
@@ -42,9 +45,10 @@ pub(crate) async fn token(
 
 /// Calls the region's STS, with a signature if there are `keys`.
 async fn sts(fields: &[(&str, &str)], keys: Option<&AwsKeys>, region: &str, now: u64) -> Result<(AwsKeys, u64), String> {
-    let url = variable("AWS_ENDPOINT_URL_STS").unwrap_or_else(|_| format!("https://sts.{region}.{}", domain(region)));
+    let url = sts_url(region, |name| variable(name).ok());
+    let session = variable("AWS_ROLE_SESSION_NAME").unwrap_or_else(|_| "tidegate".to_owned());
     let uri: Uri = url.parse().map_err(|_| format!("`{url}` is not the address of STS"))?;
-    let body = issuer::form(&[fields, &[("Version", "2011-06-15"), ("RoleSessionName", "tidegate")]].concat());
+    let body = issuer::form(&[fields, &[("Version", "2011-06-15"), ("RoleSessionName", &session)]].concat());
     let mut headers = vec![(CONTENT_TYPE, HeaderValue::from_static(FORM))];
     if let Some(keys) = keys {
         let host = uri.authority().map_or("", |authority| authority.as_str());
@@ -54,6 +58,17 @@ async fn sts(fields: &[(&str, &str)], keys: Option<&AwsKeys>, region: &str, now:
     let request = headers.into_iter().fold(Request::post(uri), |request, (name, value)| request.header(name, value));
     let response = issuer::send(request, body).await?;
     temporary(|name| element(&response, name), region)
+}
+
+/// The address of STS by the variables of AWS's SDKs.
+fn sts_url(region: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+    let is_on = |name| variable(name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let configured = variable("AWS_ENDPOINT_URL_STS").or_else(|| variable("AWS_ENDPOINT_URL"));
+    // In GovCloud, the usual endpoint is the FIPS one.
+    let host = if is_on("AWS_USE_FIPS_ENDPOINT") && !region.starts_with("us-gov-") { "sts-fips" } else { STS };
+    configured
+        .filter(|_| !is_on("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"))
+        .unwrap_or_else(|| format!("https://{host}.{region}.{}", domain(region)))
 }
 
 fn temporary<'a>(field: impl Fn(&'static str) -> Option<&'a str>, region: &str) -> Result<(AwsKeys, u64), String> {
@@ -77,3 +92,22 @@ fn domain(region: &str) -> &'static str {
 }
 
 const STS: &str = "sts";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_variables_of_the_sdks_decide_the_address_of_sts() {
+        let (all, own) = (("AWS_ENDPOINT_URL", "https://all.test"), ("AWS_ENDPOINT_URL_STS", "https://sts.test"));
+        for (set, expected) in [
+            (&[all][..], all.1),
+            (&[all, own], own.1),
+            (&[own, ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true")], "https://sts.us-east-1.amazonaws.com"),
+            (&[("AWS_USE_FIPS_ENDPOINT", "True")], "https://sts-fips.us-east-1.amazonaws.com"),
+        ] {
+            let variable = |name: &str| set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+            assert_eq!(sts_url("us-east-1", variable), expected);
+        }
+    }
+}
