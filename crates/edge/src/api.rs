@@ -2,7 +2,7 @@
 
 pub(crate) mod alarms;
 pub(crate) mod gauges;
-mod handler;
+pub(crate) mod handler;
 pub(crate) mod openapi;
 pub(crate) mod operations;
 pub(crate) mod since;

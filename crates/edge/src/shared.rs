@@ -33,7 +33,7 @@ use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
-use crate::storage::Storage;
+use crate::storage::{Kind, Name, Owner, Storage};
 
 /// One per edge process.
 pub(crate) struct Shared {
@@ -123,5 +123,14 @@ impl Shared {
     /// Whether this edge may write the fields of `level` to its journal. A standalone edge has no cluster to wait for.
     pub(crate) fn may_store(&self, level: tidegate_proto::FeatureLevel) -> bool {
         self.config.control.is_none() || self.cluster_level.get() >= Some(level)
+    }
+
+    /// Puts a value into the storage, and counts what it evicts.
+    pub(crate) async fn store(&self, name: &Name, owner: Owner, value: bytes::Bytes, ttl: std::time::Duration) -> Result<(), String> {
+        self.storage.put(name, owner, value, ttl, |kind| self.count_eviction(kind)).await
+    }
+
+    pub(crate) fn count_eviction(&self, kind: Kind) {
+        self.metrics.policy("storage", kind.as_str(), "evicted");
     }
 }

@@ -1,26 +1,60 @@
 //! Values with an expiry: cached responses, and those that the Responses API stores. They are in Redis if there is one, else in memory.
 //!
 //! Redis gets keyed hashes as names, and values that are compressed, encrypted and bound to their name. Format 1 of a value is the byte 1, a
-//! 24-byte nonce, and XChaCha20-Poly1305 of a zstd frame.
+//! 24-byte nonce, and XChaCha20-Poly1305 of a zstd frame. A counter is a plain integer.
+
+mod memory;
 
 use std::collections::HashMap;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
-use moka::Expiry;
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use secrecy::ExposeSecret;
 use tidegate_quota::RedisLink;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::config::StorageConfig;
+use memory::Memory;
 
 /// The name of a value.
 pub(crate) type Name = [u8; 32];
+
+/// Whose share of the memory a value takes.
+#[derive(Clone, Copy)]
+pub(crate) struct Owner {
+    name: Name,
+    kind: Kind,
+}
+
+/// What a value is. An owner loses its values in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Cache,
+    Response,
+    McpSession,
+    McpTools,
+}
+
+impl Owner {
+    pub(crate) const MCP_TOOLS: Self = Self { name: [0; 32], kind: Kind::McpTools };
+}
+
+impl Kind {
+    /// The label in metrics.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Cache => "cache",
+            Self::Response => "stored_response",
+            Self::McpSession => "mcp_session",
+            Self::McpTools => "mcp_tools",
+        }
+    }
+}
 
 pub(crate) struct Storage {
     secret: [u8; 32],
@@ -30,7 +64,7 @@ pub(crate) struct Storage {
 }
 
 enum Place {
-    Memory(Cache<Name, (Bytes, Duration)>),
+    Memory(Box<Mutex<Memory>>),
     Redis(Box<(RedisLink, XChaCha20Poly1305)>),
 }
 
@@ -46,13 +80,7 @@ impl Storage {
                 let cipher = XChaCha20Poly1305::new(&blake3::derive_key("tidegate 2026 storage encryption", &secret).into());
                 Place::Redis(Box::new((RedisLink::new((**options).clone(), TIMEOUT).map_err(io::Error::other)?, cipher)))
             }
-            None => {
-                let weight = |_: &Name, (value, _): &(Bytes, Duration)| u32::try_from(value.len() + ENTRY_BYTES).unwrap_or(u32::MAX);
-                let policy = moka::policy::EvictionPolicy::lru();
-                Place::Memory(
-                    Cache::builder().weigher(weight).max_capacity(config.memory_bytes).eviction_policy(policy).expire_after(Ttl).build(),
-                )
-            }
+            None => Place::Memory(Box::new(Mutex::new(Memory::new(config.memory_bytes)))),
         };
         Ok(Self { secret, place, filling: Mutex::default() })
     }
@@ -66,9 +94,15 @@ impl Storage {
         hasher.finalize().into()
     }
 
+    /// The share of a workspace, or of a key that has none.
+    pub(crate) fn owner(&self, kind: Kind, workspace: Option<&str>, key: &str) -> Owner {
+        let (scope, name) = workspace.map_or(("key", key), |workspace| ("workspace", workspace));
+        Owner { name: self.derive(&[b"owner", scope.as_bytes(), name.as_bytes()]), kind }
+    }
+
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<Bytes>, String> {
         let (link, cipher) = match &self.place {
-            Place::Memory(values) => return Ok(values.get(name).map(|(value, _)| value)),
+            Place::Memory(values) => return Ok(values.lock().get(name, Instant::now(), None)),
             Place::Redis(redis) => &**redis,
         };
         let redis::Value::BulkString(stored) = run(link, redis::cmd("GET").arg(key(name))).await? else { return Ok(None) };
@@ -78,11 +112,22 @@ impl Storage {
         value.map(|value| Some(value.into())).ok_or_else(|| "a value in Redis is damaged, or of a newer format".to_owned())
     }
 
-    pub(crate) async fn put(&self, name: &Name, value: Bytes, ttl: Duration) -> Result<(), String> {
+    /// Gives a value a new expiry. False if there is no such value.
+    pub(crate) async fn renew(&self, name: &Name, ttl: Duration) -> Result<bool, String> {
+        let now = Instant::now();
+        match &self.place {
+            Place::Memory(values) => Ok(values.lock().get(name, now, Some(now + ttl)).is_some()),
+            Place::Redis(redis) => Ok(run(&redis.0, redis::cmd("EXPIRE").arg(key(name)).arg(ttl.as_secs())).await? == redis::Value::Int(1)),
+        }
+    }
+
+    /// Calls `evicted` for each value that has to make room.
+    pub(crate) async fn put(&self, name: &Name, owner: Owner, value: Bytes, ttl: Duration, evicted: impl Fn(Kind)) -> Result<(), String> {
         let (link, cipher) = match &self.place {
             Place::Memory(values) => {
-                values.insert(*name, (value, ttl));
-                return Ok(());
+                let (mut values, now) = (values.lock(), Instant::now());
+                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evicted);
+                return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
             Place::Redis(redis) => &**redis,
         };
@@ -93,12 +138,29 @@ impl Storage {
             .map(drop)
     }
 
-    pub(crate) async fn delete(&self, name: &Name) -> Result<(), String> {
+    /// Adds to a counter, which starts at 0, and returns the sum.
+    pub(crate) async fn add(&self, name: &Name, owner: Owner, amount: i64, ttl: Duration, evicted: impl Fn(Kind)) -> Result<i64, String> {
+        let link = match &self.place {
+            Place::Memory(values) => {
+                let (mut values, now) = (values.lock(), Instant::now());
+                let sum = amount + values.get(name, now, None).and_then(|value| value.first_chunk().copied()).map_or(0, i64::from_le_bytes);
+                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evicted);
+                return Ok(sum);
+            }
+            Place::Redis(redis) => &redis.0,
+        };
+        let redis::Value::Int(sum) = run(link, redis::cmd("INCRBY").arg(key(name)).arg(amount)).await? else {
+            return Err("a counter in Redis is damaged".to_owned());
+        };
+        self.renew(name, ttl).await.map(|_| sum)
+    }
+
+    /// False if there was no such value.
+    pub(crate) async fn delete(&self, name: &Name) -> Result<bool, String> {
         match &self.place {
-            Place::Memory(values) => values.invalidate(name),
-            Place::Redis(redis) => drop(run(&redis.0, redis::cmd("DEL").arg(key(name))).await?),
+            Place::Memory(values) => Ok(values.lock().delete(name)),
+            Place::Redis(redis) => Ok(run(&redis.0, redis::cmd("DEL").arg(key(name))).await? == redis::Value::Int(1)),
         }
-        Ok(())
     }
 }
 
@@ -115,19 +177,5 @@ fn random<const N: usize>() -> Result<[u8; N], String> {
     getrandom::fill(&mut bytes).map(|()| bytes).map_err(|error| error.to_string())
 }
 
-struct Ttl;
-
-impl Expiry<Name, (Bytes, Duration)> for Ttl {
-    fn expire_after_create(&self, _: &Name, (_, ttl): &(Bytes, Duration), _: Instant) -> Option<Duration> {
-        Some(*ttl)
-    }
-
-    fn expire_after_update(&self, _: &Name, (_, ttl): &(Bytes, Duration), _: Instant, _: Option<Duration>) -> Option<Duration> {
-        Some(*ttl)
-    }
-}
-
 const FORMAT: u8 = 1;
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// What the table needs for a value besides its bytes.
-const ENTRY_BYTES: usize = 256;

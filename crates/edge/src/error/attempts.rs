@@ -8,7 +8,7 @@ use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
 
 use super::EdgeError;
 use super::fault::Fault;
-use crate::health::failure::AttemptFailure;
+use crate::health::failure::{AttemptFailure, LOCAL_SHORTAGE};
 use crate::spend::quota::Refused;
 
 /// How the attempts of one request failed.
@@ -108,6 +108,9 @@ impl FailedAttempts {
         } else if self.midstream {
             // What an upstream says about its internals is not for callers.
             Fault::of(broken_type(&last.failure), last.failure.public_message())
+        } else if let Some(short) = self.tried.iter().find(|tried| tried.is_local_shortage()) {
+            let message = format!("A provider could not be called, because {}. Try again shortly.", short.failure.message);
+            Fault { retry_after: Some(RATE_WAIT), reason: Some(LOCAL_SHORTAGE), ..Fault::of(ErrorType::ProviderOverloaded, message) }
         } else if all(|end| matches!(end, AttemptEnd::RateLimited | AttemptEnd::OverLimit)) {
             self.rate_limited(retry_after)
         } else if all(|end| end == AttemptEnd::ModelNotFound) {
@@ -165,6 +168,10 @@ impl FailedAttempts {
 }
 
 impl Tried {
+    fn is_local_shortage(&self) -> bool {
+        self.end == AttemptEnd::OverLimit && self.failure.provider_code.as_deref() == Some(LOCAL_SHORTAGE)
+    }
+
     /// The status with which the provider refused the request itself, if it did.
     fn refused_as(&self) -> Option<u16> {
         match self.end {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidegate_routing::{AttemptEnd, RateHint};
 use tidegate_wire::{ErrorType, Failure, FailureKind};
 
+use crate::net::shortage::Shortage;
 use crate::spend::quota::Refused;
 
 /// An attempt that failed before anything was relayed.
@@ -17,6 +18,17 @@ pub(crate) struct AttemptFailure {
     /// The caller's limit that refused it.
     pub(crate) refused: Option<Box<Refused>>,
 }
+
+impl From<Shortage> for Box<AttemptFailure> {
+    /// Nothing was sent. Another provider may still have an idle connection.
+    fn from(shortage: Shortage) -> Self {
+        let failure = Failure { provider_code: Some(LOCAL_SHORTAGE.to_owned()), ..seen(FailureKind::Overloaded, shortage.to_string()) };
+        Box::new(AttemptFailure { end: AttemptEnd::OverLimit, details: AttemptDetails::default(), failure, param: None, refused: None })
+    }
+}
+
+/// The code of an attempt that failed for a [`Shortage`].
+pub(crate) const LOCAL_SHORTAGE: &str = "local_shortage";
 
 /// What is known about an attempt when it ends.
 #[derive(Debug, Default)]

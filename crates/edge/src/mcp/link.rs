@@ -71,7 +71,12 @@ impl Link {
 
     pub(super) async fn store(&self, client: &Client, server: &Server, session: Option<&Session>) {
         let json = serde_json::to_vec(self).unwrap_or_default();
-        if let Err(error) = client.shared().storage.put(&name(client, server, session), json.into(), KEPT_FOR).await {
+        let owner = client.shared().storage.owner(
+            crate::storage::Kind::McpSession,
+            client.account.workspace.as_deref(),
+            client.caller.counted_as(),
+        );
+        if let Err(error) = client.shared().store(&name(client, server, session), owner, json.into(), KEPT_FOR).await {
             tracing::warn!(%error, server = server.name(), "cannot store an MCP session: the next request opens another one");
         }
     }

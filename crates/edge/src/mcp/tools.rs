@@ -73,7 +73,9 @@ impl Known {
         });
         if is_edited && is_loaded {
             let json = serde_json::to_vec(&known).unwrap_or_default();
-            if let Err(error) = shared.storage.put(&name(client, server), json.into(), Duration::from_secs(SHOWN_FOR)).await {
+            if let Err(error) =
+                shared.store(&name(client, server), crate::storage::Owner::MCP_TOOLS, json.into(), Duration::from_secs(SHOWN_FOR)).await
+            {
                 tracing::warn!(%error, server = server.name(), "cannot store the tools of an MCP server: changes may go unnoticed");
             }
         }

@@ -65,7 +65,10 @@ pub(super) async fn send(
         tracing::debug!(%error, server = server.name(), "no response from an MCP server");
         match error {
             NotSent::Unprepared(_) => failed(AttemptEnd::Connect, "cannot be called, because the gateway's identity has no token"),
-            NotSent::Failed(SendError::Connect(_)) => failed(AttemptEnd::Connect, "cannot be reached"),
+            NotSent::Failed(SendError::Connect(error)) => match error.shortage {
+                Some(shortage) => failed(AttemptEnd::OverLimit, &format!("cannot be called, because {shortage}")),
+                None => failed(AttemptEnd::Connect, "cannot be reached"),
+            },
             NotSent::Failed(SendError::Broken(_)) => broke_off(server),
         }
     })?;

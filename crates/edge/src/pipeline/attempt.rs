@@ -278,7 +278,9 @@ fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
             } else {
                 tracing::warn!(%error, endpoint = %target.name, "cannot connect; further failures of this provider are logged at debug level");
             }
-            failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider cannot be reached"))
+            error
+                .shortage
+                .map_or_else(|| failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider cannot be reached")), Into::into)
         }
         SendError::Broken(error) => {
             tracing::debug!(%error, endpoint = %target.name, "the connection broke");

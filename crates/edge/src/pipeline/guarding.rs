@@ -5,13 +5,14 @@ mod external;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tidegate_guardrails::{Direction, Finding, Redactor, StreamFilter};
+use tidegate_guardrails::{Direction, Finding, Redactor, Scanner, StreamFilter};
 use tidegate_wire::{ErrorType, Texts};
 
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::rules::Guardrails;
 use crate::active_config::state::RoutingState;
 use crate::error::{EdgeError, QUOTE};
+use crate::net::offload::offload;
 use crate::worker::Worker;
 
 /// Dropping it reports its findings, however the request ends.
@@ -46,13 +47,26 @@ impl Guard {
     /// Edits a whole document. Services see placeholders: in a request they come last, and in a response first.
     pub(crate) async fn check(&mut self, texts: &mut Texts, direction: Direction) -> Result<(), EdgeError> {
         if direction == Direction::Request {
-            self.redactor.edit_all(&self.guardrails.requests, texts);
+            self.scan(texts, |guardrails| &guardrails.requests).await;
             self.verdict()?;
             return self.ask_services(texts, direction).await;
         }
         self.ask_services(texts, direction).await?;
-        self.redactor.edit_all(&self.guardrails.responses, texts);
+        self.scan(texts, |guardrails| &guardrails.responses).await;
         self.verdict()
+    }
+
+    /// Applies the built-in rules.
+    async fn scan(&mut self, texts: &mut Texts, scanner: fn(&Guardrails) -> &Scanner) {
+        if texts.document_len() < LONG_SCAN {
+            return self.redactor.edit_all(scanner(&self.guardrails), texts);
+        }
+        let (guardrails, mut redactor, mut taken) = (Arc::clone(&self.guardrails), self.redactor.clone(), std::mem::take(texts));
+        (self.redactor, *texts) = offload(move |is_abandoned| {
+            redactor.edit_all_until(scanner(&guardrails), &mut taken, &is_abandoned);
+            (redactor, taken)
+        })
+        .await;
     }
 
     /// The first half of [`Guard::check`] for a response.
@@ -133,4 +147,6 @@ impl Drop for Guard {
     }
 }
 
+/// From this many bytes on, a text full of candidates takes milliseconds.
+const LONG_SCAN: usize = 64 * 1024;
 const MAX_LISTED: usize = 16;

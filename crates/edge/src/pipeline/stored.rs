@@ -1,46 +1,80 @@
 //! Stored responses of the Responses API. The gateway keeps the conversation, so that any edge and any provider can continue it.
 //!
 //! A request is expanded before it is parsed: `previous_response_id` and item references become the items that they stand for, and the provider
-//! gets `store: false`. Each record has the whole conversation, so it does not depend on an earlier one that expires or is deleted.
+//! gets `store: false`.
+//!
+//! A record has only what its request added. When a response is continued, its input and output are stored once more as a *turn*, which later
+//! records refer to. A turn is deleted with the last response that needs it, and each continuation renews the turns before it, so no conversation
+//! loses its beginning. Below feature level 4, a record has the whole conversation.
 
-use std::collections::BTreeMap;
+mod items;
+mod shallow;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::try_join_all;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
+use tidegate_proto::FeatureLevel;
 use tidegate_wire::{Api, ErrorType, Framing, RequestError};
 
 use crate::active_config::auth::{Account, Caller};
 use crate::error::EdgeError;
 use crate::net::reply::CHANGED;
 use crate::shared::Shared;
-use crate::storage::Name;
+use crate::storage::{Kind, Name, Owner};
+use items::Items;
 
 /// The stored responses of one key or person.
 pub(crate) struct Conversations<'a> {
     shared: &'a Shared,
     tenant: Name,
+    owner: Owner,
     is_zdr: bool,
 }
 
 /// What is stored of one response.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 pub(crate) struct Record {
-    /// The whole conversation before it.
-    pub(crate) input: Vec<Raw>,
+    /// The IDs of the turns before `input`, oldest first; at most [`LISTED_TURNS`] of them.
+    #[serde(default)]
+    earlier: Vec<String>,
+    /// Written as `added` if there are earlier turns, so that an older release cannot take it for the whole conversation.
+    #[serde(alias = "added")]
+    input: Items,
     pub(crate) response: Raw,
+}
+
+/// The input and output of a response that was continued.
+#[derive(Deserialize)]
+struct Turn {
+    /// As in a [`Record`].
+    earlier: Vec<String>,
+    items: Items,
 }
 
 /// A request whose response is still to come.
 pub(crate) struct Pending {
     tenant: Name,
+    owner: Owner,
     /// `None` if the response is not to be stored.
-    input: Option<Vec<Raw>>,
+    input: Option<Input>,
     previous: Option<Raw>,
+}
+
+/// What has to be stored for a request.
+#[derive(Default)]
+struct Input {
+    /// The IDs of all turns before it, oldest first.
+    earlier: Vec<String>,
+    /// The last of these turns, which may not be stored yet.
+    last_turn: Option<Bytes>,
+    added: Items,
+    /// The size of the whole conversation.
+    bytes: usize,
 }
 
 type Raw = Box<RawValue>;
@@ -61,19 +95,20 @@ impl<'a> Conversations<'a> {
         let [organisation, workspace] =
             [&account.organisation, &account.workspace].map(|name| name.as_deref().unwrap_or_default().as_bytes());
         let tenant = shared.storage.derive(&[b"tenant", organisation, workspace, caller.counted_as().as_bytes()]);
-        Self { shared, tenant, is_zdr: caller.preferences().zdr }
+        let owner = shared.storage.owner(Kind::Response, account.workspace.as_deref(), caller.counted_as());
+        Self { shared, tenant, owner, is_zdr: caller.preferences().zdr }
     }
 
     /// The request without anything stored in it, and what to do with its response.
     pub(crate) async fn expand(self, body: Bytes) -> Result<(Bytes, Option<Pending>), EdgeError> {
         // The reader of requests says what is wrong with any other.
-        let Ok(mut request) = serde_json::from_slice::<Fields>(&body) else { return Ok((body, None)) };
-        request.retain(|_, value| value.get() != "null");
-        let store = request.remove("store").map(|store| parse::<bool>(&store, "store", "a boolean")).transpose()?;
+        let Some(mut request) = shallow::fields(&body) else { return Ok((body, None)) };
+        let store = request.remove("store").map(|store| parse::<bool>(store, "store", "a boolean")).transpose()?;
         let previous = request.remove("previous_response_id");
-        let asks_for_zdr = request.get("provider").and_then(|provider| serde_json::from_str::<serde_json::Value>(provider.get()).ok());
+        let provider = request.get("provider").and_then(|provider| shallow::fields(provider.get().as_bytes()));
+        let asks_for_zdr = provider.is_some_and(|provider| provider.get("zdr").is_some_and(|zdr| zdr.get() == "true"));
         let unavailable = match () {
-            () if self.is_zdr || asks_for_zdr.is_some_and(|provider| provider["zdr"] == true) => Some("zero data retention applies"),
+            () if self.is_zdr || asks_for_zdr => Some("zero data retention applies"),
             () if self.shared.config.control.is_some() && self.shared.config.storage.redis.is_none() => {
                 Some("this edge has no `storage.redis`")
             }
@@ -83,40 +118,115 @@ impl<'a> Conversations<'a> {
             return Err(RequestError::invalid("store", format!("responses are not stored, because {reason}. Send `store: false`")).into());
         }
 
-        let mut input = Vec::new();
-        if let Some(id) = &previous {
+        let added = match request.remove("input") {
+            Some(text) if text.get().starts_with('"') => {
+                let mut added = Items::default();
+                added.push(&format!(r#"{{"content":{text},"role":"user"}}"#));
+                added
+            }
+            Some(items) => self.resolve(items).await?,
+            None if previous.is_none() => return Ok((body.clone(), None)),
+            None => Items::default(),
+        };
+        let (mut whole, mut input) = (Items::default(), Input::default());
+        if let Some(id) = previous {
             let id: String = parse(id, "previous_response_id", "a string")?;
-            let record = self.record(&id).await?.ok_or_else(|| missing("previous_response_id", "response", &id, 400))?;
-            input = record.input;
-            input.extend(head(&record.response).output);
+            let gone = || missing("previous_response_id", "response", &id, 400);
+            let Record { earlier, input: mut items, response } = self.record(&id).await?.ok_or_else(gone)?;
+            (input.earlier, whole) = self.turns(&earlier).await?.ok_or_else(gone)?;
+            head(&response).output.iter().for_each(|item| items.push(item.get()));
+            whole.push(items.as_str());
+            input.last_turn = Some(format!(r#"{{"earlier":{},"items":[{}]}}"#, json!(earlier), items.as_str()).into());
+            input.earlier.push(id);
         }
-        match request.get("input") {
-            Some(text) if text.get().starts_with('"') => input.push(raw(&BTreeMap::from([("role", &*raw(&"user")), ("content", &**text)]))),
-            Some(items) => input.extend(self.resolve(parse(items, "input", "a text or a list of items")?).await?),
-            None if previous.is_none() => return Ok((body, None)),
-            None => {}
+        whole.push(added.as_str());
+        let mut expanded = br#"{"input":["#.to_vec();
+        expanded.reserve(whole.as_str().len() + request.iter().map(|(name, value)| name.len() + value.get().len() + 4).sum::<usize>() + 16);
+        expanded.extend_from_slice(whole.as_str().as_bytes());
+        expanded.extend_from_slice(br#"],"store":false"#);
+        for (name, value) in request {
+            [",", &json!(name).to_string(), ":", value.get()].iter().for_each(|part| expanded.extend_from_slice(part.as_bytes()));
         }
-        request.extend([("input".to_owned(), raw(&input)), ("store".to_owned(), raw(&false))]);
-        let stores = store != Some(false) && unavailable.is_none();
-        Ok((bytes(&request), Some(Pending { tenant: self.tenant, input: stores.then_some(input), previous })))
+        expanded.push(b'}');
+
+        let bytes = whole.as_str().len();
+        let input = (store != Some(false) && unavailable.is_none()).then(|| match self.shared.may_store(FeatureLevel::V4) {
+            true => Input { added, bytes, ..input },
+            false => Input { added: whole, bytes, ..Input::default() },
+        });
+        Ok((expanded.into(), Some(Pending { tenant: self.tenant, owner: self.owner, input, previous: previous.map(ToOwned::to_owned) })))
+    }
+
+    /// The whole conversation before a response. `None` if a part of it was evicted.
+    pub(crate) async fn input(&self, record: &Record) -> Result<Option<Vec<Raw>>, EdgeError> {
+        let Some((_, mut items)) = self.turns(&record.earlier).await? else { return Ok(None) };
+        items.push(record.input.as_str());
+        tidegate_json::from_str(&format!("[{}]", items.as_str())).map(Some).map_err(|_| damaged())
+    }
+
+    /// The IDs and items of these turns and all before them. `None` if one is missing.
+    async fn turns(&self, latest: &[String]) -> Result<Option<(Vec<String>, Items)>, EdgeError> {
+        let (mut wanted, mut newest_first) = (latest.to_vec(), Vec::new());
+        while !wanted.is_empty() {
+            let stored = try_join_all(wanted.iter().map(|id| self.turn(id))).await?;
+            for (id, turn) in std::mem::take(&mut wanted).into_iter().zip(stored).rev() {
+                let Some(Turn { earlier, items }) = turn else { return Ok(None) };
+                // The oldest of the batch is read last, and names the next batch.
+                wanted = earlier;
+                newest_first.push((id, items));
+            }
+        }
+        let (mut ids, mut all) = (Vec::new(), Items::default());
+        for (id, items) in newest_first.into_iter().rev() {
+            ids.push(id);
+            all.push(items.as_str());
+        }
+        Ok(Some((ids, all)))
     }
 
     pub(crate) async fn record(&self, id: &str) -> Result<Option<Record>, EdgeError> {
         let stored = self.shared.storage.get(&self.name("response", id)).await.map_err(unavailable)?;
-        stored.map(|json| serde_json::from_slice(&json).map_err(|_| unavailable("a stored response is damaged".to_owned()))).transpose()
+        stored.map(|json| tidegate_json::from_slice(&json).map_err(|_| damaged())).transpose()
     }
 
-    /// Deletes a response with its output items.
+    /// Deletes a response with its output items, and the turns that only it needed.
     pub(crate) async fn delete(&self, id: &str, record: &Record) -> Result<(), EdgeError> {
-        let items = head(&record.response).output.into_iter().filter_map(|item| Some(self.name("item", &head(&item).id?)));
-        for name in items.chain([self.name("response", id)]) {
-            self.shared.storage.delete(&name).await.map_err(unavailable)?;
+        let storage = &self.shared.storage;
+        for item in head(&record.response).output.iter().filter_map(|item| head(item).id) {
+            storage.delete(&self.name("item", &item)).await.map_err(unavailable)?;
+        }
+        // Of two deletions at once, only one goes on. A response that has a turn is still needed by its continuations.
+        if !storage.delete(&self.name("response", id)).await.map_err(unavailable)? || self.turn(id).await?.is_some() {
+            return Ok(());
+        }
+        let mut previous = record.earlier.last().cloned();
+        while let Some(id) = previous.take() {
+            // Below 0, the count has expired or was evicted. The turn then stays until it expires too.
+            if self.count_continuations(&id, -1).await.map_err(unavailable)? != 0 {
+                break;
+            }
+            let turn = self.turn(&id).await?;
+            storage.delete(&self.name("turn", &id)).await.map_err(unavailable)?;
+            if self.record(&id).await?.is_none() {
+                previous = turn.and_then(|mut turn| turn.earlier.pop());
+            }
         }
         Ok(())
     }
 
+    async fn turn(&self, id: &str) -> Result<Option<Turn>, EdgeError> {
+        let stored = self.shared.storage.get(&self.name("turn", id)).await.map_err(unavailable)?;
+        stored.map(|json| tidegate_json::from_slice(&json).map_err(|_| damaged())).transpose()
+    }
+
+    /// Changes the number of responses that directly continue this one, and returns it.
+    async fn count_continuations(&self, id: &str, change: i64) -> Result<i64, String> {
+        let (shared, name) = (self.shared, self.name("continuations", id));
+        shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, |kind| shared.count_eviction(kind)).await
+    }
+
     /// Replaces references by their items.
-    async fn resolve(&self, items: Vec<Raw>) -> Result<Vec<Raw>, EdgeError> {
+    async fn resolve(&self, list: &RawValue) -> Result<Items, EdgeError> {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
         struct Reference {
@@ -125,42 +235,83 @@ impl<'a> Conversations<'a> {
             kind: Option<String>,
         }
 
-        let reference = |item: &Raw| {
-            serde_json::from_str::<Reference>(item.get()).ok().filter(|one| one.kind.as_ref().is_none_or(|kind| kind == "item_reference"))
-        };
-        let items: Vec<_> = items.into_iter().map(|item| (reference(&item), item)).collect();
-        if items.iter().filter(|(reference, _)| reference.is_some()).count() > MAX_REFERENCES {
+        // Each reference, with the items between it and the one before.
+        let (mut references, mut run, mut count, mut problem) = (Vec::new(), Items::default(), 0, None);
+        let is_read = shallow::each_item(list, |item| {
+            count += 1;
+            let item = item.get();
+            let reference = item.starts_with('{').then(|| tidegate_json::from_str::<Reference>(item).ok()).flatten();
+            match reference.filter(|one| one.kind.as_ref().is_none_or(|kind| kind == "item_reference")) {
+                Some(Reference { id, .. }) => references.push((std::mem::take(&mut run), id)),
+                None => run.push(item),
+            }
+            if references.len() > MAX_REFERENCES {
+                problem = Some(format!("more than {MAX_REFERENCES} item references. Use `previous_response_id`"));
+            } else if count > MAX_ITEMS {
+                problem = Some(format!("more than {MAX_ITEMS} items"));
+            }
+            problem.is_none()
+        });
+        if !is_read {
             return Err(
-                RequestError::invalid("input", format!("more than {MAX_REFERENCES} item references. Use `previous_response_id`")).into()
+                RequestError::invalid("input", problem.unwrap_or_else(|| "`input` must be a text or a list of items".to_owned())).into()
             );
         }
-        let each = items.into_iter().map(|(reference, item)| async move {
-            let Some(Reference { id, .. }) = reference else { return Ok(item) };
-            let stored = self.shared.storage.get(&self.name("item", &id)).await.map_err(unavailable)?;
-            stored.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| missing("input", "item", &id, 400))
-        });
-        let (mut each, mut resolved, mut size) = (stream::iter(each.collect::<Vec<_>>()).buffered(AT_ONCE), Vec::<Raw>::new(), 0);
-        while let Some(item) = each.try_next().await? {
-            size += item.get().len();
-            if size > self.shared.config.limits.body_bytes {
-                return Err(
-                    RequestError::of(ErrorType::PayloadTooLarge, "the request is too large with the items that it refers to").into()
-                );
-            }
-            resolved.push(item);
+        if references.is_empty() {
+            return Ok(run);
         }
+
+        let (mut resolved, mut seen, mut repeated) = (Items::default(), HashSet::new(), 0);
+        for batch in references.chunks(AT_ONCE) {
+            let names: HashSet<Name> = batch.iter().map(|(_, id)| self.name("item", id)).collect();
+            let get = |name: Name| async move { Ok::<_, String>((name, self.shared.storage.get(&name).await?)) };
+            let stored: HashMap<_, _> = try_join_all(names.into_iter().map(get)).await.map_err(unavailable)?.into_iter().collect();
+            for (before, id) in batch {
+                let name = self.name("item", id);
+                let item =
+                    stored[&name].as_deref().and_then(|json| str::from_utf8(json).ok()).ok_or_else(|| missing("input", "item", id, 400))?;
+                repeated += if seen.insert(name) { 0 } else { item.len() };
+                if repeated > MAX_REPEATED_BYTES {
+                    let message = format!("repeated references to the same items add more than {MAX_REPEATED_BYTES} bytes");
+                    return Err(RequestError::invalid("input", message).into());
+                }
+                if resolved.as_str().len() + item.len() > self.shared.config.limits.body_bytes {
+                    let message = "the request is too large with the items that it refers to";
+                    return Err(RequestError::of(ErrorType::PayloadTooLarge, message).into());
+                }
+                resolved.push(before.as_str());
+                resolved.push(item);
+            }
+        }
+        resolved.push(run.as_str());
         Ok(resolved)
     }
 
-    async fn store(&self, input: &[Raw], response: &Raw) -> Result<(), String> {
+    async fn store(&self, input: &Input, response: &Raw) -> Result<(), String> {
         let (config, Head { id, output, .. }) = (&self.shared.config.storage, head(response));
-        let record = bytes(&BTreeMap::from([("input", &raw(&input)), ("response", response)]));
-        if record.len() > config.entry_bytes {
-            return Err(format!("the conversation has {} bytes, and `storage.entry_bytes` is {}", record.len(), config.entry_bytes));
+        let (size, ttl) = (input.bytes + response.get().len(), config.responses_ttl);
+        if size > config.entry_bytes {
+            return Err(format!("the conversation has {size} bytes, and `storage.entry_bytes` is {}", config.entry_bytes));
+        }
+        let (earlier, added) = (&input.earlier, input.added.as_str());
+        let record = match &earlier[earlier.len().saturating_sub(LISTED_TURNS)..] {
+            [] => format!(r#"{{"input":[{added}],"response":{response}}}"#),
+            listed => format!(r#"{{"earlier":{},"added":[{added}],"response":{response}}}"#, json!(listed)),
+        };
+        let mut turns: Vec<Name> = earlier.iter().map(|id| self.name("turn", id)).collect();
+        let last_turn = turns.pop().zip(input.last_turn.clone());
+        for batch in turns.chunks(LISTED_TURNS) {
+            if try_join_all(batch.iter().map(|name| self.shared.storage.renew(name, ttl))).await?.contains(&false) {
+                return Err("an earlier turn of the conversation was evicted".to_owned());
+            }
+        }
+        if let Some(previous) = earlier.last() {
+            self.count_continuations(previous, 1).await?;
         }
         let items = output.iter().filter_map(|item| Some((self.name("item", &head(item).id?), bytes(item))));
-        let values: Vec<_> = items.chain([(self.name("response", &id.ok_or("the response has no ID")?), record)]).collect();
-        try_join_all(values.iter().map(|(name, value)| self.shared.storage.put(name, value.clone(), config.responses_ttl))).await.map(drop)
+        let record = (self.name("response", &id.ok_or("the response has no ID")?), record.into());
+        let values: Vec<_> = items.chain(last_turn).chain([record]).collect();
+        try_join_all(values.iter().map(|(name, value)| self.shared.store(name, self.owner, value.clone(), ttl))).await.map(drop)
     }
 
     fn name(&self, kind: &str, id: &str) -> Name {
@@ -171,13 +322,13 @@ impl<'a> Conversations<'a> {
 impl Pending {
     /// Says in a response whether it is stored, and stores it if it has ended. False if that has failed.
     pub(crate) async fn finish(&self, shared: &Shared, id: &Arc<str>, response: Bytes) -> (Bytes, bool) {
-        let Ok(mut fields) = serde_json::from_slice::<Fields>(&response) else { return (response, false) };
+        let Ok(mut fields) = tidegate_json::from_slice::<Fields>(&response) else { return (response, false) };
         fields.insert("store".to_owned(), raw(&self.input.is_some()));
         fields.extend(self.previous.clone().map(|previous| ("previous_response_id".to_owned(), previous)));
         let response = raw(&fields);
         let has_ended = matches!(head(&response).status.as_deref(), Some("completed" | "incomplete"));
         let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (bytes(&response), true) };
-        let stored = Conversations { shared, tenant: self.tenant, is_zdr: false }.store(input, &response).await;
+        let stored = Conversations { shared, tenant: self.tenant, owner: self.owner, is_zdr: false }.store(input, &response).await;
         shared.metrics.policy("stored_response", "", if stored.is_ok() { "stored" } else { "failed" });
         let Err(problem) = stored else { return (bytes(&response), true) };
         shared.notes.add(id, format!("the response was not stored: {problem}"));
@@ -189,7 +340,7 @@ impl Pending {
     pub(crate) async fn pass_events(&self, shared: &Shared, id: &Arc<str>, chunk: &Bytes, out: &mut BytesMut) {
         for event in Framing::Events.events(chunk).collect::<Vec<_>>() {
             let data = memchr::memmem::find(&event, b"\"response\":").and_then(|_| memchr::memchr(b'{', &event));
-            let mut fields: Fields = data.and_then(|start| serde_json::from_slice(&event[start..]).ok()).unwrap_or_default();
+            let mut fields: Fields = data.and_then(|start| tidegate_json::from_slice(&event[start..]).ok()).unwrap_or_default();
             let (Some(start), Some(response)) = (data, fields.get("response")) else {
                 out.extend_from_slice(&event);
                 continue;
@@ -198,7 +349,7 @@ impl Pending {
             if !is_stored {
                 Api::Responses.write_note(Framing::Events, CHANGED.as_str(), "store", out);
             }
-            fields.extend(serde_json::from_slice(&response).ok().map(|response| ("response".to_owned(), response)));
+            fields.extend(tidegate_json::from_slice(&response).ok().map(|response| ("response".to_owned(), response)));
             [&event[..start], &bytes(&fields), b"\n\n"].iter().for_each(|part| out.extend_from_slice(part));
         }
     }
@@ -218,12 +369,16 @@ fn unavailable(problem: String) -> EdgeError {
     EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "storage_unavailable", message }
 }
 
+fn damaged() -> EdgeError {
+    unavailable("a stored response is damaged".to_owned())
+}
+
 fn parse<T: serde::de::DeserializeOwned>(value: &RawValue, name: &str, expected: &str) -> Result<T, RequestError> {
-    serde_json::from_str(value.get()).map_err(|_| RequestError::invalid(name, format!("`{name}` must be {expected}")))
+    tidegate_json::from_str(value.get()).map_err(|_| RequestError::invalid(name, format!("`{name}` must be {expected}")))
 }
 
 fn head(object: &RawValue) -> Head {
-    serde_json::from_str(object.get()).unwrap_or_default()
+    tidegate_json::from_str(object.get()).unwrap_or_default()
 }
 
 fn raw(value: &impl Serialize) -> Raw {
@@ -235,4 +390,10 @@ fn bytes(value: &impl Serialize) -> Bytes {
 }
 
 const MAX_REFERENCES: usize = 4_096;
+/// A request may have no more objects than this.
+const MAX_ITEMS: usize = 250_000;
+/// Other references expand only to what the caller has stored before.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
+/// So many turns are read together: 200 turns take 7 round trips to Redis.
+const LISTED_TURNS: usize = 32;
 const AT_ONCE: usize = 16;

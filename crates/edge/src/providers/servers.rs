@@ -15,6 +15,7 @@ use super::engines;
 use crate::active_config::discovery::Server;
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
+use crate::net::shortage::Shortage;
 use crate::net::upstream::{Origin, Pool, Replica, resolve};
 use crate::shared::Shared;
 
@@ -101,7 +102,9 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
     };
     let mut models = Vec::new();
     for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin))).await) {
-        replica.is_down.store(response.is_err(), Relaxed);
+        if response.is_ok() || Shortage::now().is_none() {
+            replica.is_down.store(response.is_err(), Relaxed);
+        }
         match response {
             Ok((served, slots)) => {
                 replica.slots.store(slots.unwrap_or(0), Relaxed);

@@ -52,4 +52,9 @@ impl Completion {
     pub fn assume_usage(&mut self, usage: Usage) {
         self.facts.usage.get_or_insert(usage);
     }
+
+    /// Reports the seconds of audio that are billed.
+    pub fn assume_input_seconds(&mut self, seconds: u64) {
+        self.facts.set_metered(tidegate_ledger::Metered::INPUT_SECONDS, seconds);
+    }
 }

@@ -23,7 +23,7 @@ pub(crate) use self::collector::{Collector, Node, Object, Signed};
 use self::leaves::Leaves;
 
 /// The texts of one document, and the replacements for some of them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Texts {
     document: Bytes,
     /// Where each JSON value begins: one for a request or response, and one per event for a stream.
@@ -122,6 +122,11 @@ struct Entry {
 }
 
 impl Texts {
+    /// The size of the document, in bytes.
+    pub fn document_len(&self) -> usize {
+        self.document.len()
+    }
+
     /// The texts, message by message. Each is decoded when it is reached.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = TextRef<'_>> {
         let mut texts = self.entries.iter().flat_map(|entry| self.leaves(entry).map(move |leaf| (entry, leaf)));

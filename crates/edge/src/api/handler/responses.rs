@@ -1,5 +1,6 @@
 //! Reads and deletes stored responses.
 
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidegate_wire::RequestError;
 
@@ -7,7 +8,7 @@ use super::{Reading, value_answer};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::stored::{Conversations, Record, missing};
+use crate::pipeline::stored::{Conversations, missing};
 
 /// What is asked of a stored response.
 #[derive(Clone, Copy)]
@@ -36,13 +37,15 @@ pub(super) async fn answer(asked: Stored, reading: &Reading<'_>) -> Result<Reply
             conversations.delete(id, &record).await?;
             Ok(value_answer(&json!({ "id": id, "object": "response", "deleted": true })))
         }
-        Stored::InputItems => input_items(&record, reading),
+        Stored::InputItems => {
+            input_items(&conversations.input(&record).await?.ok_or_else(|| missing("response_id", "response", id, 404))?, reading)
+        }
     }
 }
 
-fn input_items(record: &Record, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+fn input_items(input: &[Box<RawValue>], reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let bad = |name, reason| EdgeError::BadParameter { name, reason };
-    let mut items: Vec<Value> = record.input.iter().enumerate().map(|(index, item)| listed(item.get(), index)).collect();
+    let mut items: Vec<Value> = input.iter().enumerate().map(|(index, item)| listed(item.get(), index)).collect();
     match reading.query.get("order").as_deref() {
         None | Some("desc") => items.reverse(),
         Some("asc") => {}

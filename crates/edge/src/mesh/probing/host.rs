@@ -27,7 +27,7 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
         asked.spawn(async move { (answers(&pool, &origin).await, origin, endpoints) });
     }
     while let Some(ended) = asked.join_next().await {
-        let Ok((answers, origin, endpoints)) = ended else { continue };
+        let Ok((Some(answers), origin, endpoints)) = ended else { continue };
         tracing::debug!(provider = %origin.provider, answers, "probed a provider's model list, because its endpoints are down and have no traffic");
         shared.metrics.host_probe(&origin.provider, answers);
         for index in endpoints {
@@ -37,16 +37,20 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
     }
 }
 
-/// Whether the host answers. What it says does not matter: also a host that refuses us, or has no such list, is there.
-async fn answers(pool: &Arc<Pool>, origin: &Arc<Origin>) -> bool {
-    let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return false };
+/// Whether the host answers. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this machine
+/// could not ask.
+async fn answers(pool: &Arc<Pool>, origin: &Arc<Origin>) -> Option<bool> {
+    let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return Some(false) };
     let headers = vec![
         (ACCEPT, HeaderValue::from_static("application/json")),
         (USER_AGENT, HeaderValue::from_static(concat!("tidegate/", env!("CARGO_PKG_VERSION")))),
     ];
     let outgoing = Outgoing { method: Method::GET, uri, body: SegmentBody::new(SmallVec::new()), headers };
     let answer = tokio::time::timeout(LONGEST, pool.send(origin, &outgoing)).await;
-    matches!(answer, Ok(Ok((head, _))) if !head.status.is_server_error())
+    match answer {
+        Ok(Err(error)) if error.shortage().is_some() => None,
+        answer => Some(matches!(answer, Ok(Ok((head, _))) if !head.status.is_server_error())),
+    }
 }
 
 /// Nearly all that is left of the time that a region's token lasts.

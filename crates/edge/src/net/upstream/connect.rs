@@ -15,6 +15,7 @@ use super::http1::{self, Socket};
 use super::http2::{self, PING, PING_TIMEOUT};
 use super::origin::Origin;
 use crate::config::UpstreamHttp;
+use crate::net::shortage::Shortage;
 use crate::net::tls_stream::TlsStream;
 
 /// A fresh connection, ready for its first request.
@@ -50,6 +51,8 @@ impl ConnectStage {
 #[error("connect to {host}:{port} ({}): {reason}", .stage.name())]
 pub(crate) struct ConnectError {
     pub(crate) stage: ConnectStage,
+    /// The cause, if it lies with this machine.
+    pub(crate) shortage: Option<Shortage>,
     host: String,
     port: u16,
     reason: String,
@@ -84,12 +87,12 @@ pub(super) async fn connect(origin: &Origin, tasks: &Tasks) -> Result<Connected,
 async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {
     let stream = match &origin.proxy {
         // The proxy resolves the name, so only it can check the address.
-        Some(proxy) => {
-            Box::pin(proxy.connect(&format!("{}:{}", origin.uri_authority.host(), origin.port))).await.map_err(|error| error.to_string())
-        }
+        Some(proxy) => Box::pin(proxy.connect(&format!("{}:{}", origin.uri_authority.host(), origin.port)))
+            .await
+            .map_err(|error| (error.to_string(), Shortage::of(&error).or_else(Shortage::now))),
         None => first_connected(allowed(origin, &resolve(origin).await?)?).await,
     };
-    let stream = stream.map_err(|reason| fail(origin, ConnectStage::Tcp, reason))?;
+    let stream = stream.map_err(|(reason, shortage)| ConnectError { shortage, ..fail(origin, ConnectStage::Tcp, reason) })?;
     // Nagle and delayed acknowledgements together cost 40 ms per small write.
     stream.set_nodelay(true).map_err(|error| fail(origin, ConnectStage::Tcp, error.to_string()))?;
     // A stream may be silent for minutes; TCP keep-alive tells a host that is gone from one that is thinking. If it cannot be set, such a stream
@@ -99,18 +102,20 @@ async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {
 }
 
 /// Races the addresses as Happy Eyeballs does (RFC 8305, section 5): the next attempt starts when one fails or after [`ATTEMPT_DELAY`], and
-/// earlier attempts go on. The error is that of the last attempt to fail.
-async fn first_connected(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
+/// earlier attempts go on. The error is the first shortage, because that address might have worked; else that of the last attempt to fail.
+async fn first_connected(addresses: Vec<SocketAddr>) -> Result<TcpStream, NotConnected> {
+    let has_ipv4 = addresses.iter().any(SocketAddr::is_ipv4);
     let mut waiting = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();
-    let mut last_error = String::new();
+    let mut last_error = (String::new(), None);
     loop {
-        attempts.extend(waiting.next().map(attempt));
+        attempts.extend(waiting.next().map(|address| attempt(address, has_ipv4)));
         // Both branches are cancel-safe: the attempts stay in the set.
         tokio::select! {
             ended = attempts.next() => match ended {
                 Some(Ok(stream)) => return Ok(stream),
-                Some(Err(error)) => last_error = error,
+                Some(Err(error)) if last_error.1.is_none() => last_error = error,
+                Some(Err(_)) => {}
                 None => return Err(last_error),
             },
             () = tokio::time::sleep(ATTEMPT_DELAY), if waiting.len() > 0 => {}
@@ -118,10 +123,15 @@ async fn first_connected(addresses: Vec<SocketAddr>) -> Result<TcpStream, String
     }
 }
 
-async fn attempt(address: SocketAddr) -> Result<TcpStream, String> {
+/// The reason, and the shortage if it is one.
+type NotConnected = (String, Option<Shortage>);
+
+async fn attempt(address: SocketAddr, has_ipv4: bool) -> Result<TcpStream, NotConnected> {
+    // A machine without IPv6 reports the same error as one without a free port. The IPv4 addresses then decide.
+    let counts = |shortage: &Shortage| !(*shortage == Shortage::Ports && address.is_ipv6() && has_ipv4);
     match tokio::time::timeout(PER_ADDRESS, TcpStream::connect(address)).await {
-        Ok(connected) => connected.map_err(|error| format!("{address}: {error}")),
-        Err(_) => Err(format!("{address}: no response within {PER_ADDRESS:?}")),
+        Ok(connected) => connected.map_err(|error| (format!("{address}: {error}"), Shortage::of(&error).filter(counts))),
+        Err(_) => Err((format!("{address}: no response within {PER_ADDRESS:?}"), None)),
     }
 }
 
@@ -132,7 +142,11 @@ pub(crate) async fn resolve(origin: &Origin) -> Result<Vec<SocketAddr>, ConnectE
         return Ok(vec![SocketAddr::new(address, origin.port)]);
     }
     let found = tokio::net::lookup_host((origin.host.as_str(), origin.port)).await;
-    Ok(found.map_err(|error| fail(origin, ConnectStage::Resolve, error.to_string()))?.collect())
+    let failed = |error: std::io::Error| ConnectError {
+        shortage: Shortage::of(&error).or_else(Shortage::now),
+        ..fail(origin, ConnectStage::Resolve, error.to_string())
+    };
+    Ok(found.map_err(failed)?.collect())
 }
 
 /// The addresses that may be connected to; at least one. Every address passes this check, whatever spelling or name led to it, and the checked
@@ -151,7 +165,7 @@ fn allowed(origin: &Origin, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>,
 }
 
 fn fail(origin: &Origin, stage: ConnectStage, reason: String) -> ConnectError {
-    ConnectError { stage, host: origin.host.clone(), port: origin.port, reason }
+    ConnectError { stage, shortage: None, host: origin.host.clone(), port: origin.port, reason }
 }
 
 fn http1(socket: Socket) -> Connected {

@@ -17,6 +17,7 @@ use super::http1::{self, Broken, NoResponse};
 use super::http2;
 use super::origin::Origin;
 use super::outgoing::Outgoing;
+use crate::net::shortage::Shortage;
 
 /// Why a request got no response head.
 #[derive(Debug, Error)]
@@ -27,6 +28,16 @@ pub(crate) enum SendError {
     /// The connection broke before the response head.
     #[error("the connection closed before the response: {0}")]
     Broken(#[from] Broken),
+}
+
+impl SendError {
+    /// The cause, if it lies with this machine. Such an error never counts against a provider.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        match self {
+            Self::Connect(error) => error.shortage,
+            Self::Broken(_) => None,
+        }
+    }
 }
 
 /// Connections of one worker. The mutex is only contended when the runtime is shared; it is never held across an await.

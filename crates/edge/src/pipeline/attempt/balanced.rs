@@ -33,7 +33,7 @@ pub(super) async fn send(
                 body.hold(lease);
                 return Ok((head, body));
             }
-            Err(SendError::Connect(_)) if left > 0 => lease.replica.is_down.store(true, Relaxed),
+            Err(SendError::Connect(error)) if left > 0 && error.shortage.is_none() => lease.replica.is_down.store(true, Relaxed),
             Err(error) => return Err(not_sent(&error, target)),
         }
     }

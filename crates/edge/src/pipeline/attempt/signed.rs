@@ -8,6 +8,7 @@ use tidegate_wire::FailureKind;
 
 use super::{Prepared, failed, not_sent};
 use crate::health::failure::{AttemptFailure, seen};
+use crate::net::shortage::Shortage;
 use crate::net::upstream::{Outgoing, ResponseBody};
 use crate::worker::Worker;
 
@@ -17,7 +18,7 @@ type Sent = Result<(ResponseHead, ResponseBody), Box<AttemptFailure>>;
 pub(super) async fn send(worker: &Worker, prepared: &Prepared, identity: &Identity) -> Sent {
     let now = || worker.shared.clock.unix_seconds();
     // The identity has logged why.
-    let token = identity.token(now()).await.map_err(|_| without_token())?;
+    let token = identity.token(now()).await.map_err(|_| Shortage::now().map_or_else(without_token, Into::into))?;
     let response = send_with(worker, prepared, &token, now()).await?;
     if has_expired(&response.0)
         && let Some(token) = identity.replace(&token, now()).await

@@ -17,7 +17,7 @@ use crate::config::CacheMode;
 use crate::error::EdgeError;
 use crate::hints::CacheHints;
 use crate::pipeline::generation::Completed;
-use crate::storage::Name;
+use crate::storage::{Kind, Name, Owner};
 use crate::worker::Worker;
 
 /// A response from the cache, with the IDs of the new request.
@@ -31,6 +31,7 @@ pub(crate) struct Hit {
 pub(crate) struct Fill {
     worker: Arc<Worker>,
     name: Name,
+    owner: Owner,
     ttl: u64,
     pub(super) outcome: Arc<OnceLock<Completed>>,
     /// `None` once the response is too large.
@@ -83,7 +84,8 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit
             return Ok(Some(hit));
         }
     };
-    let fill = Fill { worker: Arc::clone(worker), name, ttl, outcome: Arc::default(), body: Some(Vec::new()), done };
+    let owner = storage.owner(Kind::Cache, request.account.workspace.as_deref(), request.caller.counted_as());
+    let fill = Fill { worker: Arc::clone(worker), name, owner, ttl, outcome: Arc::default(), body: Some(Vec::new()), done };
     if !clear && let Some(hit) = look_up(request, &name).await? {
         return Ok(Some(hit));
     }
@@ -180,7 +182,9 @@ impl Fill {
         let (shared, ttl) = (&self.worker.shared, self.ttl);
         let (source, model, created) = (id.to_owned(), model.to_string(), shared.clock.unix_seconds());
         let head = serde_json::to_vec(&Entry { source, model, created, ttl, picodollars: cost.picodollars(), changed }).unwrap_or_default();
-        if let Err(problem) = shared.storage.put(&self.name, [&head[..], b"\n", &body].concat().into(), Duration::from_secs(ttl)).await {
+        if let Err(problem) =
+            shared.store(&self.name, self.owner, [&head[..], b"\n", &body].concat().into(), Duration::from_secs(ttl)).await
+        {
             failed(&self.worker, &problem);
         }
     }

@@ -13,6 +13,7 @@ use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::hints::Hints;
+use crate::net::offload::offload;
 use crate::net::request::{Request, RequestBody};
 use crate::pipeline::admission::{Admitted, read_body, read_files};
 use crate::pipeline::model_name::ModelName;
@@ -62,6 +63,10 @@ pub(crate) async fn run(
         Api::Media(kind) => {
             let content_type = head.fields.text("content-type").unwrap_or_default();
             MediaCall::read(kind, content_type, bytes, &limits.read_limits()).map(|call| Call::Media(Box::new(call)))
+        }
+        api if bytes.len() >= LONG_PARSE => {
+            let (path, limits) = (arrived.path.clone(), limits.read_limits());
+            Box::pin(offload(move |_| api.read_at(&path, bytes, &limits))).await
         }
         api => api.read_at(&arrived.path, bytes, &limits.read_limits()),
     };
@@ -116,3 +121,6 @@ fn with_preset(call: Call, state: &RoutingState) -> Result<(Call, Option<Arc<str
     let id: Arc<str> = slug.into();
     Ok((call.with_preset(&preset.fields)?, Some(id)))
 }
+
+/// From this many bytes on, a body of small values takes milliseconds to parse.
+const LONG_PARSE: usize = 2 << 20;

@@ -117,6 +117,9 @@ fn finish(generation: &mut Generation, mut completion: Completion, details: Atte
     let bill = generation.bill(Ending::Completed, completion.facts());
     if bill.estimated {
         completion.assume_usage(bill.usage);
+        if let Some(seconds) = bill.itemization.items.iter().find(|item| item.unit == tidegate_ledger::Metered::INPUT_SECONDS) {
+            completion.assume_input_seconds(seconds.quantity);
+        }
     }
     let cost = CostText::of(&bill);
     let field = generation.context.hints.metadata_field;

@@ -4,6 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tidegate_provider_sim::Script;
 use tidegate_testkit::{Caller, Event};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{World, with};
 use crate::region::Redis;
@@ -101,5 +102,75 @@ async fn while_it_is_off_the_error_names_the_setting() {
         assert!(response.status == 400 && response.text().contains("rules.store_responses"), "{}", response.text());
     }
     assert!(edge.key("ann").get("/v1/responses/resp_1").await.text().contains("rules.store_responses"));
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn a_long_conversation_fits_a_small_store_and_outlives_a_deleted_turn() {
+    let world = World::new();
+    // With whole copies of the conversation, the first turns would be evicted.
+    let edge = world.edge(storing(json!({ "memory_bytes": "384KiB" }))).await;
+    let turn = async |text: String, previous: &Value| {
+        world.sims["chat"].push_script(Script::text("Go on."));
+        let request = json!({ "model": "test/chat", "input": text, "previous_response_id": previous });
+        let response = edge.key("ann").post(RESPONSES, &request).await.json();
+        assert_eq!(response["store"], true, "{response}");
+        response["id"].clone()
+    };
+    let mut ids = vec![Value::Null];
+    for number in 0..70 {
+        ids.push(turn(format!("<{number}>"), &ids[number]).await);
+    }
+    let deleted = edge.key("ann").send(Method::DELETE, &format!("{RESPONSES}/{}", ids[5].as_str().expect("an ID")), "".into()).await;
+    assert_eq!(deleted.status, 200);
+    // The whole chain, and a branch from its second turn.
+    for turns in [70, 2] {
+        turn("next".to_owned(), &ids[turns]).await;
+        let sent = world.sent("chat");
+        let numbers: Vec<usize> = sent.split('<').filter_map(|rest| rest.split_once('>')?.0.parse().ok()).collect();
+        assert_eq!(numbers[numbers.len() - turns..], (0..turns).collect::<Vec<_>>());
+    }
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn too_many_items_and_repeated_references_are_rejected() {
+    let world = World::new();
+    let edge = world.edge(storing(json!({}))).await;
+    world.sims["chat"].push_script(Script::text(&"word ".repeat(200)));
+    let first = edge.key("ann").post(RESPONSES, &json!({ "model": "test/chat", "input": "Hi" })).await.json();
+    let reference = json!({ "type": "item_reference", "id": first["output"][0]["id"] });
+    for (input, problem) in [(vec![json!(0); 250_001], "250000 items"), (vec![reference; 2_000], "repeated references")] {
+        let response = edge.key("ann").post(RESPONSES, &json!({ "model": "test/chat", "input": input })).await;
+        assert!(response.status == 400 && response.json().to_string().contains(problem), "{}", response.json());
+    }
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn deleting_every_response_leaves_no_text_in_redis() {
+    let (world, redis) = (World::new(), Redis::start().await);
+    let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
+    let ann = edge.key("ann");
+    let turn = async |previous: &Value| {
+        ann.post(RESPONSES, &json!({ "model": "test/chat", "input": "Hi", "previous_response_id": previous })).await.json()["id"].clone()
+    };
+    let path = |id: &Value| format!("{RESPONSES}/{}", id.as_str().expect("an ID"));
+    let first = turn(&Value::Null).await;
+    let (second, branch) = (turn(&first).await, turn(&first).await);
+    let third = turn(&second).await;
+    for id in [&first, &second, &branch] {
+        assert_eq!(ann.send(Method::DELETE, &path(id), "".into()).await.status, 200);
+    }
+    assert_eq!(ann.get(&format!("{}/input_items", path(&third))).await.json()["data"].as_array().map(Vec::len), Some(5));
+    assert_eq!(ann.send(Method::DELETE, &path(&third), "".into()).await.status, 200);
+
+    // Only counters of one digit are left.
+    let script = "local n = 0 for _, key in ipairs(redis.call('KEYS', '*')) do n = math.max(n, redis.call('STRLEN', key)) end return n";
+    let mut link = tokio::net::TcpStream::connect(("127.0.0.1", redis.port)).await.expect("Redis listens");
+    link.write_all(format!("EVAL \"{script}\" 0\r\n").as_bytes()).await.expect("Redis reads");
+    let mut longest = [0; 3];
+    link.read_exact(&mut longest).await.expect("Redis responds");
+    assert_eq!(&longest, b":1\r");
     edge.stop().await;
 }
