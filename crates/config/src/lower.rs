@@ -47,7 +47,7 @@ pub(crate) use control_node::control_node;
 use place::Place;
 pub use process::ProcessConfig;
 pub(crate) use replicated::section_of;
-pub use replicated::{CompileOptions, compile_resources, key_policy, shared_limits};
+pub use replicated::{CompileOptions, check_resources, compile_resources, key_policy, shared_limits};
 pub use time::unix_seconds;
 
 /// How seriously missing secrets and files are taken.

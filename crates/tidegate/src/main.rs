@@ -11,6 +11,7 @@ mod cli;
 mod commands;
 mod console;
 mod key;
+mod open_files;
 mod output;
 mod price_jump;
 mod watch;

@@ -191,7 +191,7 @@ pub(crate) fn well_known(info: &ProviderInfo, environment: &Environment) -> Opti
 }
 
 /// Stands in for a secret that is not here, so that the rest of the configuration can be checked.
-fn placeholder() -> SecretString {
+pub(super) fn placeholder() -> SecretString {
     SecretString::from("not-set")
 }
 

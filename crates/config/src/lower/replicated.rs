@@ -3,7 +3,7 @@
 //! The body of a declared resource is the JSON of its section's entry, so the resources of a set together make a file. This file is put together here
 //! and goes through the same steps as any other. The place of a problem is then a resource and a key path inside it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use secrecy::SecretString;
 use tidegate_control::shares::Declared as SharedLimits;
@@ -12,6 +12,7 @@ use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Scope;
 
+use super::credential::placeholder;
 use super::{Lowering, OpenSealed, Place, Sealed, Secrets};
 use crate::file::{self, File};
 use crate::problem::{self, Report, Severity};
@@ -86,6 +87,20 @@ pub fn compile_resources<'r>(
         force(&mut mesh, overrides, region);
     }
     Ok(mesh)
+}
+
+/// Compiles a set of resources as an edge does, for a control node. That cannot open a sealed secret, so it is enough that the set has it.
+///
+/// # Errors
+/// Everything that is wrong with it.
+pub fn check_resources(resources: &[Resource]) -> Result<(), Vec<Problem>> {
+    let ids = resources.iter().filter_map(|resource| resource.id.as_ref());
+    let sealed: HashSet<&str> = ids.filter(|id| id.kind == Kind::Credential.as_str()).map(|id| id.name.as_str()).collect();
+    let open = |provider: &str, credential: &str| {
+        let name = format!("{provider}/{credential}");
+        if sealed.contains(&*name) { Ok(placeholder()) } else { Err(format!("there is no sealed credential `{name}`")) }
+    };
+    compile_resources(resources.iter(), CompileOptions { revision: 1, region: None, open: Some(&open), pepper: None }).map(drop)
 }
 
 /// Compiles the policy of a key: `body` is the JSON that its resource holds; an empty one is the default policy.

@@ -4,7 +4,7 @@ use secrecy::ExposeSecret;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 
 use super::*;
-use crate::lower::{CompileOptions, compile_resources, key_policy};
+use crate::lower::{CompileOptions, check_resources, compile_resources, key_policy};
 
 const MESH: &str = r#"
 providers:
@@ -78,6 +78,21 @@ fn secrets_stay_out_of_resources() {
         })
         .collect();
     assert_eq!(found, [("openai", "OPENAI_API_KEY", Some("sk-secret".to_owned())), ("openai", "second", None)]);
+}
+
+#[test]
+fn a_control_node_rejects_a_provider_whose_sealed_secret_is_missing() {
+    let declared = take_apart(MESH);
+    let mut set = resources(&declared);
+    for secret in &declared.secrets {
+        let problems = check_resources(&set).unwrap_err();
+        let name = format!("{}/{}", secret.provider, secret.credential);
+        assert!(problems.iter().any(|problem| problem.message.contains(&name)), "{problems:?}");
+        let id = tidegate_proto::v1::ResourceId { kind: Kind::Credential.to_string(), name };
+        set.push(Resource { id: Some(id), ..Resource::default() });
+    }
+    assert!(!declared.secrets.is_empty());
+    check_resources(&set).unwrap();
 }
 
 #[test]

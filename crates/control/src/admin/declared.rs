@@ -160,9 +160,17 @@ pub(super) struct ChangeResponse {
     orphaned: Vec<UsedOwner>,
     /// Secrets that are new or changed.
     secrets: Vec<CredentialName>,
+    /// Edges that rejected their configuration before this change. It takes effect there only if it removes the cause.
+    rejecting_edges: Vec<RejectingEdge>,
     /// Absent in a dry run.
     #[serde(flatten)]
     written: Option<Written>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RejectingEdge {
+    edge: String,
+    reason: String,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -193,16 +201,20 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
             return Err(AdminError::new(http::StatusCode::CONFLICT, "conflict", message));
         }
         let plan = planned(&state, &wanted, &request)?;
-        admin.validate(&state, &plan.changes, plan.immediate).await?;
+        let secrets = plan.secrets.iter().map(|position| &request.secrets[*position]);
+        let secrets: Vec<Id> = secrets.map(|new| Id::new(Kind::Credential, &format!("{}/{}", new.provider, new.credential))).collect();
+        admin.validate_with(&state, &plan.changes, &secrets, plan.immediate).await?;
+        let rejecting_edges = admin.rejecting_edges().await;
+        let described = |written| ChangeResponse { written, rejecting_edges, ..described(&state, &plan, &request) };
         if request.dry_run {
-            return Ok(Json(described(&state, &plan, &request)));
+            return Ok(Json(described(None)));
         }
         if !plan.secrets.is_empty() {
             context.principal.may(Permission::Needs(Role::SecretAdmin))?;
         }
         let change = admin.change(&state, &plan, &request)?;
         match admin.write(&context, command::Body::Change(change)).await {
-            Ok(applied) => return Ok(Json(ChangeResponse { written: Some((&applied).into()), ..described(&state, &plan, &request) })),
+            Ok(applied) => return Ok(Json(described(Some((&applied).into())))),
             // Another change came first: plan again on the new state.
             Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict && request.expected_revision.is_none() => {
                 refusal = Some(refused);
@@ -217,12 +229,32 @@ impl Admin {
     /// Checks by the rules whether the state with these changes can be used: by the edges that get it first and, when all get it at once, by the
     /// others too. Their settings must also be within the feature level.
     pub(super) async fn validate(&self, state: &Arc<State>, changes: &BTreeMap<Id, Option<Bytes>>, immediate: bool) -> Result<()> {
+        self.validate_with(state, changes, &[], immediate).await
+    }
+
+    /// The connected edges that reject the configuration which they were sent last.
+    pub(super) async fn rejecting_edges(&self) -> Vec<RejectingEdge> {
+        let edges = self.parts.edges.everywhere().await.edges.into_iter();
+        edges.filter_map(|edge| Some(RejectingEdge { reason: edge.refused?.reason, edge: edge.edge })).collect()
+    }
+
+    /// `secrets` are the credentials that the change adds.
+    async fn validate_with(
+        &self,
+        state: &Arc<State>,
+        changes: &BTreeMap<Id, Option<Bytes>>,
+        secrets: &[Id],
+        immediate: bool,
+    ) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
         let mut sets = vec![with(state.newest(), changes)];
         if immediate && state.newest().digest() != state.settled().digest() {
             sets.push(with(state.settled(), changes));
+        }
+        for set in &mut sets {
+            set.extend(secrets.iter().map(|id| Resource { id: Some(id.into()), body: Bytes::new(), revision: 0 }));
         }
         let validate = Validate::clone(&self.parts.validate);
         // A large mesh takes a while to compile.
@@ -341,6 +373,7 @@ fn described(state: &State, plan: &Plan, request: &ChangeRequest) -> ChangeRespo
         secrets: secrets
             .map(|secret| CredentialName { provider: secret.provider.clone(), credential: secret.credential.clone() })
             .collect(),
+        rejecting_edges: Vec::new(),
         written: None,
     }
 }

@@ -12,7 +12,7 @@ use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, 
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::declared::{PlanView, changes, parse_kind, with_keys};
+use super::declared::{PlanView, RejectingEdge, changes, parse_kind, with_keys};
 use super::request::{Consistency, Write};
 use super::views::{ChangeAction, ChangeView, IdView, Spec, Written, hex, unhex};
 use crate::state::{Id, State};
@@ -236,6 +236,8 @@ pub(super) struct RollbackRequest {
 pub(super) struct RollbackResponse {
     #[serde(flatten)]
     plan: PlanView,
+    /// Edges that rejected their configuration before this rollback. It takes effect there only if it removes the cause.
+    rejecting_edges: Vec<RejectingEdge>,
     /// Absent in a dry run.
     #[serde(flatten)]
     written: Option<Written>,
@@ -276,8 +278,9 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         admin.validate(&state, &wanted, true).await?;
         completed = true;
     }
+    let rejecting_edges = admin.rejecting_edges().await;
     if request.dry_run {
-        return Ok(Json(RollbackResponse { plan, written: None }));
+        return Ok(Json(RollbackResponse { plan, rejecting_edges, written: None }));
     }
     let expected_revision = request.expected_revision.or(Some(state.revision()));
     let rollback = match stay.is_empty() && !completed {
@@ -286,7 +289,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         false => command::Body::Change(Change { expected_revision, ..state.change_to(wanted, !request.staged) }),
     };
     let applied = admin.write(&context, rollback).await?;
-    Ok(Json(RollbackResponse { plan, written: Some((&applied).into()) }))
+    Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))
 }
 
 /// Secrets that were removed with their providers. History does not keep secrets, and edges would refuse a provider without one.

@@ -161,8 +161,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
     // Only the plan that was shown is applied: on another revision the plan would be different.
     body["expected_revision"] = plan["base_revision"].clone();
     let done = client.send_json(Method::POST, "/apply", &body)?;
-    finish(&done, &args.plane, output);
-    Ok(ExitCode::SUCCESS)
+    finish(&done, &client, &args.plane, output)
 }
 
 pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
@@ -232,8 +231,7 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
     body["dry_run"] = false.into();
     body["expected_revision"] = plan["base_revision"].clone();
     let done = client.send_json(Method::POST, "/rollback", &body)?;
-    finish(&done, &args.plane, output);
-    Ok(ExitCode::SUCCESS)
+    finish(&done, &client, &args.plane, output)
 }
 
 fn read(path: &std::path::Path, output: &mut Output) -> Option<ResourceFile> {
@@ -355,13 +353,35 @@ fn headline(revision: &Value) -> String {
     format!("{}  {time}  {}  {changes} change{plural}  {}", revision["revision"], text("actor"), text("reason"))
 }
 
-fn finish(done: &Value, plane: &ControlPlane, output: &mut Output) {
+/// Fails if an edge that rejected its configuration before the change still does.
+fn finish(done: &Value, client: &AdminClient, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     if plane.json {
         output.line(done);
     } else {
         output.line(format_args!("revision {}", done["revision"]));
     }
+    if done["rejecting_edges"].as_array().is_none_or(Vec::is_empty) {
+        return Ok(ExitCode::SUCCESS);
+    }
+    // The change may be the repair, which takes a moment to arrive.
+    let mut rejecting = Vec::new();
+    for _ in 0..REPAIR_POLLS {
+        std::thread::sleep(REPAIR_POLL_EVERY);
+        let edges = client.get("/edges")?;
+        let line = |edge: &Value| Some(format!("edge {}: {}", edge["name"].as_str()?, edge["refused"]["reason"].as_str()?));
+        rejecting = edges["edges"].as_array().into_iter().flatten().filter_map(line).collect();
+        if rejecting.is_empty() {
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
+    bail!(
+        "the revision is stored, but not in force on edges that reject their configuration (see `tidegate edges`):\n{}",
+        rejecting.join("\n")
+    )
 }
+
+const REPAIR_POLLS: usize = 20;
+const REPAIR_POLL_EVERY: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Asks, on a terminal only.
 pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {

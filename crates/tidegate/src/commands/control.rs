@@ -14,11 +14,9 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
-use tidegate_config::lower::{CompileOptions, ControlNode, compile_resources, key_policy, shared_limits};
+use tidegate_config::lower::{ControlNode, check_resources, key_policy, shared_limits};
 use tidegate_config::{Environment, Secrets};
 use tidegate_control::{Node, NodeServices};
-use tidegate_proto::Problem;
-use tidegate_proto::v1::Resource;
 use tidegate_runtime::logging;
 use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_metrics};
 use tidegate_runtime::signals::{StopSignals, reload_signals};
@@ -178,6 +176,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
     show_problems(&report, output);
     let Some(control) = control else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let _log = logging::init(&edge::log_config(&control.log, global)).context("start logging")?;
+    crate::open_files::raise(crate::open_files::FOR_CONTROL_NODE);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
         .thread_name("tidegate")
@@ -195,7 +194,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     register_build_info(&registry, &build).context("register metrics")?;
     let services = NodeServices {
         registry,
-        validate: Arc::new(validate),
+        validate: Arc::new(check_resources),
         validate_policy: Arc::new(|policy| key_policy(policy).map(drop)),
         read_limits: Arc::new(shared_limits),
         build: env!("CARGO_PKG_VERSION").to_owned(),
@@ -260,10 +259,4 @@ fn reload_peers(node: &Node, path: &Path) {
         (Some(_), _) => {}
         (None, report) => tracing::error!(reason = report.first_error(), "the configuration file is invalid; `raft.peers` stays as it was"),
     }
-}
-
-/// Checks a set of resources by the rules of the configuration file.
-fn validate(resources: &[Resource]) -> Result<(), Vec<Problem>> {
-    let options = CompileOptions { revision: 1, region: None, open: None, pepper: None };
-    compile_resources(resources.iter(), options).map(drop)
 }

@@ -116,6 +116,8 @@ pub(crate) fn run(args: &DevArgs, global: &Global, output: &mut Output) -> anyho
     let interrupted = Arc::new(AtomicBool::new(false));
     let log = log_config(global);
     logging::init_with(&log, Some(screen::interruptions(Arc::clone(&interrupted)))).context("start logging")?;
+    // No warning: one person needs few connections.
+    crate::open_files::raise(0);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(BACKGROUND_THREADS)
         .thread_name("tidegate-dev")

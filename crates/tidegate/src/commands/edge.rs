@@ -50,6 +50,7 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
     drop(report);
 
     let log = logging::init(&log_config(&config.process.log, global)).context("start logging")?;
+    crate::open_files::raise(crate::open_files::for_connections(config.edge.limits.connections));
     // A level given on the command line wins, now and at every reload.
     let log = global.log_level.is_none().then_some(log);
     let runtime = tokio::runtime::Builder::new_multi_thread()
