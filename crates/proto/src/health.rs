@@ -33,6 +33,7 @@ impl ReportCell {
             open: None,
             host_ok: increment.host_ok,
             host_failed: increment.host_failed,
+            slow: false,
         }
     }
 

@@ -10,16 +10,20 @@ mod ewma;
 mod histogram;
 mod history;
 mod increment;
+mod lateness;
+mod latest;
 mod limiter;
 mod log8;
 mod observed;
 mod pace;
 mod quality;
+mod refusals;
 mod remote;
 mod ring;
 mod self_test;
 mod sketch;
 mod slot;
+mod slowness;
 mod verdict;
 mod view;
 mod window;
@@ -35,13 +39,15 @@ pub use histogram::{Histogram, HistogramError};
 pub use increment::{FailureClass, Increment};
 pub use log8::Log8;
 pub use observed::{
-    Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateTimes, UpTime, UptimeHistory, UptimeWindow,
+    Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
+    UptimeHistory, UptimeWindow,
 };
 pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
 pub use self_test::{SelfTest, SelfVerdict, Sight};
 pub use sketch::Percentiles;
 pub(crate) use slot::Slot;
+pub use slowness::SlowEndpoints;
 pub use verdict::{
     Course, CourseReport, Elsewhere, Finding, Probes, RegionReport, RegionVerdict, Reporter, Rule, Seen, VerdictRules, elsewhere, judge,
     judge_windows,

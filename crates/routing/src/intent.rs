@@ -84,6 +84,19 @@ pub struct Affinity {
     pub key: u64,
     /// Where the conversation was served before, if remembered.
     pub endpoint: Option<EndpointIndex>,
+    /// How its endpoint is found.
+    pub placement: Placement,
+}
+
+/// How the endpoint of a conversation is found, if a prompt cache lowers the price and the strategy shares traffic by price.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// By the hash of the conversation alone. For an edge with peers: they serve some of the turns, so its memory may be out of date.
+    Hash,
+    /// Where it was served before, or else by its hash.
+    MemoryThenHash,
+    /// Where it was served before, or else at random. For a request that repeats an earlier one: all its copies have the same hash.
+    MemoryThenRandom,
 }
 
 /// How to choose among the candidates when the caller does not say.

@@ -75,10 +75,11 @@ pub use health::{
     BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram, HistogramError,
     Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality, RecentResponses,
     RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen, SelfTest,
-    SelfVerdict, Sight, StateTimes, UpTime, UptimeHistory, UptimeWindow, VerdictRules, combine, elsewhere, judge, judge_windows,
+    SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow, VerdictRules, combine,
+    elsewhere, judge, judge_windows,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
-pub use intent::{Affinity, Intent, Mode, Needs, Strategy, TierChoice};
+pub use intent::{Affinity, Intent, Mode, Needs, Placement, Strategy, TierChoice};
 pub use modality::ModalitySet;
 pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, ProviderSpec};
 pub use outcome::{AttemptEnd, BlockReason, Outcome, RateHint};

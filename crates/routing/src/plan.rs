@@ -17,9 +17,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-use self::candidate::{Candidate, CandidateState, is_comparable, sticky_endpoint, strategy_of};
+use self::candidate::{Candidate, CandidateState, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
+use crate::budget::can_absorb_failover;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
 use crate::health::{Context, Health, Slot, prompt_class};
@@ -35,6 +36,8 @@ pub struct Plan {
     strategy: Strategy,
     /// See [`Plan::is_comparable`].
     is_comparable: bool,
+    /// The key of the conversation, if its hash chooses the endpoint.
+    hashed: Option<u64>,
     candidates: SmallVec<[Candidate; 8]>,
     /// Prompt class of the request.
     class: usize,
@@ -51,6 +54,8 @@ pub struct Plan {
     waiting: Option<Running>,
     /// Whether the next attempt costs nothing from the retry budget.
     skips_retry_budget: bool,
+    /// Whether an attempt after a provider's failure was made already.
+    has_retried: bool,
     /// The model for which one provider has refused this request. If a second provider refuses too, the model is closed.
     refused_model: Option<u8>,
     decision: Decision,
@@ -148,6 +153,7 @@ impl Plan {
         };
         Ok(Plan {
             class: prompt_class(intent.needs.prompt_tokens),
+            hashed: hashed_conversation(snapshot, &intent, strategy, &candidates),
             intent,
             strategy,
             is_comparable,
@@ -162,6 +168,7 @@ impl Plan {
             running: None,
             waiting: None,
             skips_retry_budget: false,
+            has_retried: false,
             refused_model: None,
             decision,
         })
@@ -217,7 +224,7 @@ impl Plan {
             let (reason, blocked_by) = reason_of(&self.decision.considered[first..]);
             return self.exhausted(reason, blocked_by);
         };
-        if !self.pay(snapshot, health, now) {
+        if !self.pay(first + at, snapshot, health, now) {
             // No endpoint was used, so a replay has no choice to make again.
             self.decision.considered.truncate(first);
             choice.count = 0;
@@ -246,7 +253,10 @@ impl Plan {
         let in_flight = running.slot.in_flight();
         if let Some(cell) = health.cell(attempt.endpoint) {
             let settings = snapshot.settings();
-            cell.with(|state| state.learn_first_token(after.as_secs_f64(), self.class, in_flight, settings, now));
+            cell.with(|state| {
+                state.learn_first_token(after.as_secs_f64(), self.class, in_flight, settings, now);
+                state.lateness().first_token(after, self.intent.needs.prompt_tokens, settings, now);
+            });
         }
     }
 
@@ -321,7 +331,10 @@ impl Plan {
         let considered = &self.decision.considered[at];
         let endpoint = snapshot.endpoint(considered.endpoint);
         let cell = health.cell(considered.endpoint).ok_or(Gate::Full)?;
-        let accounts = cell.with(|state| self.accounts(state, considered.endpoint, snapshot, health, now))?;
+        let accounts = cell.with(|state| {
+            state.limiter.count_attempt();
+            self.accounts(state, considered.endpoint, snapshot, health, now)
+        })?;
         let credential = self.choose_account(&accounts);
         if let Some(account) = health.account(credential)
             && !account.admit(now)
@@ -365,16 +378,25 @@ impl Plan {
         best
     }
 
-    /// Pays for the attempt: the first one deposits into the model's retry budget, every other one takes from it.
-    fn pay(&self, snapshot: &Snapshot, health: &Health, now: Timestamp) -> bool {
+    /// Pays for the attempt at this considered candidate: the first one deposits into the model's retry budget, and retries take from it.
+    fn pay(&mut self, at: usize, snapshot: &Snapshot, health: &Health, now: Timestamp) -> bool {
         let Some(budget) = health.budget(self.intent.models[0]).filter(|_| !self.skips_retry_budget) else {
             return true;
         };
-        if self.attempts > 0 {
-            return budget.withdraw(snapshot.settings(), now);
+        if self.attempts == 0 {
+            budget.deposit(now);
+            return true;
         }
-        budget.deposit(now);
-        true
+        let is_first_retry = !std::mem::replace(&mut self.has_retried, true);
+        (is_first_retry && self.is_free_failover(&self.decision.considered[at], snapshot, health, now))
+            || budget.withdraw(snapshot.settings(), now)
+    }
+
+    /// Whether a retry goes to another endpoint that shows no strain. That only moves load, so the retry budget has nothing to protect.
+    fn is_free_failover(&self, target: &Considered, snapshot: &Snapshot, health: &Health, now: Timestamp) -> bool {
+        let is_new = self.tried_credentials.iter().all(|(tried, _)| *tried != target.endpoint);
+        let is_strained = health.cell(target.endpoint).is_none_or(|cell| cell.with(|state| state.is_strained(now)));
+        is_new && !is_strained && can_absorb_failover(snapshot.settings(), target)
     }
 
     fn start(

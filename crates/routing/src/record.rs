@@ -151,10 +151,16 @@ pub struct Considered {
     /// Whether other edges or regions say that it is degraded; its weight is then a quarter.
     #[serde(default)]
     pub degraded: bool,
+    /// Percent of its traffic that it gives up because it is slow.
+    #[serde(default)]
+    pub slow: u8,
+    /// Whether this request may renew the endpoint's old latency and speed, by which it is sorted.
+    #[serde(default)]
+    pub stale: bool,
     /// How good its answers are, if the strategy compares that.
     #[serde(default)]
     pub quality: Quality,
-    /// Hash of conversation and endpoint, if conversations are assigned to endpoints by hash.
+    /// Hash of conversation and endpoint, if conversations are assigned to endpoints by hash; otherwise 0.
     pub affinity: u64,
     /// Calculated by the strategy: share of traffic relative to the other candidates.
     pub weight: f64,

@@ -28,6 +28,12 @@ pub struct Settings {
     pub thompson: bool,
     /// A conversation leaves its sticky endpoint when the cost there is more than this many times the best cost.
     pub sticky_cost_ratio: f64,
+    /// An endpoint is slow when its responses take this many times as long as they usually do there …
+    pub slow_factor: f64,
+    /// … and this much longer than at another endpoint of the model.
+    pub slow_margin: Duration,
+    /// Traffic leaves a slow endpoint only for one that costs at most this many times as much; 0 never moves it to a paid one.
+    pub slow_price_multiple: f64,
     /// Share of a model's candidates that health may eject; above it ejections are ignored.
     pub ejection_share: f64,
     /// Output tokens assumed when throughput is what counts.
@@ -119,7 +125,7 @@ pub struct Settings {
     pub limit_step: Duration,
     /// Samples a step needs.
     pub limit_samples: u32,
-    /// Factor for the limit after a 429, 503 or 529; used at most once per step.
+    /// Factor for the limit when 429s, 503s or 529s rise with load; used at most once per step.
     pub limit_backoff: f64,
     /// Time constant of the long-run time to first token.
     pub limit_long: Duration,
@@ -193,6 +199,9 @@ impl Default for Settings {
             exploration_samples: 20.0,
             thompson: false,
             sticky_cost_ratio: 2.0,
+            slow_factor: 3.0,
+            slow_margin: Duration::from_secs(2),
+            slow_price_multiple: 4.0,
             ejection_share: 0.5,
             throughput_output_tokens: 2_000,
 
@@ -289,6 +298,8 @@ impl Settings {
             ("headroom_rate_share", positive(self.headroom_rate_share), "must be above 0"),
             ("exploration_share", share(self.exploration_share), "must be 0 to 1"),
             ("sticky_cost_ratio", self.sticky_cost_ratio >= 1.0, "must be at least 1"),
+            ("slow_factor", self.slow_factor > 1.0, "must be above 1"),
+            ("slow_price_multiple", self.slow_price_multiple >= 0.0, "must not be negative"),
             ("ejection_share", share(self.ejection_share), "must be 0 to 1"),
             ("success_prior", share(self.success_prior), "must be 0 to 1"),
             ("success_prior_samples", positive(self.success_prior_samples), "must be above 0"),

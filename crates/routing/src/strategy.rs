@@ -17,7 +17,7 @@ use std::fmt;
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-pub(crate) use sticky::{affinity, is_worth_staying};
+pub(crate) use sticky::{affinity, chance, is_worth_staying};
 
 use crate::preferences::SortBy;
 use crate::record::Considered;
@@ -38,7 +38,7 @@ impl Strategy {
         Strategy { mode, strict: true }
     }
 
-    /// Whether the caller was promised this order, so that neither exploration nor probes may change it.
+    /// Whether the caller was promised this order, so that neither slowness nor probes may change it.
     pub(crate) fn is_strict(self) -> bool {
         self.strict || self.mode == Mode::Order
     }
@@ -49,6 +49,14 @@ impl Strategy {
         match self.mode {
             Mode::Balanced | Mode::Price | Mode::Latency | Mode::Throughput | Mode::Exacto => !self.strict,
             Mode::Simple | Mode::Order | Mode::Sticky => false,
+        }
+    }
+
+    /// Whether it draws by weights that come from prices. All edges have nearly the same weights then, and can place a conversation alike.
+    pub(crate) fn shares_by_price(self) -> bool {
+        match self.mode {
+            Mode::Balanced | Mode::Simple | Mode::Price | Mode::Exacto => !self.strict,
+            Mode::Latency | Mode::Throughput | Mode::Order | Mode::Sticky => false,
         }
     }
 
@@ -103,8 +111,11 @@ pub(crate) struct Table<'a> {
 pub(crate) type Pool = SmallVec<[usize; 8]>;
 
 impl Table<'_> {
-    /// Draws one candidate of the pool, each with a probability in proportion to its weight.
+    /// Draws one candidate of the pool, each with a probability in proportion to its weight. A hashed conversation always draws the same.
     pub(crate) fn draw(&self, pool: &Pool, rng: &mut Rng) -> usize {
+        if self.is_hashed(pool) {
+            return sticky::draw(self, pool, 0);
+        }
         let total: f64 = pool.iter().map(|at| self.considered[*at].weight).sum();
         let mut mark = rng.f64() * total;
         for at in pool {
@@ -115,6 +126,11 @@ impl Table<'_> {
         }
         // Because of rounding, the loop can end slightly above zero without a choice.
         pool[pool.len() - 1]
+    }
+
+    /// Whether the hash of a conversation takes the place of random draws.
+    fn is_hashed(&self, pool: &Pool) -> bool {
+        self.considered[pool[0]].affinity != 0
     }
 
     /// Draws two *different* candidates by weight, and returns the one with the lower cost.
@@ -134,10 +150,11 @@ impl Table<'_> {
 
     /// The candidate with the lowest key. If keys are equal, the earlier one, so that the order of configuration decides.
     pub(crate) fn lowest(&self, pool: &Pool, key: impl Fn(&Considered) -> f64) -> usize {
-        let mut best = pool[0];
+        let (mut best, mut lowest) = (pool[0], key(&self.considered[pool[0]]));
         for at in &pool[1..] {
-            if key(&self.considered[*at]) < key(&self.considered[best]) {
-                best = *at;
+            let key = key(&self.considered[*at]);
+            if key < lowest {
+                (best, lowest) = (*at, key);
             }
         }
         best

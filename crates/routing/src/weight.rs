@@ -17,7 +17,7 @@ pub(crate) fn weigh(settings: &Settings, price_exponent: i32, output: u32, consi
     for one in considered {
         let success = trusted_success(one);
         one.weight = scale.relative(one.price).powi(-price_exponent)
-            * success.powi(settings.success_exponent)
+            * weighed_success(success, one).powi(settings.success_exponent)
             * headroom(settings, one)
             * f64::from(one.ramp)
             * remote_share(settings, one);
@@ -38,6 +38,12 @@ pub(crate) fn weigh_by_capacity(settings: &Settings, output: u32, considered: &m
 fn trusted_success(one: &Considered) -> f64 {
     let success = f64::from(one.success).clamp(LEAST_SUCCESS, 1.0);
     if one.gate.is_ejected() { success.min(EJECTED_SUCCESS) } else { success }
+}
+
+/// The success probability in a weight. Edges must give a hashed conversation the same weights, although each has its own samples of a healthy
+/// endpoint, so only a clearly low probability counts then.
+fn weighed_success(success: f64, one: &Considered) -> f64 {
+    if one.affinity == 0 { success } else { (success / HEALTHY_SUCCESS).min(1.0) }
 }
 
 /// How much concurrency and rate limit is free: 1 while there is enough of both, falling to almost nothing.
@@ -104,6 +110,8 @@ impl PriceScale {
     }
 }
 
+/// Below the prior, which an endpoint without samples has.
+const HEALTHY_SUCCESS: f64 = 0.9;
 const LEAST_SUCCESS: f64 = 0.01;
 /// A breaker opens only if at least half of the samples failed; see the breaker's ratio.
 const EJECTED_SUCCESS: f64 = 0.5;
@@ -141,6 +149,8 @@ pub(crate) mod tests {
             remaining: 1.0,
             ramp: 1.0,
             degraded: false,
+            slow: 0,
+            stale: false,
             quality: Quality::default(),
             affinity: 0,
             weight: 0.0,

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tidegate_routing::{ObservedState, RegionVerdict, UptimeWindow};
+use tidegate_routing::{ObservedState, RegionVerdict, StateReason, UptimeWindow};
 
 use crate::overrides::OverrideView;
 
@@ -90,6 +90,9 @@ pub struct HealthRow {
     /// up, degraded, down, drained or unknown.
     #[schemars(with = "String")]
     pub state: ObservedState,
+    /// errors, not_responding or slow; null if nothing is wrong, and for other regions.
+    #[schemars(with = "Option<String>")]
+    pub reason: Option<StateReason>,
     /// Whether the provider's host answered an edge that asked it for its models, because no caller asked for the endpoint. That says nothing of
     /// the endpoint itself; absent once a request has ended.
     pub host_answers: Option<bool>,

@@ -53,6 +53,12 @@ settings! {
     thompson: bool = same, same;
     /// How many times the best cost a sticky endpoint may have before the conversation moves.
     sticky_cost_ratio: f64 = same, same;
+    /// An endpoint is slow when its responses take this many times as long as they usually do there.
+    slow_factor: f64 = same, same;
+    /// How much longer than at another endpoint of the model they must take, too.
+    slow_margin: Span = Span, time;
+    /// Traffic leaves a slow endpoint only for one that costs at most this many times as much.
+    slow_price_multiple: f64 = same, same;
     /// Share of a model's candidates that health may eject; above it ejections are ignored.
     ejection_share: f64 = same, same;
     /// Output tokens assumed when throughput is what counts.

@@ -8,7 +8,7 @@ use tidegate_proto::v1::{Elsewhere as ElsewhereMessage, HealthCell, ReportCell, 
 use tidegate_proto::{observed_state, state_beside};
 use tidegate_routing::{
     Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Percentiles, Probes, RecentResponses,
-    RegionVerdict, Reporter, ResponseCounts, Seen, Settings, Timestamp, judge_windows,
+    RegionVerdict, Reporter, ResponseCounts, Seen, Settings, StateReason, Symptoms, Timestamp, judge_windows,
 };
 
 use super::probe::Held;
@@ -61,6 +61,8 @@ struct Reports {
     counts: CountRing,
     /// What the edge's open breaker knows, and when the edge last said so.
     opening: Option<(Opening, Timestamp)>,
+    /// Whether the edge found the endpoint slow in its last report.
+    is_slow: bool,
     seen: Timestamp,
 }
 
@@ -101,6 +103,14 @@ impl EndpointState {
         Observations { drained, verdict, host_answers, ..self.seen_by }.state()
     }
 
+    /// The reason for its state. It is slow if at least half of the edges that used it lately say so.
+    pub(super) fn reason(&self, now: Timestamp) -> Option<StateReason> {
+        let users = || self.reporters.values().filter(|reports| now.since(reports.seen) <= USED_LATELY);
+        let is_slow = 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1);
+        let is_silent = self.host_answers == Some(false);
+        StateReason::of(self.observed(), Symptoms { is_silent, is_slow })
+    }
+
     /// Takes a report in. True when it may change the verdict, so that the endpoint should be judged soon.
     pub(super) fn add(&mut self, edge: &Arc<str>, reported: &Reported, age: Age, now: Timestamp) -> bool {
         self.seen = now;
@@ -110,6 +120,7 @@ impl EndpointState {
         let mut may_change = if out { probed } else { failing };
         let own = self.reporters.entry(Arc::clone(edge)).or_default();
         own.seen = now;
+        own.is_slow = reported.is_slow;
         self.sketches.add(&reported.sketches, now);
         if age != Age::Old {
             own.counts.add(&reported.counts, now);

@@ -6,7 +6,7 @@ use std::sync::Weak;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Opts, Registry};
-use tidegate_routing::{ObservedState, UptimeWindow};
+use tidegate_routing::{ObservedState, StateReason, UptimeWindow};
 
 use super::service::Inner;
 
@@ -14,6 +14,7 @@ use super::service::Inner;
 pub(super) struct HealthGauges {
     inner: Weak<Inner>,
     up: GaugeVec,
+    state: GaugeVec,
     uptime: GaugeVec,
     success: GaugeVec,
     state_seconds: CounterVec,
@@ -23,6 +24,7 @@ impl HealthGauges {
     /// Registers the metrics. They are empty once the service that they show has ended.
     pub(super) fn register(inner: Weak<Inner>, registry: &Registry) -> prometheus::Result<()> {
         let up = Opts::new("tidegate_provider_up", "1 up, 0.5 degraded, 0 down; absent while drained, and when nobody asked or probed.");
+        let state = Opts::new("tidegate_provider_state", "1 for the present state of the endpoint and its reason.");
         let uptime = Opts::new("tidegate_provider_uptime_ratio", "Time up divided by time known over the window.");
         let success = Opts::new(
             "tidegate_provider_success_ratio",
@@ -33,14 +35,15 @@ impl HealthGauges {
         registry.register(Box::new(HealthGauges {
             inner,
             up: GaugeVec::new(up, &["provider", "endpoint", "region"])?,
+            state: GaugeVec::new(state, &["provider", "endpoint", "region", "state", "reason"])?,
             uptime: GaugeVec::new(uptime, &["provider", "endpoint", "region", "window"])?,
             success: GaugeVec::new(success, &["provider", "endpoint", "region", "window"])?,
             state_seconds: CounterVec::new(state_seconds, &["provider", "endpoint", "region", "state"])?,
         }))
     }
 
-    fn parts(&self) -> [&dyn Collector; 4] {
-        [&self.up, &self.uptime, &self.success, &self.state_seconds]
+    fn parts(&self) -> [&dyn Collector; 5] {
+        [&self.up, &self.state, &self.uptime, &self.success, &self.state_seconds]
     }
 }
 
@@ -52,6 +55,7 @@ impl Collector for HealthGauges {
     fn collect(&self) -> Vec<MetricFamily> {
         let Some(inner) = self.inner.upgrade() else { return Vec::new() };
         self.up.reset();
+        self.state.reset();
         self.uptime.reset();
         self.success.reset();
         self.state_seconds.reset();
@@ -61,6 +65,10 @@ impl Collector for HealthGauges {
             let (endpoint, region) = (row.endpoint.as_str(), row.region.as_str());
             if let Some(up) = row.state.gauge() {
                 self.up.with_label_values(&[provider, endpoint, region]).set(up);
+                // Reasons are not replicated.
+                if region == inner.region() {
+                    self.state.with_label_values(&[provider, endpoint, region, row.state.label(), StateReason::label(row.reason)]).set(1.0);
+                }
             }
             for window in UptimeWindow::ALL {
                 let (uptime, success) = row.over(window);

@@ -13,6 +13,7 @@ pub(super) struct Reported {
     pub(super) probes: Probes,
     /// What its own breaker knows, if that is open.
     pub(super) opening: Option<Opening>,
+    pub(super) is_slow: bool,
 }
 
 impl Reported {
@@ -29,6 +30,7 @@ impl Reported {
                 rate_limited: increment.rate_limited as f32,
             },
             opening: cell.open.and_then(|open| open.opening(now)),
+            is_slow: cell.slow,
             probes: Probes { ok: increment.probe_ok, failed: increment.probe_failed },
             sketches: Sketches { first_token: increment.first_token, speed: increment.speed },
         })

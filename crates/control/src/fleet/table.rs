@@ -23,6 +23,7 @@ impl Fleet {
             let mut row = row(*id, &self.region);
             shown.insert((*id, &self.region));
             row.state = state.observed();
+            row.reason = state.reason(now);
             row.host_answers = state.host_answers;
             row.verdict = state.verdict();
             row.rule = state.finding().rule.label();
@@ -132,6 +133,7 @@ fn row(id: EndpointId, region: &str, agreed: &Health, declared: &Declared, now_m
         provider,
         region: region.to_owned(),
         state: ObservedState::Unknown,
+        reason: None,
         host_answers: None,
         verdict: RegionVerdict::Healthy,
         rule: "no evidence",

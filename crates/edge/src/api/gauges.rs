@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, Timestamp, UptimeWindow};
+use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, StateReason, Timestamp, UptimeWindow};
 
 use crate::health::region_health::{Figures, in_seconds};
 use crate::shared::Shared;
@@ -109,6 +109,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         [&BREAKER, &IN_FLIGHT, &LIMIT, &BLOCKED, &LEARNT].map(Series::of);
     let [mut up, mut uptime, mut success, mut state_seconds, mut first_token, mut disagreement] =
         [&UP, &UPTIME, &SUCCESS, &STATE_SECONDS, &FIRST_TOKEN, &DISAGREEMENT].map(Series::of);
+    let mut present = Series::of(&STATE);
     let learned_quirks = shared.learned_quirks.counts(shared.clock.unix_seconds());
     shared.observers.look(&state, &shared.region_health, now);
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
@@ -131,6 +132,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         let observed = shared.observers.of(state.endpoint(index).id(), now);
         if let Some(gauge) = observed.state.gauge() {
             up.add([endpoint, provider, region], gauge);
+            present.add([endpoint, provider, StateReason::label(observed.reason), region, observed.state.label()], 1.0);
         }
         for (state, spent) in ObservedState::ALL.into_iter().zip(observed.spent) {
             state_seconds.add([endpoint, provider, region, state.label()], spent.as_secs_f64());
@@ -154,7 +156,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
             }
         }
     }
-    vec![breaker, in_flight, limit, blocked, learnt, up, uptime, success, state_seconds, first_token, disagreement]
+    vec![breaker, in_flight, limit, blocked, learnt, up, present, uptime, success, state_seconds, first_token, disagreement]
 }
 
 const fn gauge(name: &'static str, labels: &'static [&'static str], help: &'static str) -> Family {
@@ -177,6 +179,11 @@ const UP: Family = gauge(
     "tidegate_provider_up",
     &["endpoint", "provider", "region"],
     "1 up, 0.5 degraded, 0 down; absent while drained, and when nobody asked or probed.",
+);
+const STATE: Family = gauge(
+    "tidegate_provider_state",
+    &["endpoint", "provider", "reason", "region", "state"],
+    "1 for the present state of the endpoint and its reason.",
 );
 const UPTIME: Family = gauge(
     "tidegate_provider_uptime_ratio",
@@ -224,13 +231,14 @@ const REQUESTS_ACTIVE: Family = gauge("tidegate_edge_requests_active", &[], "Req
 const CONNECTIONS: Family = gauge("tidegate_edge_connections", &[], "Open downstream connections.");
 const IDLE_UPSTREAMS: Family = gauge("tidegate_edge_upstream_connections_idle", &[], "Idle kept-alive connections to providers.");
 
-const FAMILIES: [&Family; 21] = [
+const FAMILIES: [&Family; 22] = [
     &BREAKER,
     &IN_FLIGHT,
     &LIMIT,
     &BLOCKED,
     &LEARNT,
     &UP,
+    &STATE,
     &UPTIME,
     &SUCCESS,
     &STATE_SECONDS,

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidegate_routing::{EndpointId, EndpointIndex, Judge, ObservedState, Observer, Timestamp, UptimeWindow};
+use tidegate_routing::{EndpointId, EndpointIndex, Judge, ObservedState, Observer, SlowEndpoints, StateReason, Timestamp, UptimeWindow};
 
 use crate::active_config::state::RoutingState;
 use crate::health::region_health::RegionHealth;
@@ -15,12 +15,14 @@ use crate::health::region_health::RegionHealth;
 #[derive(Default)]
 pub(crate) struct Observers {
     known: Mutex<HashMap<EndpointId, Observer>>,
+    slow: Mutex<SlowEndpoints>,
 }
 
 /// What an observer knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Observed {
     pub(crate) state: ObservedState,
+    pub(crate) reason: Option<StateReason>,
     /// Time in each state, in the order of [`ObservedState::ALL`].
     pub(crate) spent: [Duration; ObservedState::ALL.len()],
     /// Time up divided by time known, 0 to 1, by [`UptimeWindow`].
@@ -28,6 +30,11 @@ pub(crate) struct Observed {
 }
 
 impl Observers {
+    /// Decides which endpoints are slow.
+    pub(crate) fn judge_slowness(&self, state: &RoutingState, now: Timestamp) {
+        self.slow.lock().judge(&state.snapshot, &state.health, now);
+    }
+
     /// Looks at every endpoint now.
     pub(crate) fn look(&self, state: &RoutingState, region: &RegionHealth, now: Timestamp) {
         let mut known = self.known.lock();
@@ -52,6 +59,7 @@ impl Observers {
         let known = self.known.lock();
         known.get(&endpoint).map_or_else(Observed::default, |observer| Observed {
             state: observer.times().state(),
+            reason: observer.reason(),
             spent: ObservedState::ALL.map(|state| observer.times().spent(state)),
             uptime: UptimeWindow::ALL.map(|window| observer.uptime(window, now).ratio()),
         })

@@ -17,7 +17,9 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: Shutdown) {
             () = stop.requested() => return,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
-        shared.observers.look(&shared.state.load(), &shared.region_health, Timestamp(shared.clock.micros()));
+        let (state, now) = (shared.state.load(), Timestamp(shared.clock.micros()));
+        shared.observers.judge_slowness(&state, now);
+        shared.observers.look(&state, &shared.region_health, now);
     }
 }
 

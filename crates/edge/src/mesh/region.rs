@@ -85,6 +85,7 @@ impl HealthLink {
         let now = Timestamp(shared.clock.micros());
         self.reports.acknowledged(view.acknowledged);
         shared.quotas.gate().set_live_edges(view.active_edges);
+        shared.affinity.set_edges(view.active_edges);
         shared.region_health.apply_view(view, &shared.state.load(), &mut self.rng, now);
     }
 

@@ -11,7 +11,7 @@ pub(super) const SHARED: Section = Section {
     role: Role::Both,
     text: "The region's view of every endpoint. Control nodes show those of all regions, edges those of their own, so the same value comes \
            from several processes: take one for each endpoint and region, as `tidegate:provider_up` does, and never a sum. [health.md](health.md#uptime) says what the states are.",
-    metrics: &[UP, STATE_SECONDS, UPTIME, SUCCESS],
+    metrics: &[UP, STATE, STATE_SECONDS, UPTIME, SUCCESS],
 };
 
 /// What operators force.
@@ -29,6 +29,11 @@ pub(super) const FORCED: Section = Section {
 
 const UP: Metric =
     gauge("tidegate_provider_up", ENDPOINT, "1 up, 0.5 degraded, 0 down. Absent while drained, and while nobody knows. What to alert on.");
+const STATE: Metric = gauge(
+    "tidegate_provider_state",
+    &["provider", "endpoint", "state", "reason"],
+    "1 for the present state and its reason: `errors`, `not_responding`, `slow` or `none`. Only for the process's own region.",
+);
 const STATE_SECONDS: Metric = counter(
     "tidegate_provider_state_seconds_total",
     &["provider", "endpoint", "state"],

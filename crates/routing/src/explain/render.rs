@@ -51,6 +51,11 @@ impl Text<'_> {
             None => write!(out, "nothing left")?,
             Some(chosen) => write!(out, "{} {}", self.name(chosen.endpoint), reason(chosen.pick))?,
         }
+        if choice.chosen.is_some_and(|chosen| chosen.pick == Pick::Strategy)
+            && choice.considered(self.decision).iter().any(|one| one.affinity != 0)
+        {
+            write!(out, ", with the conversation's hash")?;
+        }
         if choice.hedge {
             write!(out, ", as a hedge")?;
         }
@@ -86,6 +91,9 @@ impl Text<'_> {
         write!(out, "  {}/{} in flight", one.in_flight, one.limit)?;
         if one.degraded {
             write!(out, "  degraded by others")?;
+        }
+        if one.slow > 0 {
+            write!(out, "  slow, gives up {} %", one.slow)?;
         }
         if one.ramp < 1.0 {
             write!(out, "  ramp {:.0} %", one.ramp * 100.0)?;

@@ -15,6 +15,7 @@ use super::breaker::{Breaker, BreakerState, Evidence, Failure, Opening, Transiti
 use super::ewma::{Ewma, PeakEwma};
 use super::history::History;
 use super::increment::{FailureClass, Pending};
+use super::lateness::Lateness;
 use super::limiter::Limiter;
 use super::observed::UptimeWindow;
 use super::quality::{Assessed, Quality};
@@ -50,6 +51,10 @@ pub(crate) struct State {
     tailed: u8,
     /// Whether an account was refused here, or the provider said what is left of its limit.
     limited: bool,
+    /// Percent of its traffic that it gives up because it is slow; set by [`SlowEndpoints`](super::SlowEndpoints).
+    pub(crate) slow: u8,
+    /// Whether it is reported as slow.
+    pub(super) is_slow: bool,
     /// Output tokens per second between the first and the last token.
     pub(crate) speed: Ewma,
     pub(crate) remote: RemoteEvidence,
@@ -69,6 +74,9 @@ pub(crate) struct Measured {
     /// Counts that were not reported yet.
     pub(crate) pending: Pending,
     assessed: Assessed,
+    pub(super) lateness: Lateness,
+    /// When the provider last responded with a 429.
+    throttled: Option<Timestamp>,
 }
 
 /// The region's permission to try an endpoint that it ejected.
@@ -100,6 +108,8 @@ impl EndpointCell {
                 timed: 0,
                 tailed: 0,
                 limited: false,
+                slow: 0,
+                is_slow: false,
                 speed: Ewma::default(),
                 remote: RemoteEvidence::default(),
                 breaker: Breaker::default(),
@@ -321,7 +331,7 @@ impl State {
             }
         }
         if outcome.end.sheds_load() {
-            self.limiter.back_off(settings, now);
+            self.limiter.refused(context.in_flight, settings, now);
         }
         self.learn_allowance(outcome, context, settings, now);
         transition
@@ -336,9 +346,11 @@ impl State {
         if let (Some(first_token), false) = (outcome.first_token, context.first_token_known) {
             let class = prompt_class(outcome.prompt_tokens);
             self.learn_first_token(first_token.as_secs_f64(), class, context.in_flight, settings, now);
+            self.lateness().first_token(first_token, outcome.prompt_tokens, settings, now);
         }
         let measured = self.measured.get_or_insert_default();
         measured.history.count(true, now);
+        measured.lateness.response(outcome, settings, now);
         let Some(tokens) = outcome.output_tokens.filter(|tokens| *tokens > 0) else {
             return;
         };
@@ -400,6 +412,20 @@ impl State {
             allowance.accepted(u64::from(outcome.prompt_tokens) + u64::from(outcome.output_tokens.unwrap_or(0)), now);
         }
         self.limited |= allowance.is_limited();
+        if refused {
+            self.measured.get_or_insert_default().throttled = Some(now);
+        }
+    }
+
+    /// How the latest responses compare with the endpoint's usual ones.
+    pub(crate) fn lateness(&mut self) -> &mut Lateness {
+        &mut self.measured.get_or_insert_default().lateness
+    }
+
+    /// Whether the endpoint has lately throttled requests, refused them under load, or slowed down.
+    pub(crate) fn is_strained(&self, now: Timestamp) -> bool {
+        let is_throttled = |all: &Measured| all.throttled.is_some_and(|at| now.since(at) < THROTTLED_FOR);
+        self.limiter.is_backing_off(now) || self.measured.as_ref().is_some_and(|all| is_throttled(all) || all.lateness.delay(now).is_some())
     }
 
     /// What the breaker lets through.
@@ -456,6 +482,8 @@ pub(crate) const CLASSES: usize = 4;
 /// Usual time to first token of each class relative to the first class, used when a class has no data of its own: prefill time is a fixed part
 /// plus a part that grows roughly linearly with the prompt.
 const CLASS_RATIO: [f64; CLASSES] = [1.0, 1.3, 2.2, 5.0];
+/// How long a 429 counts as a sign of strain: as long as the retry budget remembers.
+const THROTTLED_FOR: Duration = Duration::from_secs(10);
 /// Samples needed before the percentiles mean anything. A multiple of [`TAIL_REFRESH`].
 const TAIL_SAMPLES: u32 = 16;
 /// Number of samples after which the percentiles are recomputed.

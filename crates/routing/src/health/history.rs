@@ -3,6 +3,9 @@
 //! Its size is bounded, and it is allocated only when an endpoint sees its first request: about 6 KiB then. Windows move in whole slots, so "five
 //! minutes" means the last four to five.
 
+use std::time::Duration;
+
+use super::latest::Latest;
 use super::observed::{ResponseCounts, UptimeWindow};
 use super::ring::{Reset, Ring};
 use super::sketch::{Percentiles, Sketch, Sum};
@@ -10,7 +13,9 @@ use crate::{Settings, Timestamp};
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    short: Ring<Measured, 5>,
+    latest_first_token: Latest,
+    latest_speed: Latest,
+    short: Ring<Minute, 5>,
     long: Ring<Measured, 6>,
     day: Ring<Tally, 24>,
     month: Ring<Tally, 30>,
@@ -25,6 +30,12 @@ pub(crate) struct History {
 struct Tally {
     ok: u32,
     failed: u32,
+}
+
+#[derive(Debug, Default)]
+struct Minute {
+    tally: Tally,
+    speed: Sketch,
 }
 
 #[derive(Debug, Default)]
@@ -56,12 +67,13 @@ impl History {
 
     /// Adds a time to first token, in seconds.
     pub(crate) fn first_token(&mut self, seconds: f64, now: Timestamp) {
-        self.short.at(SHORT_SLOT, now).first_token.record(seconds);
+        self.latest_first_token.record(seconds, now);
         self.long.at(LONG_SLOT, now).first_token.record(seconds);
     }
 
     /// Adds a speed, in output tokens per second from the start of the attempt to its last token.
     pub(crate) fn speed(&mut self, tokens_per_second: f64, now: Timestamp) {
+        self.latest_speed.record(tokens_per_second, now);
         self.short.at(SHORT_SLOT, now).speed.record(tokens_per_second);
         self.long.at(LONG_SLOT, now).speed.record(tokens_per_second);
     }
@@ -99,9 +111,19 @@ impl History {
         (judged >= u64::from(settings.exacto_tool_requests.max(1))).then(|| valid as f64 / judged as f64)
     }
 
-    /// Times to first token of the last five minutes, seconds.
-    pub(crate) fn recent_first_token(&self, now: Timestamp) -> Option<Percentiles> {
-        sum(self.short.live(SHORT_SLOT, now).map(|slot| &slot.first_token)).percentiles()
+    /// The latest times to first token, seconds.
+    pub(crate) fn latest_first_token(&self, now: Timestamp) -> Option<Percentiles> {
+        self.latest_first_token.percentiles(now)
+    }
+
+    /// The latest speeds, tokens per second.
+    pub(crate) fn latest_speed(&self, now: Timestamp) -> Option<Percentiles> {
+        self.latest_speed.percentiles(now)
+    }
+
+    /// Whether the endpoint was measured, but not lately.
+    pub(crate) fn is_stale(&self, now: Timestamp) -> bool {
+        self.latest_first_token.newest().max(self.latest_speed.newest()).is_some_and(|newest| now.since(newest) >= STALE_AFTER)
     }
 
     /// Speeds of the last five minutes, tokens per second.
@@ -126,6 +148,13 @@ impl Reset for Tally {
     }
 }
 
+impl Reset for Minute {
+    fn reset(&mut self) {
+        self.tally.reset();
+        self.speed.clear();
+    }
+}
+
 impl Reset for Measured {
     fn reset(&mut self) {
         self.tally.reset();
@@ -144,6 +173,8 @@ fn tool_slot(settings: &Settings) -> u64 {
     u64::try_from(settings.exacto_tool_window.as_micros() / TOOL_SLOTS as u128).unwrap_or(u64::MAX).max(1)
 }
 
+/// Short enough that a sort follows a recovery within 30 s, with one slow response in between.
+const STALE_AFTER: Duration = Duration::from_secs(8);
 /// In the usual window of two hours, each slot is a quarter of an hour.
 const TOOL_SLOTS: usize = 8;
 const MINUTE: u64 = 60_000_000;
@@ -197,7 +228,7 @@ mod tests {
         history.tools(true, &settings, minute(100));
         assert_eq!(history.valid_tools(&settings, minute(119)), Some(0.75));
         assert_eq!(history.valid_tools(&settings, minute(120)), None, "three of them are two hours old");
-        let shorter = Settings { exacto_tool_window: std::time::Duration::from_secs(60), ..settings };
+        let shorter = Settings { exacto_tool_window: Duration::from_secs(60), ..settings };
         assert_eq!(history.valid_tools(&shorter, minute(101)), None, "slots of another length are not taken for ours");
     }
 
@@ -208,9 +239,9 @@ mod tests {
             history.first_token(0.5, minute(at));
         }
         history.first_token(8.0, minute(4));
-        let recent = history.recent_first_token(minute(4)).unwrap();
+        let recent = history.long_first_token(minute(4)).unwrap();
         assert!((0.45..0.55).contains(&recent.p50) && recent.p99 > 7.0, "{recent:?}");
-        assert_eq!(history.recent_first_token(minute(60)), None);
+        assert_eq!(history.long_first_token(minute(60)), None);
         assert_eq!(history.recent_speed(minute(4)), None);
     }
 }

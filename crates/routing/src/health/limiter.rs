@@ -3,15 +3,18 @@
 //! The gradient form: the limit is multiplied by the tolerated slowness over the current one, and grows by its square root, so it stays just above
 //! what the endpoint can do. Total time depends on the length of the answer, so only the time to first token counts. The limit moves only when
 //! concurrency can be the cause: it grows only if at least half of it was used, and slowness shrinks it only if more requests than the lowest
-//! limit were in flight. A 429, 503 or 529 shrinks it directly.
+//! limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Refusals`].
 
 use super::ewma::Ewma;
+use super::refusals::{Reaction, Refusals};
 use crate::{Settings, Timestamp};
 
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub(crate) struct Limiter {
-    limit: f64,
+    limit: f32,
+    /// Attempts that were begun; wraps around.
+    attempts: u32,
     /// Kept apart from the limit, which every decision reads. Allocated with the first observation.
     course: Option<Box<Course>>,
 }
@@ -26,12 +29,12 @@ struct Course {
     /// Most requests in flight since the last step.
     busiest: u32,
     stepped: Timestamp,
-    backed_off: Option<Timestamp>,
+    refusals: Refusals,
 }
 
 impl Limiter {
     pub(crate) fn new(settings: &Settings) -> Limiter {
-        Limiter { limit: settings.limit_initial, course: None }
+        Limiter { limit: settings.limit_initial as f32, attempts: 0, course: None }
     }
 
     /// Most requests at once.
@@ -49,22 +52,33 @@ impl Limiter {
         if course.samples < settings.limit_samples || now.since(course.stepped) < settings.limit_step {
             return;
         }
-        if let Some(limit) = course.step(self.limit, settings) {
-            self.limit = limit;
+        if let Some(limit) = course.step(self.limit.into(), settings) {
+            self.limit = limit as f32;
         }
         course.samples = 0;
         course.busiest = 0;
         course.stepped = now;
     }
 
-    /// Learns that the provider refused a request because of load.
-    pub(crate) fn back_off(&mut self, settings: &Settings, now: Timestamp) {
-        let course = self.course.get_or_insert_default();
-        if course.backed_off.is_some_and(|last| now.since(last) < settings.limit_step) {
-            return;
-        }
-        course.backed_off = Some(now);
-        self.limit = (self.limit * settings.limit_backoff).clamp(settings.limit_least, settings.limit_most);
+    /// Counts an attempt when it begins. Refusals end much sooner than responses, so counting ends would overstate their share.
+    pub(crate) fn count_attempt(&mut self) {
+        self.attempts = self.attempts.wrapping_add(1);
+    }
+
+    /// Learns that the provider refused a request as if because of load, with `in_flight` requests at once.
+    pub(crate) fn refused(&mut self, in_flight: u32, settings: &Settings, now: Timestamp) {
+        let limit = f64::from(self.limit);
+        let limit = match self.course.get_or_insert_default().refusals.add(self.attempts, in_flight, limit, settings, now) {
+            Reaction::None => return,
+            Reaction::BackOff => limit * settings.limit_backoff,
+            Reaction::Restore(before) => before,
+        };
+        self.limit = limit.clamp(settings.limit_least, settings.limit_most) as f32;
+    }
+
+    /// Whether refusals have lowered the limit lately.
+    pub(crate) fn is_backing_off(&self, now: Timestamp) -> bool {
+        self.course.as_ref().is_some_and(|course| course.refusals.is_backing_off(now))
     }
 }
 
@@ -121,17 +135,45 @@ mod tests {
         assert!(limiter.limit() < 90, "{}", limiter.limit());
     }
 
+    /// Offers 10 requests a second for 5 minutes; each takes 10 s. Returns the shares that were turned away by the limit and refused by the
+    /// provider in the last 2 minutes.
+    fn offer(seed: u64, refuses: impl Fn(usize, &mut fastrand::Rng) -> bool) -> (f64, f64) {
+        let (settings, mut rng) = (Settings::default(), fastrand::Rng::with_seed(seed));
+        let (mut limiter, mut ends) = (Limiter::new(&settings), std::collections::VecDeque::new());
+        let (mut skipped, mut refused) = (0, 0);
+        for tick in 0..3_000_u64 {
+            let (now, counts) = (Timestamp(tick * 100_000), u32::from(tick >= 1_800));
+            ends.retain(|end| *end > tick);
+            let in_flight = ends.len() as u32 + 1;
+            if in_flight > limiter.limit() {
+                skipped += counts;
+                continue;
+            }
+            limiter.count_attempt();
+            if refuses(ends.len(), &mut rng) {
+                refused += counts;
+                limiter.refused(in_flight, &settings, now);
+            } else {
+                limiter.observe(0.5, in_flight, &settings, now);
+                ends.push_back(tick + 50 + rng.u64(..100));
+            }
+        }
+        (f64::from(skipped) / 1_200.0, f64::from(refused) / 1_200.0)
+    }
+
     #[test]
-    fn a_refusal_backs_off_at_most_once_per_second_and_not_below_the_least() {
-        let settings = Settings { limit_initial: 100.0, ..Settings::default() };
-        let mut limiter = Limiter::new(&settings);
-        for _ in 0..10 {
-            limiter.back_off(&settings, Timestamp(1_000_000));
+    fn refusals_that_do_not_depend_on_load_leave_the_traffic_where_it_is() {
+        for (seed, share) in (0..20).zip([0.03, 0.08, 0.2, 0.3].into_iter().cycle()) {
+            let (skipped, _) = offer(seed, |_, rng| rng.f64() < share);
+            assert!(skipped < if share < 0.1 { 0.02 } else { 0.15 }, "seed {seed}, {share} refused: {skipped} skipped");
         }
-        assert_eq!(limiter.limit(), 80);
-        for second in 2..100 {
-            limiter.back_off(&settings, Timestamp(second * 1_000_000));
+    }
+
+    #[test]
+    fn refusals_above_a_capacity_bring_the_limit_near_it() {
+        for seed in 0..5 {
+            let (skipped, refused) = offer(seed, |in_flight, _| in_flight >= 40);
+            assert!(refused < 0.15 && (0.45..0.75).contains(&skipped), "seed {seed}: {refused} refused, {skipped} skipped");
         }
-        assert_eq!(limiter.limit(), 4);
     }
 }

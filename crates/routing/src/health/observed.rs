@@ -72,6 +72,51 @@ impl ObservedState {
     }
 }
 
+/// Why an endpoint is not simply up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StateReason {
+    /// Requests fail.
+    Errors,
+    /// Requests get no response, or streams stall.
+    NotResponding,
+    /// Responses take far longer than usual. That counts as up.
+    Slow,
+}
+
+impl StateReason {
+    /// The reason for a state; `None` if nothing is wrong or nothing is known.
+    #[must_use]
+    pub const fn of(state: ObservedState, symptoms: Symptoms) -> Option<StateReason> {
+        match state {
+            ObservedState::Down | ObservedState::Degraded if symptoms.is_silent => Some(StateReason::NotResponding),
+            ObservedState::Down | ObservedState::Degraded => Some(StateReason::Errors),
+            ObservedState::Up if symptoms.is_slow => Some(StateReason::Slow),
+            ObservedState::Up | ObservedState::Drained | ObservedState::Unknown => None,
+        }
+    }
+
+    /// Label from a fixed set, for metrics.
+    #[must_use]
+    pub const fn label(reason: Option<StateReason>) -> &'static str {
+        match reason {
+            None => "none",
+            Some(StateReason::Errors) => "errors",
+            Some(StateReason::NotResponding) => "not_responding",
+            Some(StateReason::Slow) => "slow",
+        }
+    }
+}
+
+/// What is known of an endpoint besides its state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Symptoms {
+    /// It, or its host, does not respond.
+    pub is_silent: bool,
+    /// It is slow.
+    pub is_slow: bool,
+}
+
 /// What a region has seen of an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Observations {
@@ -103,8 +148,8 @@ impl Observations {
             return ObservedState::Drained;
         }
         if self.verdict.is_out() || every_breaker_is_open || nearly_all_fail {
-            // The host answers again. That does not prove that the model works, but the endpoint is no longer known to be down.
-            return if self.host_answers == Some(true) { ObservedState::Unknown } else { ObservedState::Down };
+            // A host that answers does not prove that the model works.
+            return ObservedState::Down;
         }
         let many_fail = failed >= LEAST_FAILURES && failed_share >= DEGRADED_SHARE;
         if self.verdict == RegionVerdict::Degraded || self.open_breakers > 0 || many_fail {

@@ -2,7 +2,7 @@
 
 use crate::gate::Gate;
 use crate::preferences::{Partition, SortBy};
-use crate::{EndpointIndex, Intent, Mode, Settings, Snapshot, Strategy, Tier, TierChoice};
+use crate::{EndpointIndex, Intent, Mode, Placement, Settings, Snapshot, Strategy, Tier, TierChoice};
 
 /// An endpoint that can serve the request.
 #[derive(Clone, Copy, Debug)]
@@ -126,10 +126,24 @@ pub(super) fn strategy_of(intent: &Intent, is_comparable: bool) -> Strategy {
     }
 }
 
-/// The conversation's endpoint, if it is worth going back to: not if the caller or the configuration gives an order, and not if the provider
-/// charges the full price for a cached prompt.
+/// The key of the conversation, if its hash takes the place of random draws.
+pub(super) fn hashed_conversation(snapshot: &Snapshot, intent: &Intent, strategy: Strategy, candidates: &[Candidate]) -> Option<u64> {
+    let conversation = intent.affinity?;
+    let is_hashed = strategy.mode == Mode::Sticky
+        || (conversation.placement != Placement::MemoryThenRandom
+            && strategy.shares_by_price()
+            && candidates.iter().any(|one| snapshot.endpoint(one.endpoint).price.rewards_stickiness()));
+    is_hashed.then_some(conversation.key)
+}
+
+/// The conversation's endpoint, if it is worth going back to: not if the caller or the configuration gives an order, not if the provider
+/// charges the full price for a cached prompt, and not if other edges place the same conversation by its hash.
 pub(super) fn sticky_endpoint(snapshot: &Snapshot, intent: &Intent, strategy: Strategy) -> Option<EndpointIndex> {
-    let endpoint = intent.affinity?.endpoint?;
+    let conversation = intent.affinity?;
+    let endpoint = conversation.endpoint?;
+    if conversation.placement == Placement::Hash && (strategy.shares_by_price() || strategy.mode == Mode::Sticky) {
+        return None;
+    }
     if !intent.preferences.order.is_empty() || strategy.mode == Mode::Order {
         return None;
     }

@@ -1,15 +1,15 @@
 //! The choice itself: a function that depends only on recorded inputs and a seed.
 //!
 //! It gets candidates that are already gated and ranked, decides whether too many were ejected, keeps only the best rank, and applies these rules
-//! in order: another credential, the conversation's endpoint, a probe, exploration, and last the strategy.
+//! in order: another credential, away from slow endpoints, the conversation's endpoint, a probe, exploration, and last the strategy.
 
 use fastrand::Rng;
 
 use crate::gate::Gate;
 use crate::id::mix;
 use crate::record::{Considered, Pick};
-use crate::strategy::{Pool, Table, is_worth_staying};
-use crate::{EndpointIndex, ProviderIndex, Settings, Strategy};
+use crate::strategy::{Pool, Table, chance, is_worth_staying};
+use crate::{EndpointIndex, Mode, ProviderIndex, Settings, Strategy};
 
 /// Everything that a choice depends on besides its candidates.
 #[derive(Clone, Copy, Debug)]
@@ -55,13 +55,20 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     }
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
-    let ranked = best_rank(considered, &open);
+    let mut ranked = best_rank(considered, &open);
+    let stale = stale(scene, considered, &ranked, &mut rng);
+    if ranked.iter().any(|at| considered[*at].slow > 0) && !scene.strategy.is_strict() {
+        ranked = without_slow(scene.settings, considered, &ranked, &mut rng);
+    }
     if scene.number == 1
         && let Some(at) = position(considered, &ranked, scene.sticky)
         && considered[at].gate == Gate::Open
         && is_worth_staying(scene.settings, considered, &ranked, at)
     {
         return ruling(Some((at, Pick::Sticky)));
+    }
+    if let Some(at) = stale {
+        return ruling(Some((at, Pick::Exploration)));
     }
     if scene.strategy.is_strict() {
         return ruling(Some((scene.strategy.pick(&table, &ranked, &mut rng), Pick::Strategy)));
@@ -127,6 +134,31 @@ fn position(considered: &[Considered], pool: &Pool, endpoint: Option<EndpointInd
 fn best_rank(considered: &[Considered], pool: &Pool) -> Pool {
     let best = pool.iter().map(|at| considered[*at].rank).min();
     pool.iter().copied().filter(|at| Some(considered[*at].rank) == best).collect()
+}
+
+/// Leaves out each slow endpoint for its share of the requests, if an endpoint that is not slow costs at most `slow_price_multiple` times as much.
+#[cold]
+fn without_slow(settings: &Settings, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Pool {
+    let alternatives = pool.iter().map(|at| &considered[*at]).filter(|one| one.slow == 0 && one.gate == Gate::Open);
+    let cheapest = alternatives.map(|one| one.price).fold(f64::INFINITY, f64::min);
+    let mut stays = |one: &Considered| {
+        one.slow == 0
+            || one.gate != Gate::Open
+            || cheapest > settings.slow_price_multiple * one.price
+            || chance(one, rng) * 100.0 >= f64::from(one.slow)
+    };
+    pool.iter().copied().filter(|at| stays(&considered[*at])).collect()
+}
+
+/// An endpoint whose latency and speed this request is to measure again. An order by price or by configuration is kept.
+fn stale(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rng) -> Option<usize> {
+    let mut stale = pool.iter().copied().filter(|at| considered[*at].stale && considered[*at].gate == Gate::Open);
+    let count = stale.clone().count();
+    let keeps_order = || scene.strategy.is_strict() && matches!(scene.strategy.mode, Mode::Price | Mode::Order);
+    if count == 0 || !scene.may_probe || keeps_order() {
+        return None;
+    }
+    stale.nth(rng.usize(..count))
 }
 
 /// The first half-open endpoint, if the request could still be retried at a healthy one after a failure.

@@ -57,13 +57,15 @@ impl Plan {
             remaining: 1.0,
             ramp: 1.0,
             degraded: false,
+            slow: 0,
+            stale: false,
             quality: Quality::default(),
             affinity: 0,
             weight: 0.0,
             cost: 0.0,
         };
-        if let (Mode::Sticky, Some(conversation)) = (self.strategy.mode, self.intent.affinity) {
-            entry.affinity = affinity(conversation.key, endpoint.hash);
+        if let Some(conversation) = self.hashed {
+            entry.affinity = affinity(conversation, endpoint.hash);
         }
         let Some(cell) = health.cell(candidate.endpoint) else {
             return entry;
@@ -100,6 +102,7 @@ impl Plan {
         };
         entry.samples = counts.total() as f32;
         entry.failures = counts.failed as f32;
+        entry.slow = state.slow;
         entry.limit = entry.limit.min(state.limiter.limit());
         entry.ramp = state.ramp(settings, now) as f32;
         entry.degraded = !snapshot.endpoint(entry.endpoint).pinned && state.remote.is_degraded(settings, now);
@@ -147,15 +150,22 @@ impl Plan {
         let Some(measured) = state.measured.as_ref() else {
             return false;
         };
-        let speeds = if speeds_wanted { measured.history.recent_speed(now) } else { None };
-        let times = if times_wanted { measured.history.recent_first_token(now) } else { None };
+        let speeds = if speeds_wanted { measured.history.latest_speed(now) } else { None };
+        let times = if times_wanted { measured.history.latest_first_token(now) } else { None };
         if wanted {
             entry.speed = speeds.map(|all| all.p50 as f32).or(entry.speed);
             entry.first_token = times.map(|all| all.p50 as f32).or(entry.first_token);
         }
         let too_slow = bounds(preferences.preferred_min_throughput, speeds, |value, bound| value < bound);
         let too_late = bounds(preferences.preferred_max_latency, times, |value, bound| value > bound);
-        too_slow || too_late
+        let misses = too_slow || too_late;
+        // An endpoint that loses by these figures gets no requests, so nothing else would show that it has become faster.
+        entry.stale = (wanted || misses)
+            && self.attempts == 0
+            && entry.in_flight == 0
+            && measured.history.is_stale(now)
+            && mix(self.intent.seed ^ REMEASURE_SALT).is_multiple_of(REMEASURE_ONE_IN);
+        misses && !entry.stale
     }
 
     /// The accounts this plan may use at an endpoint, or why there is none.
@@ -264,6 +274,10 @@ pub(super) fn begin_probe(cell: &EndpointCell, settings: &Settings, now: Timesta
 
 /// Makes the draws of success probabilities independent of those for choices.
 const THOMPSON_SALT: u64 = 0x7468_6f6d_7073_6f6e;
+/// Makes the draw of requests that measure a stale endpoint independent of those for choices.
+const REMEASURE_SALT: u64 = 0x7265_6d65_6173_7572;
+/// Where requests are rare, every endpoint is always stale. At most one in this many then goes to another than the best.
+const REMEASURE_ONE_IN: u64 = 10;
 /// Share of its weight that an account keeps when its rate limit is nearly used up.
 const LEAST_SHARE: f64 = 0.01;
 /// Tokens per second; keeps the wait finite.

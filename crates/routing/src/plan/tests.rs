@@ -99,7 +99,11 @@ fn a_retry_prefers_another_provider() {
 #[test]
 fn retries_stop_when_the_budget_is_used_up() {
     let settings = Settings { retry_reserve: 0.0, retry_share: 0.2, breaker_consecutive: 1_000, ..Settings::default() };
-    let world = World::with_settings(three_endpoints(), settings);
+    let world = World::with_settings(three_endpoints(), Settings { breaker_ratio: 1.0, ..settings });
+    for name in ["a", "b", "c"] {
+        world.observe(name, AttemptEnd::Success, 1);
+        world.observe(name, FAILS, 9);
+    }
     let mut retries = 0;
     for seed in 0..100 {
         let mut plan = world.plan(world.intent(seed));
@@ -108,13 +112,36 @@ fn retries_stop_when_the_budget_is_used_up() {
         match world.next(&mut plan) {
             Next::Attempt(second) => {
                 retries += 1;
-                world.end(&mut plan, &second, AttemptEnd::Success);
+                world.end(&mut plan, &second, AttemptEnd::Empty);
             }
             Next::Exhausted(exhausted) => assert_eq!(exhausted.reason, Reason::Budget),
         }
         assert!(plan.decision().is_reproducible(&world.snapshot));
     }
-    assert_eq!(retries, 20);
+    assert_eq!(retries, 26, "a fifth of all 130 requests");
+}
+
+#[test]
+fn the_first_failover_is_free_until_its_target_throttles_or_fails() {
+    for strain in [AttemptEnd::RateLimited, FAILS] {
+        let settings = Settings { retry_reserve: 0.0, retry_share: 0.0, ..Settings::default() };
+        let mut world = World::with_settings(three_endpoints(), settings);
+        let ordered = |world: &World| preferring(world, 1, r#"{"order":["a","b","c"]}"#);
+        let mut waiting: Vec<_> = (0..200).map(|_| world.plan(ordered(&world))).map(|mut plan| (world.attempt(&mut plan), plan)).collect();
+        for (attempt, plan) in &mut waiting {
+            world.end(plan, attempt, AttemptEnd::FirstTokenTimeout);
+        }
+        let (_, mut last) = waiting.pop().unwrap();
+        let mut failovers: Vec<_> = waiting.into_iter().map(|(_, mut plan)| (world.attempt(&mut plan), plan)).collect();
+        assert!(failovers.iter().all(|(attempt, _)| world.name(attempt.endpoint) == "b"));
+
+        for (attempt, plan) in &mut failovers[..2] {
+            world.end(plan, attempt, strain);
+        }
+        world.pass(Duration::from_secs(5));
+        assert_eq!(world.exhausted(&mut failovers[0].1).reason, Reason::Budget, "a second failover");
+        assert_eq!(world.exhausted(&mut last).reason, Reason::Budget, "after {strain:?}");
+    }
 }
 
 fn three_endpoints() -> Vec<EndpointSpec> {
@@ -363,7 +390,7 @@ fn a_conversation_keeps_its_account() {
     let world = World::of(spec(vec![endpoint("a", 1_000)], 5));
     let credential = |seed, key| {
         let mut intent = world.intent(seed);
-        intent.affinity = Some(Affinity { key, endpoint: None });
+        intent.affinity = Some(Affinity { key, endpoint: None, placement: crate::Placement::MemoryThenRandom });
         let mut plan = world.plan(intent);
         world.attempt(&mut plan).credential
     };
@@ -381,7 +408,7 @@ fn the_conversations_endpoint_goes_first_while_it_pays() {
     let mut endpoints = three_endpoints();
     endpoints[2].price.cache_read = Some(300_000);
     let world = World::new(endpoints);
-    let sticky = |name: &str| Some(Affinity { key: 9, endpoint: Some(world.index(name)) });
+    let sticky = |name: &str| Some(Affinity { key: 9, endpoint: Some(world.index(name)), placement: crate::Placement::MemoryThenRandom });
     let share = |name: &str| world.share(name, 300, |intent| intent.affinity = sticky(name));
     assert_eq!(share("c"), 1.0);
     assert!(share("b") < 0.9, "without a cheaper cache read there is nothing to go back for");
@@ -408,7 +435,7 @@ fn a_conversation_leaves_an_endpoint_twice_as_slow_as_the_best() {
         world.pass(Duration::from_millis(200));
     }
     let mut intent = world.intent(1);
-    intent.affinity = Some(Affinity { key: 9, endpoint: Some(world.index("c")) });
+    intent.affinity = Some(Affinity { key: 9, endpoint: Some(world.index("c")), placement: crate::Placement::MemoryThenRandom });
     assert_ne!(world.first(intent), "c");
 }
 
@@ -757,7 +784,7 @@ proptest! {
             let mut intent = preferring(&world, seed ^ round, json);
             intent.mode = mode;
             let endpoint = sticky.filter(|at| *at < prices.len()).map(|at| EndpointIndex::new(at as u32));
-            intent.affinity = Some(Affinity { key: seed, endpoint });
+            intent.affinity = Some(Affinity { key: seed, endpoint, placement: crate::Placement::MemoryThenRandom });
             let Ok(mut plan) = Plan::new(&world.snapshot, intent) else { continue };
             let (mut seen, mut paid) = (Vec::new(), 0);
             while let Next::Attempt(attempt) = world.next(&mut plan) {

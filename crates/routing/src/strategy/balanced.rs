@@ -5,7 +5,7 @@
 
 use fastrand::Rng;
 
-use super::{Pool, Table};
+use super::{Pool, Table, sticky};
 use crate::record::Considered;
 use crate::{Settings, weight};
 
@@ -16,6 +16,9 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
 pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
     if pool.len() == 1 {
         return pool[0];
+    }
+    if table.is_hashed(pool) {
+        return sticky::better_of_two(table, pool);
     }
     let one = table.draw(pool, rng);
     let other = table.draw(pool, rng);

@@ -7,7 +7,7 @@
 use fastrand::Rng;
 use smallvec::SmallVec;
 
-use super::{Pool, Table, balanced};
+use super::{Pool, Table, balanced, chance};
 use crate::Settings;
 use crate::health::{Quality, median};
 use crate::record::Considered;
@@ -19,7 +19,7 @@ pub(super) fn pick(table: &Table<'_>, pool: &Pool, rng: &mut Rng) -> usize {
     }
     let tiers: SmallVec<[Tier; 8]> = pool.iter().map(|at| bars.tier(table.considered[*at].quality)).collect();
     let mut worst = tiers.iter().copied().min().unwrap_or(Tier::Good);
-    if worst == Tier::Good && tiers.contains(&Tier::Unknown) && rng.f64() < UNKNOWN_SHARE {
+    if worst == Tier::Good && tiers.contains(&Tier::Unknown) && chance(&table.considered[pool[0]], rng) < UNKNOWN_SHARE {
         worst = Tier::Unknown;
     }
     let pool: Pool = pool.iter().zip(&tiers).filter(|(_, tier)| **tier <= worst).map(|(at, _)| *at).collect();

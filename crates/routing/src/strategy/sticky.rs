@@ -1,7 +1,10 @@
 //! The same endpoint for the same conversation, for the sake of the provider's prompt cache.
 //!
-//! There are two ways. With any strategy, an endpoint that served the conversation before goes first. As a mode, conversations are spread over
-//! endpoints by rendezvous hashing, which needs no memory and moves only the conversations of an endpoint that is gone.
+//! There are two ways. An endpoint that this edge remembers for the conversation goes first. Otherwise, rendezvous hashing places it, which gives
+//! the same result on every edge and moves only the conversations of an endpoint that is gone. The hash is weighted for strategies that share
+//! traffic by price (Schindelhauer and Schomaker, "Weighted Distributed Hash Tables", 2005), and unweighted in the mode `sticky`.
+
+use fastrand::Rng;
 
 use super::{Pool, Table};
 use crate::Settings;
@@ -11,6 +14,26 @@ use crate::record::Considered;
 /// Score of an endpoint for a conversation.
 pub(crate) fn affinity(conversation: u64, endpoint: u64) -> u64 {
     mix(conversation ^ endpoint)
+}
+
+/// A number from 0 to 1 for a decision about this candidate: the same for all turns of a hashed conversation, and otherwise random.
+pub(crate) fn chance(one: &Considered, rng: &mut Rng) -> f64 {
+    if one.affinity == 0 { rng.f64() } else { uniform(one, CHANCE_DRAW) }
+}
+
+/// The conversation's draw with this number. Over many conversations, each candidate wins in proportion to its weight.
+pub(super) fn draw(table: &Table<'_>, pool: &Pool, number: u64) -> usize {
+    table.lowest(pool, |one| -uniform(one, number).ln() / one.weight)
+}
+
+/// The conversation's first draw, unless its second is far faster. Edges measure slightly different costs, so a small difference must not decide.
+pub(super) fn better_of_two(table: &Table<'_>, pool: &Pool) -> usize {
+    let first = draw(table, pool, 0);
+    let is_far_faster = |at: &usize| is_far_slower(table.settings, table.considered[first].cost, table.considered[*at].cost);
+    if !pool.iter().any(is_far_faster) {
+        return first;
+    }
+    Some(draw(table, pool, 1)).filter(is_far_faster).unwrap_or(first)
 }
 
 /// The endpoint with the highest score; another one only if that one is too slow. Without a conversation, all scores are equal and the first
@@ -29,5 +52,19 @@ pub(crate) fn is_worth_staying(settings: &Settings, considered: &[Considered], p
     // On an edge that has just started, all endpoints ramp up. Only an endpoint whose ramp is behind that of its peers is coming back from a
     // failure.
     let ramped = pool.iter().all(|other| considered[*other].ramp <= one.ramp);
-    (one.ramp >= 1.0 || ramped) && one.cost <= settings.sticky_cost_ratio * best
+    (one.ramp >= 1.0 || ramped) && !is_far_slower(settings, one.cost, best)
 }
+
+fn is_far_slower(settings: &Settings, cost: f64, other: f64) -> bool {
+    cost > settings.sticky_cost_ratio * other && cost - other > LEAST_GAIN
+}
+
+/// Above 0 and below 1.
+fn uniform(one: &Considered, number: u64) -> f64 {
+    ((mix(one.affinity.wrapping_add(number)) >> 12) as f64 + 0.5) / (1_u64 << 52) as f64
+}
+
+/// Draws 0 and 1 choose endpoints.
+const CHANCE_DRAW: u64 = 2;
+/// Seconds that a move must save to be worth a cache miss.
+const LEAST_GAIN: f64 = 1.0;

@@ -108,7 +108,7 @@ fn sticky_spreads_conversations_and_keeps_each() {
     let of = |key, seed| {
         let mut intent = world.intent(seed);
         intent.mode = Mode::Sticky;
-        intent.affinity = Some(crate::Affinity { key, endpoint: None });
+        intent.affinity = Some(crate::Affinity { key, endpoint: None, placement: crate::Placement::MemoryThenRandom });
         world.first(intent)
     };
     let mut counts = std::collections::BTreeMap::new();
@@ -127,7 +127,7 @@ fn only_the_lost_endpoints_conversations_move() {
         let home = |key| {
             let mut intent = world.intent(1);
             intent.mode = Mode::Sticky;
-            intent.affinity = Some(crate::Affinity { key, endpoint: None });
+            intent.affinity = Some(crate::Affinity { key, endpoint: None, placement: crate::Placement::MemoryThenRandom });
             world.first(intent)
         };
         (0..200).map(home).collect()
@@ -214,7 +214,46 @@ fn a_conversation_stays_where_its_prompt_is_cached_also_with_tools() {
     }
     let share = world.share("broken", 50, |intent| {
         with_tools(intent);
-        intent.affinity = Some(crate::Affinity { key: 1, endpoint: Some(world.index("broken")) });
+        intent.affinity =
+            Some(crate::Affinity { key: 1, endpoint: Some(world.index("broken")), placement: crate::Placement::MemoryThenRandom });
     });
     assert_eq!(share, 1.0);
+}
+
+/// An edge with two cached endpoints, which has its own samples of them.
+fn edge(dear: u64, seed: u64) -> World {
+    let mut endpoints = prices(&[("cheap", 1_000_000), ("dear", dear)]);
+    endpoints.iter_mut().for_each(|endpoint| endpoint.price.cache_read = Some(100_000));
+    let (world, mut rng) = (World::new(endpoints), Rng::with_seed(seed));
+    for name in ["cheap", "dear"] {
+        for _ in 0..rng.u32(1..100) {
+            world.observe_outcome(name, &answer(Duration::from_millis(rng.u64(300..900)), rng.u32(80..120)));
+        }
+    }
+    world
+}
+
+#[test]
+fn edges_place_conversations_alike_and_keep_the_shares_by_price() {
+    let cases =
+        [(Mode::Balanced, 1, 0.5), (Mode::Balanced, 3, 0.9), (Mode::Simple, 2, 0.8), (Mode::Exacto, 2, 0.8), (Mode::Price, 2, 0.94)];
+    for (mode, multiple, share) in cases {
+        let edges: Vec<World> = (0..4).map(|seed| edge(multiple * 1_000_000, seed)).collect();
+        let (mut moves, mut cheap) = (0, 0);
+        for key in 0..1_000 {
+            let turn = |(at, edge): (u64, &World)| {
+                // What an edge remembers may be out of date.
+                let affinity = crate::Affinity { key, endpoint: Some(edge.index("dear")), placement: crate::Placement::Hash };
+                let mut plan = edge.plan(Intent { mode, affinity: Some(affinity), ..edge.intent(key * 4 + at) });
+                let endpoint = edge.attempt(&mut plan).endpoint;
+                assert!(plan.decision().is_reproducible(&edge.snapshot));
+                edge.name(endpoint) == "cheap"
+            };
+            let turns: Vec<bool> = (0..).zip(&edges).map(turn).collect();
+            moves += turns.windows(2).filter(|pair| pair[0] != pair[1]).count();
+            cheap += u32::from(turns[0]);
+        }
+        assert!(moves < 60, "{mode:?}: {moves} of 3,000 turns moved");
+        assert!((f64::from(cheap) / 1_000.0 - share).abs() < 0.04, "{mode:?} at {multiple} times the price: {cheap}");
+    }
 }

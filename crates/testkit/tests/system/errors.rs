@@ -413,17 +413,20 @@ async fn router_metadata_is_a_sibling_of_the_error_when_asked_for() {
 }
 
 #[tokio::test]
-async fn a_spent_retry_budget_is_said_and_nobody_else_is_asked() {
+async fn a_spent_retry_budget_is_said_and_allows_only_the_first_failover() {
     let mesh = Topology::new()
         .provider("a", |_| {})
         .provider("b", |_| {})
+        .provider("c", |_| {})
         .with(|t| (t.settings.retry_reserve, t.settings.retry_share) = (0.0, 0.0))
         .start()
         .await;
-    mesh.sim("a").set_fault(Some(tidegate_provider_sim::Fault::Status { status: 500, retry_after: None }));
+    for slug in ["a", "b"] {
+        mesh.sim(slug).set_fault(Some(tidegate_provider_sim::Fault::Status { status: 500, retry_after: None }));
+    }
     let mut request = chat("m", "hello");
-    request["provider"] = json!({ "order": ["a"] });
+    request["provider"] = json!({ "order": ["a", "b"] });
     let answer = mesh.post(CHAT, &request).await;
     assert_eq!((answer.status, answer.header("x-tidegate-retry")), (503, "budget"));
-    assert_eq!(mesh.hits("b"), 0);
+    assert_eq!((mesh.hits("b"), mesh.hits("c")), (1, 0));
 }

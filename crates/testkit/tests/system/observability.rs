@@ -178,9 +178,9 @@ async fn the_figures_add_up() {
     mesh.edge.shutdown().await;
 }
 
-/// An edge without a region: its own breaker says that a provider is down, and when nobody asks any more the provider's host says that it is back.
+/// An edge without a region: its own breaker says that a provider is down, and a host that answers does not change that.
 #[tokio::test]
-async fn a_provider_that_nobody_asks_for_is_down_until_its_host_answers() {
+async fn a_provider_that_nobody_asks_for_stays_down_although_its_host_answers() {
     let soon = |topology: &mut Topology| topology.settings.breaker_open = Duration::from_secs(1);
     let mesh = Topology::new().provider("a", |_| {}).provider("b", |_| {}).with(soon).start().await;
     let state = |state: &str| mesh.metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", state)]);
@@ -194,9 +194,10 @@ async fn a_provider_that_nobody_asks_for_is_down_until_its_host_answers() {
     }
     assert_eq!(mesh.metric("tidegate_provider_up", &[("provider", "a")]), 0.0);
     mesh.sim("a").set_fault(None);
-    let unknown = state("unknown");
     mesh.until_metric("tidegate_edge_host_probes_total", &[("provider", "a"), ("result", "answers")], |asked| asked > 0.0).await;
-    mesh.until_metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", "unknown")], |now| now > unknown).await;
+    let down = state("down");
+    mesh.until_metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", "down")], |now| now > down + 1.0).await;
+    assert_eq!(mesh.metric("tidegate_provider_state", &[("provider", "a"), ("state", "down"), ("reason", "errors")]), 1.0);
     mesh.edge.shutdown().await;
 }
 

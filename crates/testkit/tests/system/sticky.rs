@@ -241,18 +241,20 @@ async fn a_conversation_is_remembered_as_long_as_the_cache_may_live() {
         });
     };
     let mesh = twins(short).with(|t| t.defaults.sticky_for = Duration::from_micros(1)).start().await;
-    settle(&mesh, &request, "b").await;
-    assert!(!stays(&mesh, &request, "b").await);
+    // Only memory keeps a conversation away from the endpoint that its hash chooses.
+    let away = if served_by(&mesh, &request).await == "a" { "b" } else { "a" };
+    settle(&mesh, &request, away).await;
+    assert!(!stays(&mesh, &request, away).await);
 
     // The endpoint's cache lives for five minutes, whatever the least is.
     let mesh = lives(0).start().await;
-    settle(&mesh, &request, "b").await;
-    assert!(stays(&mesh, &request, "b").await);
+    settle(&mesh, &request, away).await;
+    assert!(stays(&mesh, &request, away).await);
 
     // The least holds where the cache is shorter-lived.
     let mesh = twins(short).start().await;
-    settle(&mesh, &request, "b").await;
-    assert!(stays(&mesh, &request, "b").await);
+    settle(&mesh, &request, away).await;
+    assert!(stays(&mesh, &request, away).await);
 }
 
 #[tokio::test]

@@ -57,19 +57,18 @@ pub(super) fn run(args: &HealthArgs, output: &mut Output) -> anyhow::Result<Exit
 /// Whether there is nothing to look into. Older control nodes send only a verdict.
 fn is_well(row: &Value) -> bool {
     match row["state"].as_str() {
-        Some(state) => matches!(state, "up" | "unknown"),
+        Some(state) => matches!(state, "up" | "unknown") && row["reason"].is_null(),
         None => row["verdict"] == "healthy",
     }
 }
 
-/// The state. Where the only evidence is whether the host answers, the text says so.
+/// The state, with its reason and with whether the host answered a probe.
 fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
-    match row["host_answers"].as_bool() {
-        Some(true) => format!("{state} (host responds)"),
-        Some(false) => format!("{state} (host silent)"),
-        None => state.to_owned(),
-    }
+    let reason = row["reason"].as_str().map(|reason| reason.replace('_', " "));
+    let host = row["host_answers"].as_bool().map(|answers| if answers { "host responds" } else { "host silent" }.to_owned());
+    let notes: Vec<String> = reason.into_iter().chain(host).collect();
+    if notes.is_empty() { state.to_owned() } else { format!("{state} ({})", notes.join(", ")) }
 }
 
 /// The table as text.

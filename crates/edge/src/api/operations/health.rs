@@ -49,6 +49,7 @@ fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timesta
         provider: Some(target.provider.info.slug.to_string()),
         region: shared.region.to_string(),
         state: observed.state,
+        reason: observed.reason,
         host_answers: None,
         verdict: match view.breaker {
             BreakerState::Open { .. } => RegionVerdict::Ejected,

@@ -110,7 +110,8 @@ impl Reports {
             None => self.reported_open.remove(&id),
         };
         let increment = increment.unwrap_or_default();
-        Some(ReportCell::of(id, &increment, state.health.in_flight(index)).with_opening(opening, now))
+        let cell = ReportCell::of(id, &increment, state.health.in_flight(index)).with_opening(opening, now);
+        Some(ReportCell { slow: state.health.is_slow(index), ..cell })
     }
 
     /// Everything up to this number has arrived.

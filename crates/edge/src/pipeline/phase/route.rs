@@ -53,6 +53,7 @@ fn intent(request: &ModelRequest<'_>, preferences: Arc<Preferences>) -> Result<I
     let ModelRequest { worker, state, call, models, variant_sort, .. } = request;
     let defaults = &state.config.defaults;
     let sticky_endpoint = |key| worker.shared.affinity.get(key).and_then(|id| state.endpoint_by_id(id));
+    let placement = |key| worker.shared.affinity.placement(key, (!request.session_named).then(|| &call.as_sent()[..]));
     let mut refusing = refusing(request);
     if defaults.refuse_unpriced {
         refusing.extend(unpriced(request)?);
@@ -65,7 +66,7 @@ fn intent(request: &ModelRequest<'_>, preferences: Arc<Preferences>) -> Result<I
         only_nearly: RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default(),
         refusing,
         // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
-        affinity: request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key) }),
+        affinity: request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key), placement: placement(key) }),
         probed: None,
         mode: request.caller.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,

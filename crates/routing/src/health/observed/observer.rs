@@ -1,6 +1,8 @@
 //! What one edge observes of one endpoint: its state, and how long it has lasted.
 
-use super::{Observations, ObservedState, RecentResponses, ResponseCounts, StateTimes, UpTime, UptimeHistory, UptimeWindow};
+use super::{
+    Observations, ObservedState, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow,
+};
 use crate::health::{BreakerState, Health, RegionVerdict};
 use crate::{EndpointIndex, Timestamp};
 
@@ -11,6 +13,7 @@ pub struct Observer {
     counted: ResponseCounts,
     recent: RecentResponses,
     host_answers: Option<bool>,
+    reason: Option<StateReason>,
     times: StateTimes,
     /// Allocated as soon as something is known.
     history: Option<Box<UptimeHistory>>,
@@ -48,6 +51,8 @@ impl Observer {
             }
             .state(),
         };
+        let is_silent = self.host_answers == Some(false);
+        self.reason = StateReason::of(state, Symptoms { is_silent, is_slow: health.is_slow(endpoint) });
         if let Some((held, length)) = self.times.look(state, now)
             && held.is_uptime().is_some()
         {
@@ -58,6 +63,12 @@ impl Observer {
     /// A probe has shown whether the endpoint's host answers. The result counts until the next request has ended.
     pub fn host_probed(&mut self, host_answers: bool) {
         self.host_answers = Some(host_answers);
+    }
+
+    /// The reason for the state at the last look.
+    #[must_use]
+    pub fn reason(&self) -> Option<StateReason> {
+        self.reason
     }
 
     /// Time in each state, and the state at the last look.

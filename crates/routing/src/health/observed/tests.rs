@@ -36,7 +36,7 @@ fn each_state_has_its_reason() {
         ),
         ("its host does not answer", Observations { host_answers: Some(false), ..seen(0, 0) }, ObservedState::Down),
         ("that its host answers says too little", Observations { host_answers: Some(true), ..seen(0, 0) }, ObservedState::Unknown),
-        ("the host is back", Observations { open_breakers: 4, host_answers: Some(true), ..seen(0, 0) }, ObservedState::Unknown),
+        ("only the host is back", Observations { open_breakers: 4, host_answers: Some(true), ..seen(0, 0) }, ObservedState::Down),
         ("the host is still away", Observations { open_breakers: 4, host_answers: Some(false), ..seen(0, 0) }, ObservedState::Down),
     ];
     for (why, observations, state) in cases {

@@ -1,6 +1,7 @@
 //! Making simulated providers fail on demand, through the operations port.
 //!
 //! `POST /sims/{provider}/fault?script=status=503` makes every request fail so until it is changed; without a script it heals.
+//! `&model=NAME` limits the fault to one model, by the provider's name for it.
 //! `POST /sims/{provider}/next?script=cut=3` is for the next request only. `GET /sims/{provider}` shows what the provider has seen.
 
 use std::collections::BTreeMap;
@@ -59,6 +60,15 @@ struct ScriptQuery {
     script: String,
 }
 
+#[derive(Deserialize, JsonSchema)]
+struct FaultQuery {
+    /// Such as `status=503`, `hang`, `stall=2`, `cut=3` or `slow=10`.
+    #[serde(default)]
+    script: String,
+    /// The provider's name of the only model that fails; all models fail without it.
+    model: Option<String>,
+}
+
 #[derive(Serialize, JsonSchema)]
 struct SimList {
     providers: Vec<&'static str>,
@@ -97,10 +107,10 @@ async fn stats(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>) -> OpsR
     }))
 }
 
-async fn fault(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>, Query(query): Query<ScriptQuery>) -> OpsResult<Done> {
+async fn fault(State(sims): State<Arc<Sims>>, Path(path): Path<SimPath>, Query(query): Query<FaultQuery>) -> OpsResult<Done> {
     sims.change(&path.provider, &query.script, |sim, script| {
         let faults = script.fault.into_iter().chain(script.slowness.map(|factor| Fault::Slow { factor }));
-        sim.set_faults(faults.map(FaultRule::always).collect());
+        sim.set_faults(faults.map(|fault| FaultRule { model: query.model.clone(), ..FaultRule::always(fault) }).collect());
     })
 }
 
