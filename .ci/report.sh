@@ -35,10 +35,9 @@ quietly() {
     }
 }
 
-spent() {
-    local seconds=$((SECONDS - $1))
-    printf '%d min %02d s' $((seconds / 60)) $((seconds % 60))
-}
+duration() { printf '%d min %02d s' $(($1 / 60)) $(($1 % 60)); }
+
+spent() { duration $((SECONDS - $1)); }
 
 fail() {
     printf '\nFAILED%s: %s\n' "${current:+ in \"$current\"}" "$1" >&2

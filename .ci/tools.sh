@@ -3,14 +3,16 @@
 conformance=crates/testkit/conformance
 venv="$target/ci/venv"
 
-# The Rust tools are built without optimisation: that takes a third of the time, and none of them is slow.
+# cargo_tool NAME VERSION: from conda-forge where that has it, and otherwise built. Without optimisation that takes a third of the time, and none of
+# the tools is slow.
 cargo_tool() {
     local name=$1 version=$2
     local root="$target/ci/$name-$version"
     if [ ! -x "$root/bin/$name" ]; then
         echo "    installing $name $version" >&2
-        CARGO_TARGET_DIR="$target/ci/tools" quietly "install-$name" \
-            cargo install --quiet --locked --profile dev --root "$root" "$name@$version" >&2
+        micromamba create --yes --prefix "$root" --override-channels --channel conda-forge "$name=$version" >"$target/ci/install-$name.log" 2>&1 ||
+            CARGO_TARGET_DIR="$target/ci/tools" quietly "install-$name" \
+                cargo install --quiet --locked --profile dev --root "$root" "$name@$version" >&2
     fi
     PATH="$root/bin:$PATH"
 }
@@ -131,7 +133,7 @@ prometheus_server() {
     server prometheus 'prometheus 2.42 or newer is needed (Debian and Ubuntu: apt-get install prometheus; macOS: brew install prometheus; else from its releases)'
 }
 
-# For the growth tests of the wire crate, which count instructions.
+# For the growth tests, which count instructions.
 valgrind_tool() {
     server valgrind 'valgrind is needed (Debian and Ubuntu: apt-get install valgrind; Fedora: dnf install valgrind)'
 }

@@ -47,7 +47,8 @@ jobs:
           key: target-${{ strategy.job-index }}-${{ runner.os }}-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}
           restore-keys: target-${{ strategy.job-index }}-${{ runner.os }}-
       - name: ${{ matrix.command }}
-        run: ${{ matrix.command }}
+        # Tests of meshes and full disks need root.
+        run: sudo --preserve-env env "PATH=$PATH" ${{ matrix.command }}
       - name: Logs of what failed
         if: failure()
         uses: actions/upload-artifact@v4

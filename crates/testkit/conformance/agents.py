@@ -427,8 +427,7 @@ def main() -> int:
     if os.geteuid() != 0:
         alone.append("--map-root-user")
     if not shutil.which("unshare") or subprocess.run([*alone, "true"], capture_output=True).returncode != 0:
-        print("agents: skipped, this machine gives no network namespaces")
-        return 0
+        sys.exit("agents run only in a network namespace of their own, and this machine gives none")
     command = [*alone, sys.executable, __file__, str(installed), *words]
     return subprocess.run(command, env={**os.environ, INSIDE: "yes"}).returncode
 
