@@ -71,12 +71,10 @@ impl Raw {
 }
 
 impl Processes {
-    /// Makes the regions and writes every file; nothing runs yet but the simulated providers. `None`, with the reason on standard error,
-    /// where namespaces are not allowed.
+    /// Makes the regions and writes every file; nothing runs yet but the simulated providers.
     #[must_use]
-    #[expect(clippy::print_stderr, reason = "a skipped proof says so")]
-    pub fn prepare(binary: &str, edges_per_region: u16) -> Option<Self> {
-        let wan = Wan::open(&REGIONS, DISTANCE).inspect_err(|why| eprintln!("skipped: {why}")).ok()?;
+    pub fn prepare(binary: &str, edges_per_region: u16) -> Self {
+        let wan = Wan::open(&REGIONS, DISTANCE).expect("this test needs root, for network namespaces");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let mut sims = BTreeMap::new();
         for region in REGIONS {
@@ -105,7 +103,7 @@ impl Processes {
             wan,
         };
         mesh.write_files(edges_per_region);
-        Some(mesh)
+        mesh
     }
 
     fn write_files(&self, edges_per_region: u16) {

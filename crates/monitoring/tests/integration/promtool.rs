@@ -1,6 +1,6 @@
 //! Every alert fires when it should and is silent when it should, as `promtool test rules` finds with the cases in `alerts/`.
 
-#![expect(clippy::disallowed_methods, clippy::print_stderr, reason = "a test reads files, and says why it is skipped")]
+#![expect(clippy::disallowed_methods, reason = "a test reads files")]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,12 +11,10 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/alerts")
 }
 
-/// Runs `promtool`, which comes with Prometheus. `.ci/test` installs it; elsewhere a machine may be without.
+/// Runs `promtool`, which comes with Prometheus.
 fn promtool(arguments: &[&str], files: &[PathBuf]) {
-    let output = match Command::new("promtool").args(arguments).args(files).output() {
-        Ok(output) => output,
-        Err(error) => return eprintln!("skipped: promtool: {error}"),
-    };
+    let output =
+        Command::new("promtool").args(arguments).args(files).output().expect("this test needs Prometheus, which `bash .ci/test` installs");
     let said = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }

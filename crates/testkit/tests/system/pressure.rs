@@ -16,17 +16,12 @@ struct Disk {
 }
 
 impl Disk {
-    /// `None`, with a word about it, where this process may not mount.
-    #[expect(clippy::print_stderr, reason = "a skipped proof says so")]
-    fn of(bytes: u64) -> Option<Self> {
+    fn of(bytes: u64) -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         let options = format!("size={bytes},mode=0700");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(folder.path()).output();
-        if mounted.is_ok_and(|output| output.status.success()) {
-            return Some(Self { folder });
-        }
-        eprintln!("skipped: a small file system can be mounted by root only");
-        None
+        assert!(mounted.is_ok_and(|output| output.status.success()), "this test needs root, to mount a small file system");
+        Self { folder }
     }
 
     fn path(&self) -> &Path {
@@ -61,19 +56,14 @@ struct FaultyDisk {
 }
 
 impl FaultyDisk {
-    /// `None`, with a word about it, where this process may not mount.
-    #[expect(clippy::print_stderr, reason = "a skipped proof says so")]
-    fn new() -> Option<Self> {
+    fn new() -> Self {
         let disk = Self { folder: tempfile::tempdir().expect("a directory") };
         std::fs::create_dir(disk.path()).expect("a directory");
         let image = std::fs::File::create(disk.image()).expect("a file");
         image.set_len(16 << 20).expect("a size");
         let made = Command::new("mkfs.ext4").args(["-q", "-F"]).arg(disk.image()).output().is_ok_and(|output| output.status.success());
-        if made && disk.mount() {
-            return Some(disk);
-        }
-        eprintln!("skipped: a file system in a file can be mounted by root only, where there are loop devices and mkfs.ext4");
-        None
+        assert!(made && disk.mount(), "this test needs root, loop devices and mkfs.ext4");
+        disk
     }
 
     fn path(&self) -> PathBuf {
@@ -163,7 +153,7 @@ fn lost(registry: &prometheus::Registry) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_keeps_nobody_waiting_and_what_waited_is_written_when_there_is_room() {
-    let Some(disk) = Disk::of(4 << 20) else { return };
+    let disk = Disk::of(4 << 20);
     let first = mesh(disk.path()).await;
     served(&first, 5).await;
     first.until_metric("tidegate_ledger_records_total", &[], |records| records == 5.0).await;
@@ -185,7 +175,7 @@ async fn a_full_disk_keeps_nobody_waiting_and_what_waited_is_written_when_there_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_full_disk_never_took_is_counted_as_lost() {
-    let Some(disk) = Disk::of(4 << 20) else { return };
+    let disk = Disk::of(4 << 20);
     let first = mesh(disk.path()).await;
     served(&first, 3).await;
     first.until_metric("tidegate_ledger_records_total", &[], |records| records == 3.0).await;
@@ -205,7 +195,7 @@ async fn what_a_full_disk_never_took_is_counted_as_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_loses_records_and_counts_them_while_quotas_stay_right() {
-    let Some(disk) = Disk::of(4 << 20) else { return };
+    let disk = Disk::of(4 << 20);
     let small = topology(disk.path()).with(|topology| {
         // Room for what an edge does in a second: here some forty requests.
         (topology.ledger.waiting_bytes, topology.ledger.waiting_notes) = (1_000, 64);
@@ -241,7 +231,7 @@ async fn a_full_queue_loses_records_and_counts_them_while_quotas_stay_right() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_turns_read_only_keeps_nobody_waiting_and_is_used_again_when_it_is_repaired() {
-    let Some(disk) = FaultyDisk::new() else { return };
+    let disk = FaultyDisk::new();
     let first = mesh(&disk.path()).await;
     let mut ids = Vec::new();
     for _ in 0..10 {
@@ -276,7 +266,7 @@ async fn a_disk_that_turns_read_only_keeps_nobody_waiting_and_is_used_again_when
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_that_cannot_write_its_journal_says_so_and_does_not_start() {
-    let Some(disk) = Disk::of(4 << 20) else { return };
+    let disk = Disk::of(4 << 20);
     let first = mesh(disk.path()).await;
     served(&first, 3).await;
     first.edge.shutdown().await;

@@ -1,6 +1,6 @@
 //! The long-distance network of the test kit is as long, as lossy and as cut as it was told.
 
-#![expect(clippy::unwrap_used, clippy::print_stderr, reason = "a test fails by panicking, and says why it was skipped")]
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use tidegate_testkit::Wan;
 
-/// A region each, 40 ms apart; `None` with the reason on standard error where namespaces are not allowed.
-fn wan() -> Option<Wan> {
-    Wan::open(&["here", "there"], Duration::from_millis(40)).inspect_err(|why| eprintln!("skipped: {why}")).ok()
+/// A region each, 40 ms apart.
+fn wan() -> Wan {
+    Wan::open(&["here", "there"], Duration::from_millis(40)).expect("this test needs root, for network namespaces")
 }
 
 /// Answers every connection with what it sends first, until the test is over.
@@ -42,7 +42,7 @@ fn round_trip(wan: &Wan, address: SocketAddr) -> std::io::Result<Duration> {
 
 #[test]
 fn a_path_takes_its_time_and_can_be_cut_one_way() {
-    let Some(wan) = wan() else { return };
+    let wan = wan();
     let address = echo(&wan);
     let time = round_trip(&wan, address).unwrap();
     assert!((Duration::from_millis(80)..Duration::from_millis(500)).contains(&time), "{time:?}");
@@ -61,7 +61,7 @@ fn a_path_takes_its_time_and_can_be_cut_one_way() {
 
 #[test]
 fn a_lossy_path_still_carries_tcp() {
-    let Some(wan) = wan() else { return };
+    let wan = wan();
     let address = echo(&wan);
     wan.set("here", "there", |path| *path = tidegate_testkit::Path { loss: 0.2, jitter: Duration::from_millis(5), ..*path });
     let reached = (0..10).filter(|_| round_trip(&wan, address).is_ok()).count();

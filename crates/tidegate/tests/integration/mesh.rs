@@ -29,14 +29,14 @@ impl std::ops::Deref for Mesh {
 }
 
 /// Brings a mesh up by the commands of the documentation: nodes, `init`, `join`, `apply`, a key, edges.
-pub(crate) fn mesh(edges: &[&str]) -> Option<Mesh> {
+pub(crate) fn mesh(edges: &[&str]) -> Mesh {
     mesh_on(edges, |_| {})
 }
 
 /// The same, with something done to its files before anything runs.
-pub(crate) fn mesh_on(edges: &[&str], before: impl FnOnce(&Processes)) -> Option<Mesh> {
+pub(crate) fn mesh_on(edges: &[&str], before: impl FnOnce(&Processes)) -> Mesh {
     let turn = ONE.lock();
-    let processes = Processes::prepare(env!("CARGO_BIN_EXE_tidegate"), EDGES_PER_REGION)?;
+    let processes = Processes::prepare(env!("CARGO_BIN_EXE_tidegate"), EDGES_PER_REGION);
     before(&processes);
     let started = Instant::now();
     for node in 1..=3 {
@@ -64,7 +64,7 @@ pub(crate) fn mesh_on(edges: &[&str], before: impl FnOnce(&Processes)) -> Option
         until(format_args!("{edge} answers"), || processes.ask(edge, &key).status == 200);
     }
     println!("bring-up: {} edges answer after {}", edges.len(), seconds(started.elapsed()));
-    Some(Mesh { processes, key, _turn: turn })
+    Mesh { processes, key, _turn: turn }
 }
 
 /// Members that vote, as the first node sees them.

@@ -1,7 +1,7 @@
 //! The control plane as processes: three control nodes and edges in two regions, 80 ms of round trip between them, and what must not
 //! happen to callers while parts of it go away.
 //!
-//! Needs the rights to make network namespaces; without them every test says so and passes. The measured times are printed:
+//! Needs root, for network namespaces. The measured times are printed:
 //!
 //! ```sh
 //! cargo test -p tidegate --test integration mesh_processes:: -- --nocapture --test-threads 1
@@ -38,7 +38,7 @@ fn assert_503(answer: &Raw) {
 #[test]
 fn a_mesh_comes_up_by_the_documented_commands_and_answers_in_both_regions() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     for edge in edges {
         assert_eq!(mesh.ask(edge, "tg_live_0123456789_nobody").status, 401, "a stranger is refused at {edge}");
     }
@@ -48,7 +48,7 @@ fn a_mesh_comes_up_by_the_documented_commands_and_answers_in_both_regions() {
 #[test]
 fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let killed = leader(&mesh);
     let others: Vec<usize> = (1..=3).filter(|node| *node != killed).collect();
     let ((key, gap), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
@@ -80,7 +80,7 @@ fn a_killed_leader_costs_callers_nothing_and_writes_a_few_seconds() {
 #[test]
 fn a_region_that_is_cut_off_serves_on_and_catches_up() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let ((key, gap, healed), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         mesh.wan().isolate("us", true);
         let (key, gap) = write_again(&mesh, "eu", &[1, 3], "while-cut");
@@ -105,7 +105,7 @@ fn a_region_that_is_cut_off_serves_on_and_catches_up() {
 #[test]
 fn without_a_control_plane_a_restarted_edge_serves_known_keys_and_judges_no_unknown_one() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let kept = std::path::PathBuf::from(mesh.file("edge-eu-1"));
     until("the last good state on disk", || std::fs::read_dir(&kept).is_ok_and(|files| files.count() > 0));
     let unknown = "tg_live_0123456789_nobody";
@@ -145,7 +145,7 @@ fn without_a_control_plane_a_restarted_edge_serves_known_keys_and_judges_no_unkn
 #[test]
 fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
     let edge = "edge-eu-1";
-    let Some(mesh) = mesh(&[edge]) else { return };
+    let mesh = mesh(&[edge]);
     let declared = std::fs::read_to_string(mesh.file("mesh.yaml")).unwrap();
     let (without, _) = declared.split_once("organisations:").unwrap();
     std::fs::write(mesh.file("without.yaml"), without).unwrap();
@@ -190,7 +190,7 @@ fn health_row(mesh: &Mesh, node: usize, region: &str) -> Option<serde_json::Valu
 /// A provider fails hard in one region, where edges open their breakers after five failures each: how long until every edge of the region has
 /// the region's word, and until an edge of the other region, which does not use it, chooses it less. And back.
 fn known_everywhere(near: &[&str], far: &[&str], verdict: &str, rule: &str) {
-    let Some(mesh) = mesh(&[near, far].concat()) else { return };
+    let mesh = mesh(&[near, far].concat());
     let up = |edge: &str| mesh.metric(edge, "tidegate_provider_up", "near");
     let sim = mesh.sim("eu", "near");
     let ((), served) = SteadyLoad::during(&mesh, near, PAUSE, || {
@@ -261,7 +261,7 @@ fn a_provider_that_fails_in_one_region_is_ejected_by_four_edges_and_known_in_the
 #[test]
 fn edges_that_follow_show_what_operators_force_and_since_when_they_are_alone() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let order = |arguments: &[&str]| mesh.command("eu", &mesh.admin(1), arguments);
     let about = |provider: &str, region: &str| format!(r#"{{endpoint="",provider="{provider}",region="{region}"}}"#);
     let unix_now = || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs_f64();
@@ -312,7 +312,7 @@ fn edges_that_follow_show_what_operators_force_and_since_when_they_are_alone() {
 fn certificates_and_their_authority_are_replaced_while_everything_runs() {
     let edges = ["edge-eu-1", "edge-us-1"];
     let members = ["control-1", "control-2", "control-3", "edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let new = mesh.file("certs-new");
     mesh.command("eu", "", &["certs", "dev", "--out", &new, "--regions", "eu,us", "--control", "3", "--edges", "4"]);
     // As a mounted secret changes: each file at once.

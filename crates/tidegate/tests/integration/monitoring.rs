@@ -98,10 +98,7 @@ fn command(folder: &Path, port: u16, arguments: &[&str]) -> String {
 
 #[test]
 fn a_provider_that_fails_raises_its_alert_and_every_panel_has_data() {
-    // `.ci/test` installs it; elsewhere a machine may be without.
-    if let Err(error) = Command::new("prometheus").arg("--version").output() {
-        return eprintln!("skipped: prometheus: {error}");
-    }
+    Command::new("prometheus").arg("--version").output().expect("this test needs Prometheus, which `bash .ci/test` installs");
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports();
     let mut mesh = Dev::mesh(folder.path(), port);

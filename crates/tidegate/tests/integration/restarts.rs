@@ -1,13 +1,13 @@
 //! Restarts on purpose and disks that fail, over processes: three control nodes and edges in two regions, 80 ms of round trip between them.
 //!
-//! Needs the rights to make network namespaces and to mount; without them every test says so and passes. The measured times are printed:
+//! Needs root, for network namespaces and mounts. The measured times are printed:
 //!
 //! ```sh
 //! cargo test -p tidegate --test integration restarts:: -- --nocapture --test-threads 1
 //! ```
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![expect(clippy::print_stdout, reason = "the measured times are what it is for; a skipped proof says so")]
+#![expect(clippy::print_stdout, reason = "the measured times are what it is for")]
 
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Write as _};
@@ -145,7 +145,7 @@ fn a_rolling_restart_of_every_control_node_and_every_edge_fails_no_request_and_b
             std::fs::write(&path, format!("{text}limits: {{ unready_before_drain: 500ms }}\n")).unwrap();
         }
     };
-    let Some(mesh) = mesh_on(&EDGES, unready) else { return };
+    let mesh = mesh_on(&EDGES, unready);
     for region in REGIONS {
         for provider in ["near", "spare"] {
             mesh.sim(region, provider).set_answering(numbered_words());
@@ -238,15 +238,9 @@ fn says(mesh: &Mesh, node: usize, what: &str) -> Option<serde_json::Value> {
 #[test]
 fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let mut disk = Err(String::new());
-    let Some(mesh) = mesh_on(&edges, |processes| disk = SmallDisk::mount(&processes.file("control-2"), 320)) else { return };
-    let disk = match disk {
-        Ok(disk) => disk,
-        Err(why) => {
-            eprintln!("skipped: a small disk cannot be mounted here ({why}); that needs root");
-            return;
-        }
-    };
+    let mut disk = None;
+    let mesh = mesh_on(&edges, |processes| disk = Some(SmallDisk::mount(&processes.file("control-2"), 320)));
+    let disk = disk.unwrap().expect("this test needs root, to mount a small disk");
     until("the ballast", || disk.has("ballast"));
     let ((), served) = SteadyLoad::during(&mesh, &edges, PAUSE, || {
         // Nearly full: the ballast is given back, nothing is proposed there, and all else goes on.
@@ -313,7 +307,7 @@ fn a_full_disk_stops_one_node_only_and_space_brings_it_back() {
 #[test]
 fn a_leader_whose_disk_fails_ends_and_loses_nothing_that_it_has_confirmed() {
     let edges = ["edge-eu-1", "edge-us-1"];
-    let Some(mesh) = mesh(&edges) else { return };
+    let mesh = mesh(&edges);
     let broken = leader(&mesh);
     let name = format!("control-{broken}");
     let region = if broken == 2 { "us" } else { "eu" };

@@ -1,6 +1,6 @@
 //! Counts the cost of cases at two sizes and compares them.
 
-use std::{collections::BTreeMap, env, fs, io::ErrorKind, path::Path, process::Command, thread};
+use std::{collections::BTreeMap, env, fs, path::Path, process::Command, thread};
 
 use crate::case::{Case, Upstream};
 
@@ -33,10 +33,7 @@ pub(crate) fn instructions(cases: fn(usize) -> Vec<Case>, n: usize) {
     if let Some(folder) = env::var_os(FOLDER) {
         return run_from(Path::new(&folder));
     }
-    let (Some(mut small), Some(mut large)) = (profile(&cases(n)), profile(&cases(10 * n))) else {
-        // `.ci/test` demands valgrind unless it is told `--allow-missing`.
-        return report("skipped: valgrind is not installed");
-    };
+    let (mut small, mut large) = (profile(&cases(n)), profile(&cases(10 * n)));
     assert!(large.keys().any(|function| function.contains("tidegate_wire")), "the test binary has no symbols");
     let totals = [&small, &large].map(|costs| costs.values().sum::<u64>());
     // Some code runs only on large inputs, such as the splitting of a tree's nodes. It stays below the cost of the cheapest loop over all pairs.
@@ -48,8 +45,8 @@ pub(crate) fn instructions(cases: fn(usize) -> Vec<Case>, n: usize) {
     compare(&small, &large, "instructions");
 }
 
-/// The instructions of each function for these cases. `None` without valgrind.
-fn profile(cases: &[Case]) -> Option<Costs> {
+/// The instructions of each function for these cases.
+fn profile(cases: &[Case]) -> Costs {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name);
     fs::write(file("cases"), serde_json::to_vec(cases).unwrap()).unwrap();
@@ -64,11 +61,8 @@ fn profile(cases: &[Case]) -> Option<Costs> {
         .arg(env::current_exe().unwrap())
         .args(["--exact", thread::current().name().unwrap(), "--nocapture"])
         .env(FOLDER, folder.path())
-        .output();
-    let child = match child {
-        Err(error) if error.kind() == ErrorKind::NotFound => return None,
-        child => child.unwrap(),
-    };
+        .output()
+        .expect("this test needs valgrind, which `bash .ci/test` installs");
     assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stderr));
 
     // `fn=NAME` is followed by lines of numbers: a source line, its instructions, and other events.
@@ -80,7 +74,7 @@ fn profile(cases: &[Case]) -> Option<Costs> {
             *costs.entry(function.to_owned()).or_default() += line.split(' ').nth(1).unwrap().parse::<u64>().unwrap();
         }
     }
-    Some(costs)
+    costs
 }
 
 fn run_from(folder: &Path) {

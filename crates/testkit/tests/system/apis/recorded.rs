@@ -120,11 +120,9 @@ fn below_version(path: &str) -> Option<&str> {
 }
 
 #[tokio::test]
+#[ignore = "needs a folder of recorded requests in TIDEGATE_RECORDED_REQUESTS"]
 async fn recorded_requests_become_what_is_written_down() {
-    let Some(folder) = std::env::var_os(FOLDER).map(PathBuf::from) else {
-        eprintln!("skipped: {FOLDER} names no folder with recorded requests");
-        return;
-    };
+    let folder = PathBuf::from(std::env::var_os(FOLDER).expect("TIDEGATE_RECORDED_REQUESTS names the folder"));
     let mut files: Vec<PathBuf> = fs::read_dir(&folder).expect("the folder").map(|file| file.expect("a file").path()).collect();
     files.retain(|file| file.extension().is_some_and(|end| end == "http"));
     files.sort();

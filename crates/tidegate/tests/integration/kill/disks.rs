@@ -2,10 +2,7 @@
 //!
 //! The disks are mounted in a namespace of their own, in which the test starts itself again. Where that is not allowed it says so and passes.
 
-#![expect(clippy::print_stderr, reason = "a skipped proof says so")]
-
 use std::io::Read;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -21,23 +18,13 @@ fn has_its_own_mounts(test: &str) -> bool {
     if std::env::var_os(INSIDE).is_some() {
         return true;
     }
-    let unshare = |program: &Path, arguments: &[&str]| {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--mount"]).arg(program).args(arguments).env(INSIDE, "1");
-        command.output()
-    };
-    match unshare(Path::new("mount"), &["-t", "tmpfs", "tidegate-test", "/mnt"]) {
-        Ok(output) if output.status.success() => {}
-        Ok(output) => {
-            eprintln!("skipped, mounts are not allowed here: {}", String::from_utf8_lossy(&output.stderr).trim());
-            return false;
-        }
-        Err(error) => {
-            eprintln!("skipped, `unshare` cannot be run: {error}");
-            return false;
-        }
-    }
-    let output = unshare(&std::env::current_exe().unwrap(), &["--exact", test, "--nocapture"]).unwrap();
+    let output = Command::new("unshare")
+        .args(["--map-root-user", "--mount"])
+        .arg(std::env::current_exe().unwrap())
+        .args(["--exact", test, "--nocapture"])
+        .env(INSIDE, "1")
+        .output()
+        .expect("this test needs `unshare`");
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && said.contains("1 passed"), "{said}{}", String::from_utf8_lossy(&output.stderr));
     false

@@ -46,7 +46,7 @@ fn two_minutes_down_of_five_are_sixty_percent() {
 }
 
 fn hold(plan: &Plan) {
-    let Some(mesh) = mesh(&EDGES) else { return };
+    let mesh = mesh(&EDGES);
     let sim = mesh.sim("eu", "near");
     let (bounds, served) = SteadyLoad::during(&mesh, &EDGES, PAUSE, || {
         until("both edges to know a working provider", || {
