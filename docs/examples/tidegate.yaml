@@ -112,7 +112,7 @@ keys:
     digest: blake3:6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85
   batch:
     digest: blake3:1f2ec8d0f4f1a6e6d3f9c0b1a2938475665748392a1b0c9d8e7f605142332415
-    expires_at: 2027-12-31
+    expires_at: 2099-12-31
     allowed_models: [openai/gpt-oss-120b]
     mode: price
     preferences: {zdr: true, max_price: {completion: 1}}

@@ -1,6 +1,6 @@
 //! A strict provider for each one in the catalog, and the configuration of an edge over them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{RateCard, Sim, SimHandle, SimSpec, Vendor};
@@ -81,13 +81,14 @@ impl Fleet {
         &self.sims[slug]
     }
 
-    /// Every model that an edge over this fleet offers for one kind of output, such as `text`.
-    pub async fn served(&self, edge: &Caller, output: &str) -> Vec<CatalogEndpoint> {
-        let models = edge.get(&format!("/v1/models?output_modalities={output}")).await.json();
+    /// The endpoints of these models that have one kind of output, such as `text`. It does not read `/v1/models`, which changes with the date.
+    pub async fn served(&self, edge: &Caller, slugs: BTreeSet<&str>, output: &str) -> Vec<CatalogEndpoint> {
         let mut served = Vec::new();
-        for model in models["data"].as_array().expect("a list of models") {
-            let slug = model["id"].as_str().expect("a slug");
+        for slug in slugs {
             let endpoints = edge.get(&format!("/v1/models/{slug}/endpoints")).await.json();
+            if !endpoints["data"]["architecture"]["output_modalities"].as_array().is_some_and(|outputs| outputs.contains(&json!(output))) {
+                continue;
+            }
             let tags = endpoints["data"]["endpoints"].as_array().into_iter().flatten().filter_map(|one: &Value| one["tag"].as_str());
             served.extend(tags.filter(|tag| self.sims.contains_key(*tag)).map(|tag| CatalogEndpoint::new(tag, slug)));
         }

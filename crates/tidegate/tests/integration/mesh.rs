@@ -1,5 +1,7 @@
 //! A mesh of processes brought up, and those who use it all the while.
 
+#![expect(clippy::print_stdout, reason = "the measured times are printed")]
+
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 

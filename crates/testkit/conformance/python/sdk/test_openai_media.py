@@ -16,9 +16,10 @@ from types import SimpleNamespace
 
 import openai
 import pytest
+import yaml
 from simulated import ENVIRONMENT, simulators
 
-from edge import configured, exchange, new_key
+from edge import ROOT, configured, exchange, new_key
 
 TEXT = "High water at Aberdeen is at seven, süd."
 PNG = ("photo.png", b"\x89PNG\r\n--boundary\r\n\x00\xff" * 100)
@@ -121,10 +122,11 @@ def test_every_shipped_model_costs_what_its_vendor_bills(gateway, sims):
         ],
         "moderation": [(raw.moderations.create, {"input": TEXT})],
     }
+    # `/v1/models` changes with the date: it leaves out retired models.
+    shipped = yaml.safe_load((ROOT / "crates/catalog/catalog.yaml").read_text())["models"]
     checked = 0
     for output, requests in calls.items():
-        listed = gateway.client.models.list(extra_query={"output_modalities": output})
-        for model in (model.id for model in listed if not model.id.startswith("house/")):
+        for model in (slug for slug, entry in shipped.items() if output in entry.get("output_modalities", [])):
             for create, fields in requests:
                 before = len(sims[0].invoices())
                 response = create(model=model, **fields)
@@ -137,7 +139,6 @@ def test_every_shipped_model_costs_what_its_vendor_bills(gateway, sims):
                 assert not found["tidegate"].get("unpriced")
                 assert found["api_type"] == {"speech": "tts", "transcription": "stt", "moderation": "completions"}.get(output, output)
                 checked += 1
-    # Models leave the list on the day on which they retire.
     assert checked >= 25
 
 

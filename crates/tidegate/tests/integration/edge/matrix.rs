@@ -33,7 +33,8 @@ impl Stage {
 
     /// The reviewed endpoints: the simulator has no rates and restrictions for the generated ones.
     async fn served(&self, output: &str) -> Vec<CatalogEndpoint> {
-        let mut served = self.fleet.served(&self.caller, output).await;
+        let slugs = tidegate_catalog::reviewed().map(|(_, model)| model).collect();
+        let mut served = self.fleet.served(&self.caller, slugs, output).await;
         served
             .retain(|one| one.provider == "openrouter" || tidegate_catalog::reviewed().any(|known| known == (&*one.provider, &*one.model)));
         served
