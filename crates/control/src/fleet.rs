@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::v1::{CredentialOut, FieldRefusal, FleetExchange, HealthReport};
-use tidegate_routing::{EndpointId, RegionVerdict, Seen, Settings, StateTimes, Timestamp, VerdictRules};
+use tidegate_routing::{EndpointId, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Timestamp, VerdictRules};
 
 pub use declared::{Declared, DeclaredEndpoint};
 pub use digest::Digested;
@@ -55,6 +55,7 @@ pub struct Fleet {
     /// Endpoints with reports that may change their verdict.
     unjudged: BTreeSet<EndpointId>,
     courses: courses::Telling,
+    outages: RegionOutages,
     summaries: Summaries,
     /// Every declared endpoint.
     observed: BTreeMap<EndpointId, StateTimes>,
@@ -183,6 +184,7 @@ impl Fleet {
             version: 0,
             unjudged: BTreeSet::new(),
             courses: courses::Telling::default(),
+            outages: RegionOutages::default(),
             summaries: Summaries::default(),
             observed: BTreeMap::new(),
             began: None,
@@ -296,6 +298,9 @@ impl Fleet {
             millis if millis <= OLDEST_WINDOW_MS => Age::Recent,
             _ => Age::Old,
         };
+        for evidence in report.evidence.iter().take(2 * MOST_ENDPOINTS).filter(|_| age == Age::New && !report.suspect) {
+            self.outages.merge(edge, &evidence.report(now), self.edges.active as usize, &self.judges.settings, now);
+        }
         for cell in &report.cells {
             let id = EndpointId(cell.endpoint);
             if self.endpoints.len() >= MOST_ENDPOINTS && !self.endpoints.contains_key(&id) {
@@ -324,6 +329,7 @@ impl Fleet {
         let before = (self.version, self.edges());
         self.edges.count(now);
         self.unjudged.clear();
+        self.outages.expire(now);
         let is_warm = self.is_warm(now);
         for (id, state) in &mut self.endpoints {
             if !is_warm {
@@ -337,7 +343,8 @@ impl Fleet {
         self.publish(now);
         let agreed_now_ms = self.agreed.now_ms(now);
         self.summaries.refresh(&self.region, &self.endpoints, agreed, agreed_now_ms, now);
-        before != (self.version, self.edges())
+        // During an outage, the turn to probe moves with time.
+        before != (self.version, self.edges()) || self.outages.has_outages()
     }
 
     /// Whether an endpoint has news that may change its verdict; then call [`Fleet::look_again`] before the next tick.
@@ -374,6 +381,12 @@ impl Fleet {
     #[must_use]
     pub fn verdict(&self, endpoint: EndpointId) -> RegionVerdict {
         self.endpoints.get(&endpoint).map(EndpointState::verdict).unwrap_or_default()
+    }
+
+    /// The outage of an endpoint or of its provider, as of the last [`Fleet::observe`].
+    #[must_use]
+    pub fn outage(&self, endpoint: EndpointId) -> Option<Outage> {
+        self.endpoints.get(&endpoint)?.outage
     }
 
     /// Edges that reported in the last ten seconds: those that trust themselves, and those that do not.

@@ -12,5 +12,4 @@ pub(crate) mod problems;
 pub(crate) mod rules;
 mod sample;
 pub(crate) mod services;
-pub(crate) mod silence;
 pub(crate) mod state;

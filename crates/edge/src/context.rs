@@ -10,7 +10,7 @@ use tidegate_wire::{Api, InPath, PaidOptions};
 use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::hints::Hints;
-pub(crate) use live::{Live, Seen};
+pub(crate) use live::{Live, Placement, Seen};
 
 /// Facts of a request that records, logs and headers mention, shared by all that refer to it: the request itself, the journal's thread and what
 /// is remembered of it. A request counts its references to what all requests share only once, here, because every core changes those counts.

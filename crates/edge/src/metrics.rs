@@ -38,6 +38,7 @@ pub(crate) struct Metrics {
     pub(crate) connections_refused: IntCounter,
     tls_handshakes: IntCounterVec,
     retries: IntCounterVec,
+    abandoned: IntCounterVec,
     pub(crate) hedges: IntCounter,
     pub(crate) failovers: IntCounter,
     pub(crate) client_retries: IntCounter,
@@ -146,6 +147,12 @@ impl Metrics {
                 "tidegate_edge_retries_total",
                 "Attempts after the first of a request, by why the one before failed.",
                 &["reason"],
+            )?,
+            abandoned: counters(
+                registry,
+                "tidegate_edge_abandoned_attempts_total",
+                "Attempts that the edge ended while the provider had not responded.",
+                &["provider", "reason"],
             )?,
             hedges: counter(
                 registry,
@@ -296,6 +303,11 @@ impl Metrics {
     /// Counts an attempt that had to be repeated.
     pub(crate) fn retry(&self, reason: &'static str) {
         self.retries.with_label_values(&[reason]).inc();
+    }
+
+    /// Counts an attempt that the edge has ended itself.
+    pub(crate) fn abandoned(&self, provider: &str, reason: &'static str) {
+        self.abandoned.with_label_values(&[provider, reason]).inc();
     }
 
     /// The handles of one endpoint.

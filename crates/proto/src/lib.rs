@@ -8,6 +8,7 @@
 mod feature_level;
 mod health;
 mod ledger;
+mod outage;
 mod overrides;
 mod problem;
 mod resource;

@@ -56,6 +56,8 @@ pub struct EndpointSpec {
     pub provider: Arc<str>,
     /// Slug of the model.
     pub model: Arc<str>,
+    /// The provider is an aggregator, which passes requests on to other providers.
+    pub is_aggregated: bool,
 }
 
 impl EndpointSpec {
@@ -76,6 +78,7 @@ impl EndpointSpec {
             parameters: ParameterSet::all(),
             inputs: ModalitySet::TEXT,
             tier: Tier::Default,
+            is_aggregated: false,
             drained: false,
             pinned: false,
             provisioned: false,

@@ -41,6 +41,8 @@ pub enum Gate {
     },
     /// The region's quorum took it out.
     RemoteEjected,
+    /// The endpoint or its provider has an outage, and no probe is due.
+    Outage,
     /// The configured concurrency is used up.
     Full,
     /// The learned concurrency is used up.
@@ -53,7 +55,7 @@ impl Gate {
     /// Whether health took the endpoint out. That is ignored when too many endpoints of a model are out.
     pub(crate) fn is_ejected(self) -> bool {
         match self {
-            Gate::BreakerOpen { .. } | Gate::Probing | Gate::BackingOff { .. } | Gate::RemoteEjected => true,
+            Gate::BreakerOpen { .. } | Gate::Probing | Gate::BackingOff { .. } | Gate::RemoteEjected | Gate::Outage => true,
             Gate::Open
             | Gate::HalfOpen
             | Gate::Tried

@@ -4,6 +4,7 @@
 //! credential still has the same name. Locks are per cell and short; nothing here grows with traffic.
 
 mod account;
+mod baseline;
 mod breaker;
 mod cell;
 mod ewma;
@@ -15,6 +16,8 @@ mod latest;
 mod limiter;
 mod log8;
 mod observed;
+mod outage;
+mod outages;
 mod pace;
 mod quality;
 mod refusals;
@@ -33,6 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 pub(crate) use account::AccountCell;
+pub(crate) use baseline::{Baseline, WaitKind};
 pub use breaker::{BreakerState, Opening};
 pub(crate) use cell::{Context, EndpointCell, State, prompt_class};
 pub use histogram::{Histogram, HistogramError};
@@ -42,6 +46,9 @@ pub use observed::{
     Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
     UptimeHistory, UptimeWindow,
 };
+pub(crate) use outage::{Access, Response};
+pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, ReplicaHealth, pool_id};
+pub(crate) use outages::Scopes;
 pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
 pub use self_test::{SelfTest, SelfVerdict, Sight};
@@ -71,6 +78,7 @@ pub struct Health {
     accounts: Box<[Accounts]>,
     /// Position of each endpoint's provider.
     provider_of: Box<[u32]>,
+    pools: outage::Pools,
     names: Names,
     hedges: Arc<HedgeBudget>,
     /// The most serious [`News`] since the last [`Health::take_news`], as its number; 0 for none.
@@ -140,6 +148,7 @@ impl Health {
                 })
                 .collect(),
             provider_of: snapshot.endpoints().iter().map(|endpoint| endpoint.provider().0).collect(),
+            pools: outage::Pools::new(snapshot, previous.map(|health| &health.pools)),
             names,
             hedges: previous.map_or_else(Arc::default, |health| Arc::clone(&health.hedges)),
             news: previous.map_or_else(Arc::default, |health| Arc::clone(&health.news)),
@@ -235,6 +244,7 @@ impl Health {
     /// edge holds the region's token.
     pub fn awaits_probe(&self, endpoint: EndpointIndex, now: Timestamp) -> bool {
         self.endpoints.get(endpoint.get()).is_some_and(|cell| cell.with(|state| state.awaits_probe(&self.settings, now)))
+            || self.scopes(endpoint).is_some_and(|scopes| scopes.both().iter().any(|scope| scope.awaits_probe(scopes.group, now)))
     }
 
     /// Records whether the endpoint's host answered when it was probed. Only the region uses this: it is no attempt, and no breaker learns of it.

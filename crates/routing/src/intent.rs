@@ -31,6 +31,10 @@ pub struct Intent {
     pub mode: Mode,
     /// When the caller stops waiting.
     pub deadline: Timestamp,
+    /// The client has asked for an earlier deadline than the configured one.
+    pub is_shortened: bool,
+    /// Hash of the workspace; 0 if there is none.
+    pub tenant: u64,
     /// Seed of every random draw of this plan: the same seed with the same inputs gives the same decisions.
     pub seed: u64,
     /// Most attempts over all models; 0 means that the setting holds.
@@ -53,6 +57,8 @@ impl Intent {
             probed: None,
             mode: Mode::default(),
             deadline,
+            is_shortened: false,
+            tenant: 0,
             seed,
             max_attempts: 0,
             eligible_tiers: TierChoice::default(),

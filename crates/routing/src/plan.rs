@@ -9,8 +9,10 @@ mod exhausted;
 mod gather;
 pub(crate) mod hedge;
 mod step;
+mod watch;
 
 pub use exhausted::Exhausted;
+pub use watch::{Abandoned, Check, Progress};
 
 use std::time::Duration;
 
@@ -20,14 +22,15 @@ use smallvec::SmallVec;
 use self::candidate::{Candidate, CandidateState, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
+use self::watch::Watch;
 use crate::budget::can_absorb_failover;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
-use crate::health::{Context, Health, Slot, prompt_class};
+use crate::health::{Access, Context, Health, Slot, WaitKind, prompt_class};
 use crate::id::mix;
 use crate::outcome::Outcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
-use crate::{AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, ProviderIndex, Snapshot, Strategy, Timestamp};
+use crate::{BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, ProviderIndex, Snapshot, Strategy, Timestamp};
 
 /// The state of one request's routing. Use it with the snapshot and health it was made with, even when newer ones exist.
 #[derive(Debug)]
@@ -72,10 +75,10 @@ pub struct AttemptPlan {
     pub endpoint: EndpointIndex,
     /// With which account.
     pub credential: CredentialIndex,
-    /// How long to wait for the first token (for a buffered answer: for the whole of it).
+    /// The longest wait for the first token, or for a response that is not streamed. [`Plan::check`] may end it sooner.
     pub first_token_timeout: Duration,
-    /// When the first token is overdue. With nowhere else to go the attempt waits longer, until the request's deadline.
-    pub overdue_after: Duration,
+    /// When to call [`Plan::check`] first.
+    pub check_after: Duration,
     /// How long a silence between chunks may last.
     pub idle_timeout: Duration,
     /// Whether it is the probe of a half-open endpoint.
@@ -106,6 +109,7 @@ struct Running {
     slot: Slot,
     number: u8,
     first_token_known: bool,
+    watch: Watch,
 }
 
 impl Plan {
@@ -234,13 +238,12 @@ impl Plan {
         choice.chosen = Some(chosen);
         self.decision.attempts.push(choice);
         let considered = self.decision.considered[first + at];
-        Next::Attempt(self.start(slot, &chosen, &considered, ruling, snapshot, now))
+        Next::Attempt(self.start(slot, &chosen, &considered, ruling, (snapshot, health), now))
     }
 
     /// Learns the time to first token as soon as it is known, instead of when a long answer ends. Optional.
     pub fn first_token(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, after: Duration, now: Timestamp) {
-        let mut under_way = [self.running.as_mut(), self.waiting.as_mut()].into_iter().flatten();
-        let Some(running) = under_way.find(|running| running.number == attempt.number) else {
+        let Some(running) = self.running_mut(attempt) else {
             return;
         };
         if running.first_token_known {
@@ -250,12 +253,15 @@ impl Plan {
         if let Some(account) = health.account(attempt.credential) {
             account.accepted();
         }
-        let in_flight = running.slot.in_flight();
+        let (in_flight, mut watch) = (running.slot.in_flight(), running.watch);
+        let at_provider = watch.without_queue(attempt, after);
+        self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
+        self.store(attempt, watch);
         if let Some(cell) = health.cell(attempt.endpoint) {
             let settings = snapshot.settings();
             cell.with(|state| {
-                state.learn_first_token(after.as_secs_f64(), self.class, in_flight, settings, now);
-                state.lateness().first_token(after, self.intent.needs.prompt_tokens, settings, now);
+                state.learn_first_token(at_provider.as_secs_f64(), self.class, in_flight, settings, now);
+                state.lateness().first_token(at_provider, self.intent.needs.prompt_tokens, settings, now);
             });
         }
     }
@@ -268,17 +274,15 @@ impl Plan {
             return;
         };
         let context = Context {
-            probe: attempt.probe,
+            probe: running.slot.is_probe(),
             credential: credential_id(snapshot, attempt),
             first_token_known: running.first_token_known,
             in_flight: running.slot.in_flight(),
             peers: None,
             jitter: self.jitter(attempt.number),
         };
-        // A caller who gives up on an overdue endpoint has seen what a timeout would have shown.
-        let is_overdue =
-            outcome.end == AttemptEnd::Cancelled && !running.first_token_known && now.since(attempt.started) > attempt.overdue_after;
-        let observed = if is_overdue { &Outcome { end: AttemptEnd::FirstTokenTimeout, ..*outcome } } else { outcome };
+        let end = self.watch_end(&mut running, snapshot, health, attempt, outcome, now);
+        let observed = if end == outcome.end { outcome } else { &Outcome { end, ..*outcome } };
         health.observe(snapshot, attempt.endpoint, attempt.credential, observed, context, now);
         running.slot.probe_observed();
         let mut choices = self.decision.attempts.iter_mut().rev();
@@ -345,10 +349,17 @@ impl Plan {
         let mut slot = Slot::take(cell, endpoint.max_concurrency.unwrap_or(u32::MAX)).ok_or(Gate::Full)?;
         let probe = considered.gate == Gate::HalfOpen;
         if probe {
-            if !gather::begin_probe(cell, snapshot.settings(), now) {
-                return Err(Gate::Probing);
+            let settings = snapshot.settings();
+            if cell.with(|state| state.needs_probe(settings, now)) {
+                if !gather::begin_probe(cell, settings, now) {
+                    return Err(Gate::Probing);
+                }
+                slot.mark_probe();
             }
-            slot.mark_probe();
+            let scopes = health.scopes(considered.endpoint).ok_or(Gate::Outage)?;
+            if scopes.both().iter().any(|scope| scope.begin_probe(scopes.group, self.intent.tenant, settings, now) == Access::Closed) {
+                return Err(Gate::Outage);
+            }
         }
         Ok((slot, Chosen { endpoint: considered.endpoint, credential, pick, probe }))
     }
@@ -405,23 +416,27 @@ impl Plan {
         chosen: &Chosen,
         considered: &Considered,
         ruling: Ruling,
-        snapshot: &Snapshot,
+        (snapshot, health): (&Snapshot, &Health),
         now: Timestamp,
     ) -> AttemptPlan {
         self.attempts += 1;
-        self.running = Some(Running { slot, number: self.attempts, first_token_known: false });
         self.same_endpoint = None;
         let has_alternative = ruling.has_alternative
             && self.attempts < self.max_attempts
             && (self.fallbacks == Fallbacks::Allowed || self.intent.models.len() > 1);
-        let overdue_after = self.first_token_timeout(considered, has_alternative, snapshot, now);
+        let baseline = health.baseline(chosen.endpoint, WaitKind::of(&self.intent.needs));
+        let watch = Watch::new(baseline, has_alternative, chosen.probe, now);
+        self.running = Some(Running { slot, number: self.attempts, first_token_known: false, watch });
+        let remaining = self.intent.deadline.since(now);
+        let first_token_timeout =
+            if has_alternative { self.longest_wait(considered, baseline, snapshot.settings()).min(remaining / 2) } else { remaining };
         AttemptPlan {
             number: self.attempts,
             model: snapshot.endpoint(chosen.endpoint).model(),
             endpoint: chosen.endpoint,
             credential: chosen.credential,
-            first_token_timeout: if has_alternative { overdue_after } else { self.intent.deadline.since(now) },
-            overdue_after,
+            first_token_timeout,
+            check_after: self.first_check(baseline, snapshot.settings()).min(first_token_timeout),
             idle_timeout: snapshot.settings().idle_timeout,
             probe: chosen.probe,
             started: now,

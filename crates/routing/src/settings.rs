@@ -34,7 +34,7 @@ pub struct Settings {
     pub slow_margin: Duration,
     /// Traffic leaves a slow endpoint only for one that costs at most this many times as much; 0 never moves it to a paid one.
     pub slow_price_multiple: f64,
-    /// Share of a model's candidates that health may eject; above it ejections are ignored.
+    /// Share of a model's providers that health may eject; above it ejections are ignored.
     pub ejection_share: f64,
     /// Output tokens assumed when throughput is what counts.
     pub throughput_output_tokens: u32,
@@ -172,7 +172,9 @@ pub struct Settings {
     pub first_token_timeout_most: Duration,
     /// The wait for a first token is this many times its 95th percentile.
     pub first_token_timeout_factor: f64,
-    /// When no chunk has come for this long, a stream is given up, but only if the endpoint's other streams are silent too.
+    /// Whether overdue attempts fail over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
+    pub early_failover: bool,
+    /// Least silence after which a stream is ended. Without other evidence of an outage, it lasts several times as long.
     pub idle_timeout: Duration,
 
     /// With fewer requests than this, no share of successes is stated.
@@ -274,6 +276,7 @@ impl Default for Settings {
             first_token_timeout_least: Duration::from_secs(5),
             first_token_timeout_most: Duration::from_secs(120),
             first_token_timeout_factor: 4.0,
+            early_failover: true,
             idle_timeout: Duration::from_secs(60),
 
             uptime_min_requests: 100,

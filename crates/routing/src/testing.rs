@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::{
-    AttemptEnd, AttemptPlan, CredentialSpec, EndpointIndex, EndpointSpec, Exhausted, Health, Intent, ModelSpec, Needs, Next, Outcome, Plan,
-    Price, ProviderSpec, Settings, Snapshot, SnapshotSpec, Timestamp,
+    AttemptEnd, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, Exhausted, Health, Intent, ModelSpec, Needs, Next,
+    Outcome, Plan, Price, Progress, ProviderSpec, Settings, Snapshot, SnapshotSpec, Timestamp,
 };
 
 /// Model slug of every endpoint that does not say otherwise.
@@ -93,6 +93,15 @@ impl World {
                 panic!("unexpected attempt at {}", self.name(attempt.endpoint))
             }
         }
+    }
+
+    /// Lets an attempt wait for its first token until it is abandoned, and returns how long that took.
+    pub(crate) fn wait(&self, plan: &mut Plan, attempt: &AttemptPlan) -> Duration {
+        let mut now = attempt.started + attempt.check_after;
+        while let Check::Wait(wait) | Check::Overdue(wait) = plan.check(&self.snapshot, &self.health, attempt, Progress::Waiting, now) {
+            now = now + wait;
+        }
+        now - attempt.started
     }
 
     pub(crate) fn end(&self, plan: &mut Plan, attempt: &AttemptPlan, end: AttemptEnd) {

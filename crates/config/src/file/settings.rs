@@ -59,7 +59,7 @@ settings! {
     slow_margin: Span = Span, time;
     /// Traffic leaves a slow endpoint only for one that costs at most this many times as much.
     slow_price_multiple: f64 = same, same;
-    /// Share of a model's candidates that health may eject; above it ejections are ignored.
+    /// Share of a model's providers that health may eject; above it ejections are ignored.
     ejection_share: f64 = same, same;
     /// Output tokens assumed when throughput is what counts.
     throughput_output_tokens: u32 = same, same;
@@ -184,7 +184,9 @@ settings! {
     first_token_timeout_most: Span = Span, time;
     /// First-token timeout as a multiple of the endpoint's p95.
     first_token_timeout_factor: f64 = same, same;
-    /// Silence between two chunks after which a stream is given up, once the endpoint's other streams are silent too.
+    /// Fail overdue attempts over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
+    early_failover: bool = same, same;
+    /// Minimum silence between two chunks before a stream is ended. Without a confirmed outage, up to 8 times as long.
     idle_timeout: Span = Span, time;
     /// Minimum requests for a success rate to be reported.
     uptime_min_requests: u32 = same, same;

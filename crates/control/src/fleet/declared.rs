@@ -8,7 +8,7 @@ use prost::Message;
 use serde::Deserialize;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Override, OverrideAction};
-use tidegate_routing::EndpointId;
+use tidegate_routing::{EndpointId, pool_id};
 
 use crate::state::State;
 
@@ -19,6 +19,8 @@ pub struct DeclaredEndpoint {
     pub name: String,
     /// Slug of its provider.
     pub provider: String,
+    /// Id of the endpoints that fail together with it.
+    pub pool: u64,
     /// No new requests go there from this region.
     pub drained: bool,
 }
@@ -52,7 +54,13 @@ impl Declared {
                 })
             };
             let drained = body.drained || is_forced(OverrideAction::Drain);
-            (!is_forced(OverrideAction::Disable)).then(|| DeclaredEndpoint { name: id.name().to_owned(), provider: body.provider, drained })
+            let pool = pool_id(&body.provider, body.region.as_deref());
+            (!is_forced(OverrideAction::Disable)).then(|| DeclaredEndpoint {
+                name: id.name().to_owned(),
+                provider: body.provider,
+                pool,
+                drained,
+            })
         });
         endpoints.collect()
     }
@@ -74,6 +82,7 @@ impl Declared {
 #[serde(default)]
 struct Body {
     provider: String,
+    region: Option<String>,
     drained: bool,
 }
 

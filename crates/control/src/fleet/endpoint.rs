@@ -7,8 +7,8 @@ use std::time::Duration;
 use tidegate_proto::v1::{Elsewhere as ElsewhereMessage, HealthCell, ReportCell, Verdict, VerdictCourse, VerdictRule, ViewCell};
 use tidegate_proto::{observed_state, state_beside};
 use tidegate_routing::{
-    Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Percentiles, Probes, RecentResponses,
-    RegionVerdict, Reporter, ResponseCounts, Seen, Settings, StateReason, Symptoms, Timestamp, judge_windows,
+    Course, CourseReport, Elsewhere, EndpointId, Finding, Log8, Observations, ObservedState, Opening, Outage, OutageReason, Percentiles,
+    Probes, RecentResponses, RegionVerdict, Reporter, ResponseCounts, Seen, Settings, StateReason, Symptoms, Timestamp, judge_windows,
 };
 
 use super::probe::Held;
@@ -39,6 +39,8 @@ pub(super) struct EndpointState {
     seen_by: Observations,
     /// An operator has drained it.
     pub(super) drained: bool,
+    /// Its own outage, or its provider's.
+    pub(super) outage: Option<Outage>,
     pub(super) token: Option<Held>,
     /// A token of another node of the region: its id, and until when.
     pub(super) foreign_token: Option<(u64, Timestamp)>,
@@ -100,14 +102,15 @@ impl EndpointState {
     /// The state of the endpoint, seen from the region.
     pub(super) fn observed(&self) -> ObservedState {
         let (drained, verdict, host_answers) = (self.drained, self.verdict(), self.host_answers);
-        Observations { drained, verdict, host_answers, ..self.seen_by }.state()
+        let is_out = self.outage.is_some_and(|outage| outage.is_confirmed);
+        Observations { drained, verdict, is_out, host_answers, ..self.seen_by }.state()
     }
 
     /// The reason for its state. It is slow if at least half of the edges that used it lately say so.
     pub(super) fn reason(&self, now: Timestamp) -> Option<StateReason> {
         let users = || self.reporters.values().filter(|reports| now.since(reports.seen) <= USED_LATELY);
         let is_slow = 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1);
-        let is_silent = self.host_answers == Some(false);
+        let is_silent = self.host_answers == Some(false) || self.outage.is_some_and(|outage| outage.reason == OutageReason::NotResponding);
         StateReason::of(self.observed(), Symptoms { is_silent, is_slow })
     }
 

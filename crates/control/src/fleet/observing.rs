@@ -15,6 +15,8 @@ impl Fleet {
         for (id, endpoint) in declared.iter() {
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;
+                let outages = [id.0, endpoint.pool].into_iter().filter_map(|scope| self.outages.outage(scope));
+                state.outage = outages.filter(|outage| outage.tenant.is_none()).max_by_key(|outage| outage.is_confirmed);
                 state.observed()
             });
             let state = match seen {

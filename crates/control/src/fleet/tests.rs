@@ -375,7 +375,7 @@ fn uptime_comes_back_from_the_log_as_a_summary() {
 
 /// One endpoint.
 fn declared(drained: bool) -> Declared {
-    Declared::from_iter([DeclaredEndpoint { name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
+    Declared::from_iter([DeclaredEndpoint { pool: 0, name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
 }
 
 #[test]

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use tidegate_proto::v1::{HealthView, ProbeToken};
-use tidegate_routing::Timestamp;
+use tidegate_proto::v1::{HealthView, OutageCell, ProbeToken};
+use tidegate_routing::{OutageNotice, Timestamp};
 
 use super::Fleet;
 use super::summary::SummaryCursor;
@@ -19,6 +19,7 @@ pub struct ViewCursor {
     acknowledged: u64,
     edges: (u32, u32),
     probes: Vec<u64>,
+    outages: Vec<OutageNotice>,
     sent: Option<Timestamp>,
 }
 
@@ -34,7 +35,9 @@ impl Fleet {
         let probes = self.tokens_of(edge, now);
         let held: Vec<u64> = probes.iter().map(|probe: &ProbeToken| probe.endpoint).collect();
         let summaries = self.summaries.page(&mut cursor.summaries, now);
+        let outages = self.outages.notices(edge, self.edges.active as usize, now);
         let news = full
+            || cursor.outages != outages
             || cursor.version != self.version
             || !summaries.is_empty()
             || cursor.acknowledged != acknowledged
@@ -55,6 +58,7 @@ impl Fleet {
             cells: changed.map(|state| *state.published()).collect(),
             probes,
             summaries,
+            outages: outages.iter().map(|notice| OutageCell::of(notice, now)).collect(),
         };
         *cursor = ViewCursor {
             epoch: self.epoch,
@@ -63,6 +67,7 @@ impl Fleet {
             acknowledged,
             edges: self.edges(),
             probes: held,
+            outages,
             sent: Some(now),
         };
         Some(view)

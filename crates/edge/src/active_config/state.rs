@@ -28,7 +28,6 @@ use crate::active_config::discovery::Server;
 use crate::active_config::issuers::Issuers;
 use crate::active_config::sample::Sample;
 use crate::active_config::services::{Service, Services};
-use crate::active_config::silence::Pulse;
 use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
 use crate::metrics::{EndpointMetrics, Metrics, ModelMetrics};
 use crate::net::upstream::Origin;
@@ -78,8 +77,6 @@ pub(crate) struct Target {
     pub(crate) implicit_caching: bool,
     /// Chooses the answers whose tool calls are judged.
     pub(crate) tool_sample: Sample,
-    /// What is known of its open streams.
-    pub(crate) pulse: Arc<Pulse>,
     /// The service tier that `prices` are for.
     tier: Tier,
     /// Longest prompt, tokens.
@@ -620,7 +617,6 @@ impl Target {
             implicit_caching: endpoint.implicit_caching,
             usual_uri: OnceLock::new(),
             tool_sample: Sample::default(),
-            pulse: Arc::default(),
             tier: endpoint.tier,
             max_input: endpoint.max_input.unwrap_or(endpoint.context_length),
             logged_opening: AtomicU64::new(0),
@@ -692,6 +688,7 @@ fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSpec {
         drained: endpoint.drained,
         pinned: endpoint.pinned,
         provisioned: endpoint.provisioned,
+        is_aggregated: quirks.aggregator,
         jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,
         cache_lifetime: endpoint.cache_lifetime,

@@ -1,9 +1,11 @@
 //! How far an answer has come, as the journal's thread may see it at any time.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use tidegate_ledger::Usage;
-use tidegate_routing::{CredentialIndex, EndpointIndex};
+use tidegate_routing::{CredentialIndex, EndpointIndex, ReplicaHealth, Timestamp};
 
 /// Written by the request's own thread, read by the journal's. The values are independent: a reader may see one that is a piece newer than
 /// another, which is no more than what a crash may lose anyway.
@@ -19,6 +21,21 @@ pub(crate) struct Live {
     completion: AtomicU64,
     /// The provider gave its reason to stop: 1, else 0.
     finished: AtomicU32,
+    /// By the number of the attempt. Only requests to inference servers have any.
+    placements: OnceLock<Box<Mutex<Placements>>>,
+}
+
+type Placements = Vec<(u8, Placement)>;
+
+/// Where an attempt at an inference server is.
+#[derive(Debug, Clone)]
+pub(crate) enum Placement {
+    /// The provider has no replicas.
+    None,
+    /// In this edge's queue.
+    Queued,
+    /// It was sent to a replica `at` this time.
+    Replica { health: Arc<ReplicaHealth>, at: Timestamp },
 }
 
 /// The values as they were read at one time.
@@ -32,6 +49,19 @@ pub(crate) struct Seen {
 }
 
 impl Live {
+    pub(crate) fn place(&self, attempt: u8, placement: Placement) {
+        self.placements.get_or_init(Box::default).lock().push((attempt, placement));
+    }
+
+    pub(crate) fn has_placement(&self) -> bool {
+        self.placements.get().is_some()
+    }
+
+    pub(crate) fn placement(&self, attempt: u8) -> Placement {
+        let latest = self.placements.get().and_then(|all| all.lock().iter().rfind(|(number, _)| *number == attempt).cloned());
+        latest.map_or(Placement::None, |(_, placement)| placement)
+    }
+
     /// This endpoint serves.
     pub(crate) fn serving(&self, endpoint: EndpointIndex, credential: CredentialIndex) {
         let both = (endpoint.get() as u64 + 1) << 32 | (credential.get() as u64 + 1);

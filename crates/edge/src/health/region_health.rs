@@ -29,6 +29,8 @@ struct Known {
     active: u32,
     suspects: u32,
     heard: Option<Timestamp>,
+    /// Of the configuration that the last view was applied to.
+    revision: Option<u64>,
 }
 
 /// What the mesh agreed on about one endpoint in one region.
@@ -75,11 +77,24 @@ impl RegionHealth {
                 state.health.taken_back(index, now + RAMP_SPREAD.mul_f64(rng.f64()), now);
             }
         }
+        let notices: Vec<_> = view.outages.iter().map(|outage| outage.notice(now)).collect();
+        state.health.set_outages(&state.snapshot, &notices, now);
+        let summarized: Vec<EndpointId> = view.summaries.iter().map(|summary| EndpointId(summary.endpoint)).collect();
         for summary in view.summaries {
             let of = known.summaries.entry(EndpointId(summary.endpoint)).or_default();
             match of.iter_mut().find(|known| known.region == summary.region) {
                 Some(known) => *known = summary,
                 None => of.push(summary),
+            }
+        }
+        // A new edge hears of its region before it has a configuration, so the baselines are applied again with each new one.
+        let is_new_state = known.revision.replace(state.snapshot.revision()) != Some(state.snapshot.revision());
+        let stale: Vec<EndpointId> = if is_new_state { known.summaries.keys().copied().collect() } else { summarized };
+        for id in stale {
+            let own = known.summaries.get(&id).into_iter().flatten().find(|summary| summary.region == view.region);
+            let p95 = own.and_then(|summary| Duration::try_from_secs_f64(summary.first_token_ms?.p95 / 1e3).ok());
+            if let (Some(index), Some(p95)) = (state.endpoint_in_mesh(id), p95.filter(|p95| !p95.is_zero())) {
+                state.health.set_region_first_token(index, p95);
             }
         }
         let held: Vec<EndpointId> = view.probes.iter().map(|probe| EndpointId(probe.endpoint)).collect();

@@ -163,6 +163,7 @@ fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
     };
     let intent = Intent {
         preferences: Arc::new(preferences),
+        is_shortened: client.timeout < state.config.defaults.deadline,
         needs: Needs { buffered: true, ..Needs::default() },
         max_attempts: 1,
         ..Intent::new(server.model, client.deadline(), fastrand::u64(..))

@@ -9,6 +9,7 @@ mod self_test;
 
 use std::time::Duration;
 
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{HealthReport, HealthView};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::ops::Condition;
@@ -70,6 +71,7 @@ impl HealthLink {
             return None;
         }
         self.reports.refusals = shared.learned_quirks.refusals(&state, shared.clock.unix_seconds());
+        self.reports.sends_evidence = shared.may_store(FeatureLevel::V4);
         let report = self.reports.next(&state, self.confidence(suspect, now), suspect, now)?;
         self.check.count(&report, &state, now);
         Some(report)

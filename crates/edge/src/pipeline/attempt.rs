@@ -4,6 +4,7 @@
 
 mod balanced;
 mod media;
+pub(crate) mod overdue;
 mod resend;
 mod signed;
 
@@ -124,18 +125,20 @@ pub(crate) async fn run(
     } else {
         let prepared = prepare(generation, ask, attempt, Adaptation::default()).map_err(|failed| (attempt, failed))?;
         let worker = Arc::clone(&generation.worker);
-        let exchange = pin!(exchange(&worker, ask, &prepared));
-        let waiting = before(Instant::now() + attempt.first_token_timeout, exchange);
+        let mut exchange = pin!(exchange(&worker, ask, &prepared));
         match generation.hedge_after(&attempt) {
             None => {
                 let fetch = |_: &_| {
                     generation.prefetch();
                     prefetch(ask);
                 };
-                let outcome = prefetching(waiting, fetch).await.unwrap_or_else(|| Err(timed_out(&attempt)));
+                let outcome = match prefetching(before(Instant::now() + attempt.check_after, exchange.as_mut()), fetch).await {
+                    Some(outcome) => outcome,
+                    None => Box::pin(overdue::wait(generation, &attempt, exchange)).await,
+                };
                 settle(generation, attempt, outcome)
             }
-            Some(after) => Box::pin(hedge::race(generation, ask, attempt, waiting, after, failures)).await,
+            Some(after) => Box::pin(hedge::race(generation, ask, attempt, exchange, after, failures)).await,
         }
     };
     match result {
@@ -225,12 +228,6 @@ pub(crate) fn prepare(
     }
     generation.sent(changes);
     Ok(Prepared { form, stamp, context: Arc::clone(&generation.context), outgoing, attempt, conversation: generation.conversation() })
-}
-
-/// The first token took longer than this attempt is given.
-pub(crate) fn timed_out(attempt: &AttemptPlan) -> Box<AttemptFailure> {
-    let waited = attempt.first_token_timeout.as_secs_f64();
-    failed(AttemptEnd::FirstTokenTimeout, seen(FailureKind::Timeout, format!("no response within {waited:.1} s")))
 }
 
 /// Sends, and reads up to the first token (a stream) or the end (a whole answer).

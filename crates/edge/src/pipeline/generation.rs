@@ -5,6 +5,7 @@
 
 mod attempts;
 mod settle;
+mod watch;
 
 use std::sync::{Arc, OnceLock};
 

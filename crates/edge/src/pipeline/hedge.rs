@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure};
-use crate::net::deadline::{Before, before};
+use crate::net::deadline::before;
 use crate::pipeline::attempt::{
-    Adaptation, AttemptInput, Failed, Found, UpstreamResponse, exchange, is_final, note, prepare, reserve, settle, timed_out,
+    Adaptation, AttemptInput, Failed, Found, UpstreamResponse, exchange, is_final, note, overdue, prepare, reserve, settle,
 };
 use crate::pipeline::generation::Generation;
 
@@ -23,18 +23,19 @@ pub(crate) async fn race<F>(
     generation: &mut Generation,
     ask: &AttemptInput,
     first: AttemptPlan,
-    mut waiting: Before<F>,
+    mut waiting: F,
     after: Duration,
     failures: &mut FailedAttempts,
 ) -> Result<UpstreamResponse, Failed>
 where
     F: Future<Output = Result<Found, Box<AttemptFailure>>> + Unpin,
 {
-    if let Some(outcome) = before(Instant::now() + after, &mut waiting).await {
-        return settle(generation, first, outcome.unwrap_or_else(|| Err(timed_out(&first))));
+    let alone = before(Instant::now() + after, pin!(overdue::wait(generation, &first, &mut waiting))).await;
+    if let Some(outcome) = alone {
+        return settle(generation, first, outcome);
     }
     let Some(second) = generation.hedge() else {
-        let outcome = waiting.await.unwrap_or_else(|| Err(timed_out(&first)));
+        let outcome = overdue::wait(generation, &first, waiting).await;
         return settle(generation, first, outcome);
     };
     let held = match generation.has_attempt_limits() {
@@ -45,20 +46,30 @@ where
         Ok(prepared) => prepared,
         Err(failed) => {
             note(generation, failures, (second, failed));
-            let outcome = waiting.await.unwrap_or_else(|| Err(timed_out(&first)));
+            let outcome = overdue::wait(generation, &first, waiting).await;
             return settle(generation, first, outcome);
         }
     };
     let worker = Arc::clone(&generation.worker);
-    let exchange = pin!(exchange(&worker, ask, &prepared));
-    let mut hedge = before(Instant::now() + second.first_token_timeout, exchange);
-    // Neither attempt is dropped here: both are polled by reference, and the one that loses is dropped with this future.
-    let (outcome, ended, other) = tokio::select! {
-        biased;
-        outcome = &mut waiting => (outcome, first, second),
-        outcome = &mut hedge => (outcome, second, first),
+    let mut hedge = pin!(exchange(&worker, ask, &prepared));
+    let (outcome, ended, other) = loop {
+        let wait = match overdue::check(generation, &first) {
+            Ok(wait) => wait,
+            Err(failed) => break (Err(failed), first, second),
+        };
+        let wait = match overdue::check(generation, &second) {
+            Ok(other) => wait.min(other),
+            Err(failed) => break (Err(failed), second, first),
+        };
+        // Neither attempt is dropped here: both are polled by reference, and the one that loses is dropped with this future.
+        tokio::select! {
+            biased;
+            outcome = &mut waiting => break (outcome, first, second),
+            outcome = &mut hedge => break (outcome, second, first),
+            () = tokio::time::sleep(wait) => {}
+        }
     };
-    match outcome.unwrap_or_else(|| Err(timed_out(&ended))) {
+    match outcome {
         Ok(found) => {
             generation.make_current(other.number);
             generation.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
@@ -72,8 +83,12 @@ where
         Err(failed) => {
             generation.make_current(ended.number);
             note(generation, failures, (ended, failed));
-            let outcome = if ended.number == first.number { hedge.await } else { waiting.await };
-            settle(generation, other, outcome.unwrap_or_else(|| Err(timed_out(&other))))
+            let outcome = if ended.number == first.number {
+                overdue::wait(generation, &other, hedge).await
+            } else {
+                overdue::wait(generation, &other, waiting).await
+            };
+            settle(generation, other, outcome)
         }
     }
 }

@@ -6,19 +6,17 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tidegate_ledger::Ending;
-use tidegate_routing::{AttemptEnd, RateHint, Timestamp};
+use tidegate_routing::{AttemptEnd, Check, Plan, RateHint, Timestamp};
 use tidegate_wire::{Api, Closing, Facts, Failure, FailureKind, Stamp, StreamReader, prefetch};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::active_config::auth::AuthFailure;
-use crate::active_config::silence::Pulse;
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::health::failure::seen;
@@ -70,8 +68,8 @@ struct Relaying {
     finished: bool,
     /// When the provider last sent anything.
     last: Timestamp,
-    /// Shared by all streams of the endpoint.
-    pulse: Arc<Pulse>,
+    /// When the client last got a keep-alive.
+    kept_alive: Timestamp,
     burst: Burst,
     steady: Steady,
     /// See [`crate::active_config::auth::RevokedKeys::includes`].
@@ -199,11 +197,11 @@ impl Relay {
         Poll::Ready(Some(Bytes::from_static(self.api.keep_alive())))
     }
 
-    /// Nothing came from upstream. One timer serves the keep-alive, the idle timeout and the deadline; they are checked when it fires, so that a
+    /// Nothing came from upstream. One timer serves the keep-alive, routing's checks and the deadline; they are checked when it fires, so that a
     /// stream that flows never touches the timer. `Ready(None)` means: poll again.
     fn poll_silence(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Phase::Relaying(relaying) = &mut self.phase else { return Poll::Ready(None) };
-        let step = self.keep_alive.min(relaying.idle_timeout);
+        let step = self.keep_alive.min(relaying.idle_timeout).min(Plan::MIN_OVERDUE_PAUSE);
         let generation = &relaying.generation;
         let timer =
             self.timer.get_or_insert_with(|| Box::pin(sleep_until(Instant::now() + step.min(generation.deadline() - generation.now()))));
@@ -216,20 +214,18 @@ impl Relay {
             self.phase = Phase::Done;
             return Poll::Ready(Some(bytes));
         }
-        let silent = now - relaying.last;
-        if relaying.pulse.gives_up(relaying.last, relaying.idle_timeout, now) {
+        let (Check::Wait(next) | Check::Overdue(next)) = relaying.generation.check_stream(relaying.last, relaying.idle_timeout) else {
             let bytes = relaying.fail(seen(FailureKind::Timeout, "the provider fell silent"), AttemptEnd::IdleTimeout);
             self.phase = Phase::Done;
             return Poll::Ready(Some(bytes));
-        }
-        let next = match silent {
-            _ if silent >= self.keep_alive => self.keep_alive,
-            _ if silent >= step => step.min(self.keep_alive - silent),
-            _ => step - silent,
         };
-        let next = next.min(relaying.generation.deadline() - now);
+        let is_due = now - relaying.last.max(relaying.kept_alive) >= self.keep_alive;
+        if is_due {
+            relaying.kept_alive = now;
+        }
+        let next = next.min(relaying.last.max(relaying.kept_alive) + self.keep_alive - now).min(relaying.generation.deadline() - now);
         timer.as_mut().reset(Instant::now() + next.max(Duration::from_millis(1)));
-        if silent >= self.keep_alive { Poll::Ready(Some(Bytes::from_static(self.api.keep_alive()))) } else { Poll::Ready(None) }
+        Poll::Ready(is_due.then(|| Bytes::from_static(self.api.keep_alive())))
     }
 }
 
@@ -247,8 +243,6 @@ impl Relaying {
         generation.worker.shared.metrics.streams.inc();
         let OpenStream { body, reader, first, idle_timeout, rate, finished, sampled: _ } = stream;
         let last = generation.now();
-        let pulse = generation.target().map(|target| Arc::clone(&target.pulse)).unwrap_or_default();
-        pulse.begin(last);
         generation.delivered(reader.facts(), &first);
         let out = match generation.take_echoes() {
             echoes if echoes.is_empty() => first,
@@ -263,7 +257,7 @@ impl Relaying {
             rate,
             finished,
             last,
-            pulse,
+            kept_alive: last,
             burst: Burst::default(),
             steady: Steady::default(),
             revocations_seen: 0,
@@ -335,7 +329,9 @@ impl Relaying {
     /// The provider has sent something.
     fn note_data(&mut self, now: Timestamp) {
         let gap = now - std::mem::replace(&mut self.last, now);
-        self.pulse.note_data(now);
+        if gap >= Plan::NOTABLE_PAUSE {
+            self.generation.resumed(gap, now);
+        }
         self.burst.note_data(gap);
         note_chunk();
         if self.steady.begins(gap)
@@ -420,7 +416,6 @@ impl Relaying {
 impl Drop for Relaying {
     fn drop(&mut self) {
         self.generation.worker.shared.metrics.streams.dec();
-        self.pulse.end();
         // The generation is settled already, unless the caller left: then what was delivered until now is accounted for.
         let details = self.details();
         self.generation.end_attempt(AttemptEnd::Cancelled, details);

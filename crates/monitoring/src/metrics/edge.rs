@@ -88,6 +88,11 @@ pub(super) const ROUTING: Section = Section {
             &["guardrail", "detector", "action", "direction"],
             "Distinct values that a guardrail found in a request or response. A conversation counts them again with each turn.",
         ),
+        counter(
+            "tidegate_edge_abandoned_attempts_total",
+            &["provider", "reason"],
+            "Attempts that the edge ended, and that the provider may still bill: `timeout`, `outage`, `stalled`.",
+        ),
         counter("tidegate_edge_hedges_total", &[], "Hedged attempts, started while the first attempt was still pending."),
         gauge(
             "tidegate_edge_model_endpoints",

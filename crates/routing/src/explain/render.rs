@@ -136,6 +136,7 @@ fn gate(gate: Gate, at: Timestamp, out: &mut String) -> fmt::Result {
         Gate::Probing => write!(out, "  [being probed]"),
         Gate::BackingOff { until } => write!(out, "  [asked for rest, {:?} left]", left(until)),
         Gate::RemoteEjected => write!(out, "  [ejected by the region]"),
+        Gate::Outage => write!(out, "  [outage]"),
         Gate::Full => write!(out, "  [full]"),
         Gate::Crowded => write!(out, "  [crowded]"),
         Gate::Late => write!(out, "  [too slow for the deadline]"),

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use super::account::Allowance;
+use super::baseline::Baselines;
 use super::breaker::{Breaker, BreakerState, Evidence, Failure, Opening, Transition};
 use super::ewma::{Ewma, PeakEwma};
 use super::history::History;
@@ -18,6 +19,7 @@ use super::increment::{FailureClass, Pending};
 use super::lateness::Lateness;
 use super::limiter::Limiter;
 use super::observed::UptimeWindow;
+use super::outage::Scope;
 use super::quality::{Assessed, Quality};
 use super::remote::RemoteEvidence;
 use super::sketch::Sketch;
@@ -33,6 +35,8 @@ use crate::{AttemptEnd, Settings, Timestamp};
 pub(crate) struct EndpointCell {
     in_flight: AtomicU32,
     state: Mutex<State>,
+    /// Overdue attempts. Errors are counted by the breaker.
+    pub(crate) outages: Scope,
 }
 
 /// What is known, guarded by the cell's lock.
@@ -62,6 +66,10 @@ pub(crate) struct State {
     pub(crate) measured: Option<Box<Measured>>,
     pub(crate) breaker: Breaker,
     pub(crate) token: Token,
+    /// Allocated with the first sample.
+    pub(crate) baselines: Option<Box<Baselines>>,
+    /// A decision has seen it in an outage, and none has seen it recovered yet.
+    pub(crate) was_out: bool,
 }
 
 /// The large part of what is measured.
@@ -87,12 +95,13 @@ pub(crate) struct Token {
     probing: bool,
 }
 
-/// The 10th and 95th percentile of a distribution. They are recomputed only now and then, and a decision only reads them.
+/// The 10th, 50th and 95th percentile of a distribution. They are recomputed only now and then, and a decision only reads them.
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
     sketch: Sketch,
     samples: u32,
     p10: f64,
+    p50: f64,
     p95: f64,
 }
 
@@ -115,7 +124,10 @@ impl EndpointCell {
                 breaker: Breaker::default(),
                 measured: None,
                 token: Token::default(),
+                baselines: None,
+                was_out: false,
             }),
+            outages: Scope::default(),
         }
     }
 
@@ -266,6 +278,11 @@ impl State {
             }
             Some(_) => false,
         }
+    }
+
+    /// Whether the breaker or the region's verdict lets only probes through.
+    pub(crate) fn needs_probe(&self, settings: &Settings, now: Timestamp) -> bool {
+        self.remote.is_ejected(settings, now) || self.breaker.state(now) != BreakerState::Closed
     }
 
     /// Whether there is a probe token that nobody has taken.
@@ -448,12 +465,30 @@ impl Measured {
 }
 
 impl Tail {
+    /// The median and the 95th percentile, once there are enough samples.
+    pub(super) fn usual(&self) -> Option<(f64, f64)> {
+        (self.samples >= TAIL_SAMPLES).then_some((self.p50, self.p95))
+    }
+
+    /// About the largest sample.
+    pub(super) fn longest(&self) -> f64 {
+        self.sketch.quantile(1.0).unwrap_or(0.0)
+    }
+
+    /// Whether the last sample is one of the first, or one of every few.
+    pub(super) fn is_sample_shared(&self) -> bool {
+        self.samples <= TAIL_SAMPLES || self.samples.is_multiple_of(TAIL_SAMPLES)
+    }
+
     /// Adds a sample. Returns whether there are enough samples by now.
-    fn record(&mut self, seconds: f64) -> bool {
+    pub(super) fn record(&mut self, seconds: f64) -> bool {
         self.sketch.record(seconds);
         self.samples = self.samples.saturating_add(1);
-        if self.samples >= TAIL_SAMPLES && self.samples.is_multiple_of(TAIL_REFRESH) {
+        if self.samples >= TAIL_SAMPLES
+            && self.samples.is_multiple_of(if self.samples < TAIL_MEMORY { TAIL_REFRESH } else { 4 * TAIL_REFRESH })
+        {
             self.p10 = self.sketch.quantile(0.1).unwrap_or(self.p10);
+            self.p50 = self.sketch.quantile(0.5).unwrap_or(self.p50);
             self.p95 = self.sketch.quantile(0.95).unwrap_or(self.p95);
             if self.sketch.len() >= TAIL_MEMORY {
                 self.sketch.halve();
@@ -481,12 +516,12 @@ pub(crate) fn prompt_class(tokens: u32) -> usize {
 pub(crate) const CLASSES: usize = 4;
 /// Usual time to first token of each class relative to the first class, used when a class has no data of its own: prefill time is a fixed part
 /// plus a part that grows roughly linearly with the prompt.
-const CLASS_RATIO: [f64; CLASSES] = [1.0, 1.3, 2.2, 5.0];
+pub(super) const CLASS_RATIO: [f64; CLASSES] = [1.0, 1.3, 2.2, 5.0];
 /// How long a 429 counts as a sign of strain: as long as the retry budget remembers.
 const THROTTLED_FOR: Duration = Duration::from_secs(10);
 /// Samples needed before the percentiles mean anything. A multiple of [`TAIL_REFRESH`].
 const TAIL_SAMPLES: u32 = 16;
-/// Number of samples after which the percentiles are recomputed.
+/// Number of samples after which the percentiles are recomputed, while there are few.
 const TAIL_REFRESH: u32 = 8;
 /// Number of samples after which old counts are halved, so that a change shows within a few hundred requests.
 const TAIL_MEMORY: u32 = 512;

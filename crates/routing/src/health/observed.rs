@@ -124,6 +124,8 @@ pub struct Observations {
     pub drained: bool,
     /// The region's verdict; an edge without a region has none and says healthy.
     pub verdict: RegionVerdict,
+    /// It has a confirmed outage, or its provider has.
+    pub is_out: bool,
     /// Edges that used it within a minute.
     pub edges: u32,
     /// How many of these edges have a breaker that is not closed.
@@ -147,7 +149,7 @@ impl Observations {
         if self.drained {
             return ObservedState::Drained;
         }
-        if self.verdict.is_out() || every_breaker_is_open || nearly_all_fail {
+        if self.is_out || self.verdict.is_out() || every_breaker_is_open || nearly_all_fail {
             // A host that answers does not prove that the model works.
             return ObservedState::Down;
         }

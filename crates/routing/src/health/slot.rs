@@ -23,6 +23,11 @@ impl Slot {
         self.probe = true;
     }
 
+    /// Whether this slot holds the probe token.
+    pub(crate) fn is_probe(&self) -> bool {
+        self.probe
+    }
+
     /// Notes that the result of the probe was observed, so that this slot no longer has to give the token back.
     pub(crate) fn probe_observed(&mut self) {
         self.probe = false;

@@ -84,9 +84,10 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     ruling(Some((scene.strategy.pick(&table, &pool, &mut rng), Pick::Strategy)))
 }
 
-/// The models, one bit each, of which health ejected more than `ejection_share` of the endpoints that this plan could still use.
+/// The models, one bit each, of which health ejected more than `ejection_share` of the providers that this plan could still use.
 ///
-/// The share is a share of endpoints. If weights were counted, the price would decide: the cheapest endpoint would hold more than half of the
+/// Providers are counted, so that one with most of a model's endpoints can still be ejected.
+/// If weights were counted, the price would decide: the cheapest endpoint would hold more than half of the
 /// weight and could never be ejected, however broken it is. If all endpoints of a model are ejected, it is included only if no other model of the
 /// caller's list can be used.
 fn panicking(settings: &Settings, considered: &[Considered]) -> u64 {
@@ -97,8 +98,15 @@ fn panicking(settings: &Settings, considered: &[Considered]) -> u64 {
     let mut models = 0;
     for model in considered.iter().filter(|one| one.gate.is_ejected()).map(|one| one.model) {
         let of_model = || considered.iter().filter(|one| one.model == model);
-        let ejected = of_model().filter(|one| one.gate.is_ejected()).count();
-        let usable = of_model().filter(|one| is_usable(one.gate)).count();
+        let providers = |fits: fn(Gate) -> bool| {
+            let mut providers: smallvec::SmallVec<[ProviderIndex; 8]> =
+                of_model().filter(|one| fits(one.gate)).map(|one| one.provider).collect();
+            providers.sort_unstable();
+            providers.dedup();
+            providers.len()
+        };
+        let usable = providers(is_usable);
+        let ejected = providers(|gate| is_usable(gate) || gate.is_ejected()) - usable;
         let too_much = ejected as f64 > settings.ejection_share * (ejected + usable) as f64;
         if too_much && (usable > 0 || !anybody) {
             models |= bit(model);

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Plan;
 use super::candidate::Candidate;
 use crate::gate::Gate;
-use crate::health::{BreakerState, EndpointCell, Health, Percentiles, Quality, State};
+use crate::health::{Access, Baseline, BreakerState, EndpointCell, Health, Percentiles, Quality, Scopes, State};
 use crate::id::mix;
 use crate::preferences::Cutoffs;
 use crate::record::Considered;
@@ -135,6 +135,13 @@ impl Plan {
             }
             Err(gate) => gate,
         };
+        if let Some(scopes) = health.scopes(entry.endpoint)
+            && (state.was_out || scopes.endpoint.has_outage() || scopes.pool.has_outage())
+            && !snapshot.endpoint(entry.endpoint).pinned
+        {
+            entry.gate = self.outage_gate(entry.gate, state, &scopes, now);
+            entry.ramp = state.ramp(settings, now) as f32;
+        }
         reading
     }
 
@@ -208,25 +215,33 @@ impl Plan {
         Err(back.map_or(Gate::CredentialsTried, |(until, reason)| Gate::Blocked { until, reason }))
     }
 
-    /// How long the first token may take before the attempt counts as a timeout.
-    pub(super) fn first_token_timeout(&self, chosen: &Considered, has_alternative: bool, snapshot: &Snapshot, now: Timestamp) -> Duration {
-        let settings = snapshot.settings();
-        let remaining = self.intent.deadline.since(now);
-        let usual = match chosen.first_token_p95 {
-            Some(p95) => f64::from(p95) * settings.first_token_timeout_factor,
-            None => f64::INFINITY,
-        };
-        let (least, most) = (settings.first_token_timeout_least, settings.first_token_timeout_most);
-        let mut timeout =
-            if usual.is_finite() { Duration::from_secs_f64(usual.clamp(least.as_secs_f64(), most.as_secs_f64())) } else { most };
-        if self.intent.needs.buffered {
-            // The provider writes the whole answer before it sends the first byte.
-            let output = self.intent.needs.max_output.unwrap_or(self.intent.needs.expected_output);
-            let speed = chosen.speed.map_or(settings.speed_guess, f64::from).max(LEAST_SPEED);
-            let writing = settings.first_token_timeout_factor * f64::from(output) / speed;
-            timeout = most.max(timeout + Duration::from_secs_f64(writing.min(remaining.as_secs_f64())));
+    /// The longest that an attempt waits while there is another endpoint to try.
+    pub(super) fn longest_wait(&self, chosen: &Considered, baseline: Option<Baseline>, settings: &Settings) -> Duration {
+        let most = settings.first_token_timeout_most;
+        if !self.intent.needs.buffered {
+            return most;
         }
-        timeout.min(if has_alternative { remaining / 2 } else { remaining })
+        // The provider writes the whole response before it sends the first byte.
+        let output = self.intent.needs.max_output.unwrap_or(self.intent.needs.expected_output);
+        let speed = chosen.speed.map_or(settings.speed_guess, f64::from).max(LEAST_SPEED);
+        let writing = Duration::from_millis((1e3 * settings.first_token_timeout_factor * f64::from(output) / speed) as u64);
+        most.saturating_add(writing).max(self.usual_timeout(baseline, settings))
+    }
+
+    /// Applies the outage of the endpoint or its provider to `gate`, and starts the ramp once it is over.
+    #[cold]
+    fn outage_gate(&self, gate: Gate, state: &mut State, scopes: &Scopes<'_>, now: Timestamp) -> Gate {
+        let access = scopes.access(self.intent.tenant, now);
+        if access != Access::Open {
+            state.was_out = true;
+        } else if std::mem::take(&mut state.was_out) {
+            state.ramp_from = state.ramp_from.max(scopes.both().map(|scope| scope.recovered(now)).into_iter().max());
+        }
+        match (gate, access) {
+            (Gate::Open | Gate::HalfOpen, Access::Closed) => Gate::Outage,
+            (Gate::Open, Access::Probe) => Gate::HalfOpen,
+            _ => gate,
+        }
     }
 }
 

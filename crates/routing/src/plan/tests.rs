@@ -455,7 +455,9 @@ fn the_wait_for_a_first_token_follows_the_endpoint_and_the_deadline() {
         world.observe_outcome("a", &answer(Duration::from_secs(4), 50));
         world.pass(Duration::from_millis(10));
     }
-    let learned = timeout(&world, 600, r#"{"order":["a"]}"#).as_secs_f64();
+    let mut plan = world.plan(preferring(&world, 1, r#"{"order":["a"]}"#));
+    let attempt = world.attempt(&mut plan);
+    let learned = world.wait(&mut plan, &attempt).as_secs_f64();
     assert!((14.0..18.0).contains(&learned), "four times four seconds, not {learned}");
     assert_eq!(timeout(&world, 600, r#"{"only":["a"]}"#), Duration::from_secs(600), "with nowhere else to go");
 }

@@ -3,5 +3,6 @@
 //! They are one binary, because each further one is compiled and linked on its own.
 
 mod recovery;
+mod simulation;
 mod threads;
 mod uptime;

@@ -28,8 +28,12 @@ pub(crate) struct Node {
 impl Node {
     pub(super) fn new(region: usize, number: usize, shape: &Shape, rng: &mut fastrand::Rng) -> Node {
         let name = (format!("region-{region}"), (region * shape.nodes + number) as u64 + 1);
-        let endpoint =
-            |number| DeclaredEndpoint { name: format!("endpoint-{number}"), provider: format!("provider-{number}"), drained: false };
+        let endpoint = |number| DeclaredEndpoint {
+            pool: 0,
+            name: format!("endpoint-{number}"),
+            provider: format!("provider-{number}"),
+            drained: false,
+        };
         Node {
             fleet: Fleet::new(name.0.clone(), name.1, 1),
             declared: (0..shape.endpoints).map(endpoint).collect(),

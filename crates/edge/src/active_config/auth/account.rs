@@ -10,6 +10,7 @@ use tidegate_ledger::Fee;
 use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject};
 
 use super::Keys;
+use crate::active_config::hash;
 use crate::active_config::rules::{ActiveRules, RuleBook};
 use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
@@ -50,6 +51,8 @@ pub(crate) struct Account {
     /// Who pays.
     pub(crate) organisation: Option<Arc<str>>,
     pub(crate) workspace: Option<Arc<str>>,
+    /// Hash of the workspace, or of the key if it has none. One tenant cannot take a provider from the others.
+    pub(crate) tenant: u64,
     /// What the organisation pays on top.
     pub(crate) fee: Fee,
     /// Limits of the key, its workspace and its organisation; `None` without any.
@@ -202,6 +205,7 @@ impl Account {
         Ok(Self {
             organisation: organisation.map(|organisation| organisation.name.as_str().into()),
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
+            tenant: hash::of(&[workspace.map_or(own.key, |workspace| workspace.name.as_str()).as_bytes()]),
             fee: organisation.map(|organisation| organisation.fee).unwrap_or_default(),
             credits: organisation.and_then(|organisation| organisation.credits),
             rules: owners.rules.combine([organisation.map(|one| &one.rules), workspace.map(|one| &one.rules), own.rules])?,
@@ -216,6 +220,7 @@ impl Account {
         Self {
             organisation: None,
             workspace: None,
+            tenant: 0,
             fee: Fee::default(),
             limits: None,
             credits: None,

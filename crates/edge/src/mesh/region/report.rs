@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use tidegate_proto::v1::{CredentialOut, FieldRefusal, HealthReport, ReportCell};
+use tidegate_proto::v1::{CredentialOut, FieldRefusal, HealthReport, ReportCell, ScopeEvidence};
 use tidegate_routing::{EndpointId, EndpointIndex, News, Timestamp};
 
 use crate::active_config::state::RoutingState;
@@ -25,6 +25,8 @@ pub(super) struct Reports {
     reported_open: HashMap<EndpointId, Timestamp>,
     /// What this edge learnt of refused fields, for the next reports.
     pub(super) refusals: Vec<FieldRefusal>,
+    /// Whether every control node pools evidence. Otherwise the nodes of a region would disagree.
+    pub(super) sends_evidence: bool,
 }
 
 impl Reports {
@@ -38,6 +40,7 @@ impl Reports {
             hurried: None,
             reported_open: HashMap::new(),
             refusals: Vec::new(),
+            sends_evidence: false,
         }
     }
 
@@ -48,7 +51,8 @@ impl Reports {
         }
         let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
         let cells: Vec<ReportCell> = (0..count).map(EndpointIndex::new).filter_map(|index| self.cell_of(state, index, now)).collect();
-        if cells.is_empty() && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
+        let evidence = if self.sends_evidence { state.health.take_evidence(&state.snapshot, now) } else { Vec::new() };
+        if cells.is_empty() && evidence.is_empty() && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
             return None;
         }
         self.seq += 1;
@@ -71,6 +75,7 @@ impl Reports {
                 })
                 .collect(),
             refusals: self.refusals.clone(),
+            evidence: evidence.iter().map(|report| ScopeEvidence::of(report, now)).collect(),
         };
         self.unacknowledged.push_back((self.from, report.clone()));
         self.from = now;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
 use arc_swap::ArcSwap;
+use tidegate_routing::{ReplicaHealth, Timestamp};
+use tidegate_runtime::Clock;
 use tokio::sync::{Notify, Semaphore};
 
 use super::Origin;
@@ -27,6 +29,8 @@ pub(crate) struct Replica {
     /// The server's names of the models that it has listed.
     pub(crate) models: ArcSwap<Vec<String>>,
     pub(crate) is_down: AtomicBool,
+    /// Whether its requests are overdue.
+    pub(crate) health: Arc<ReplicaHealth>,
     /// Concurrent requests that it reports to have room for; 0 is unknown.
     pub(crate) slots: AtomicU32,
     /// Requests in its own queue, by its metrics; 0 if they cannot be read.
@@ -76,9 +80,15 @@ impl Default for Replicas {
 
 impl Replicas {
     /// Waits for a replica with room. `None` if the queue is full or its timeout has passed.
-    pub(crate) async fn lease(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>) -> Option<Lease> {
+    pub(crate) async fn lease(
+        self: &Arc<Self>,
+        config: &ServerConfig,
+        model: &str,
+        conversation: Option<u64>,
+        clock: &Clock,
+    ) -> Option<Lease> {
         if self.queued() == 0
-            && let Some(lease) = self.take(config, model, conversation)
+            && let Some(lease) = self.take(config, model, conversation, Timestamp(clock.micros()))
         {
             return Some(lease);
         }
@@ -89,7 +99,7 @@ impl Replicas {
             loop {
                 // Registered before the attempt, so that no release is missed.
                 let changed = pin!(self.changed.notified());
-                match self.take(config, model, conversation) {
+                match self.take(config, model, conversation, Timestamp(clock.micros())) {
                     Some(lease) => return lease,
                     None => changed.await,
                 }
@@ -102,12 +112,13 @@ impl Replicas {
         self.queued.load(Relaxed)
     }
 
-    fn take(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>) -> Option<Lease> {
+    fn take(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>, now: Timestamp) -> Option<Lease> {
         let all = self.all.load();
         let mut candidates: Vec<&Arc<Replica>> = all.iter().collect();
         // If no replica is up, or none lists the model, any of them gives the right error.
         narrow(&mut candidates, |replica| replica.models.load().iter().any(|known| known == model));
         narrow(&mut candidates, |replica| !replica.is_down.load(Relaxed));
+        narrow(&mut candidates, |replica| replica.health.is_available(now));
         let slots = |replica: &Replica| config.slots.or(Some(replica.slots.load(Relaxed))).filter(|slots| *slots > 0).unwrap_or(u32::MAX);
         candidates.retain(|replica| replica.waiting.load(Relaxed) <= config.queue_length);
         loop {
@@ -136,6 +147,7 @@ impl Replica {
             origin,
             models: ArcSwap::default(),
             is_down: AtomicBool::new(false),
+            health: Arc::default(),
             slots: AtomicU32::new(0),
             waiting: AtomicU32::new(0),
             active: AtomicU32::new(0),

@@ -1,13 +1,15 @@
 //! Sends a request to one replica of an inference server.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tidegate_http::ResponseHead;
-use tidegate_routing::AttemptEnd;
+use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_wire::FailureKind;
 
 use super::{Prepared, failed, not_sent};
 use crate::active_config::discovery::Server;
+use crate::context::Placement;
 use crate::health::failure::{AttemptFailure, seen};
 use crate::net::upstream::{ResponseBody, SendError};
 use crate::worker::Worker;
@@ -26,7 +28,12 @@ pub(super) async fn send(
     loop {
         // A full server is not a failing one.
         let full = || failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "every replica is full"));
-        let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation).await.ok_or_else(full)?;
+        let (context, clock) = (&prepared.context, &worker.shared.clock);
+        context.live.place(prepared.attempt.number, Placement::Queued);
+        let lease = replicas.lease(&server.config, &target.upstream_model, prepared.conversation, clock).await.ok_or_else(full)?;
+        let (health, at) = (Arc::clone(&lease.replica.health), Timestamp(clock.micros()));
+        health.chosen(context.state.snapshot.settings(), at);
+        context.live.place(prepared.attempt.number, Placement::Replica { health, at });
         left -= 1;
         match worker.pool.send(&lease.replica.origin, &prepared.outgoing).await {
             Ok((head, mut body)) => {

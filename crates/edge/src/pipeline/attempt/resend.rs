@@ -8,14 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::try_join_all;
-use tidegate_routing::AttemptPlan;
+use tidegate_routing::{AttemptEnd, AttemptPlan};
 use tidegate_wire::{Call, Dialect, Failure, FailureKind};
-use tokio::time::Instant;
 
-use super::{AttemptInput, Failed, Found, Prepared, UpstreamResponse, exchange, output_limit, prepare, settle, timed_out};
+use super::{AttemptInput, Failed, Found, Prepared, UpstreamResponse, exchange, failed, output_limit, overdue, prepare, settle};
 use crate::active_config::state::Target;
-use crate::health::failure::AttemptFailure;
-use crate::net::deadline::before;
+use crate::health::failure::{AttemptFailure, seen};
 use crate::pipeline::generation::Generation;
 use crate::worker::Worker;
 
@@ -92,19 +90,19 @@ pub(super) async fn send(
     attempt: AttemptPlan,
     adaptation: Adaptation,
 ) -> Result<Found, Box<AttemptFailure>> {
-    let (worker, deadline) = (Arc::clone(&generation.worker), Instant::now() + attempt.first_token_timeout);
+    let worker = Arc::clone(&generation.worker);
     let size = generation.context.state.target(attempt.endpoint).quirks.max_embedding_batch;
-    let outcome = match size.and_then(|size| ask.call.batches(size)) {
+    match size.and_then(|size| ask.call.batches(size)) {
         None => {
             let prepared = prepare(generation, ask, attempt, adaptation)?;
-            before(deadline, pin!(exchange(&worker, ask, &prepared))).await
+            overdue::wait(generation, &attempt, pin!(exchange(&worker, ask, &prepared))).await
         }
         Some(calls) => {
             let batches = prepare_batches(generation, ask, calls, attempt, adaptation)?;
-            before(deadline, pin!(embed(&worker, &batches))).await.and_then(Result::transpose)
+            let joined = overdue::wait(generation, &attempt, pin!(embed(&worker, &batches))).await?;
+            joined.ok_or_else(|| failed(AttemptEnd::Empty, seen(FailureKind::Empty, "the response was empty")))
         }
-    };
-    outcome.unwrap_or_else(|| Err(timed_out(&attempt)))
+    }
 }
 
 fn prepare_batches(

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
-use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, Next, Outcome, Timestamp};
+use tidegate_routing::{AttemptEnd, AttemptPlan, BlockReason, BreakerState, Next, Outcome, Phase, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, Change};
 
@@ -124,6 +124,7 @@ impl Generation {
     /// The provider's first token (or whole answer) came.
     pub(crate) fn answered(&mut self, now: Timestamp) {
         self.times.answered = Some(now);
+        self.replica_responded(Phase::Start, now);
         let known = self.current.as_ref().and_then(|current| self.context.state.health.trouble(current.plan.credential));
         if let Some(current) = &mut self.current {
             current.first_token = Some(now);
@@ -147,6 +148,11 @@ impl Generation {
 
     /// [`Generation::end_attempt`] where the moment is known.
     pub(crate) fn end_attempt_at(&mut self, end: AttemptEnd, details: AttemptDetails, now: Timestamp) {
+        if end == AttemptEnd::Success {
+            self.replica_responded(Phase::Stream, now);
+        } else if let Some(attempt) = self.current.as_ref().map(|current| current.plan) {
+            self.exclude_queue(&attempt, now);
+        }
         let other = self.other_attempt.take().map(|other| *other);
         let Some(current) = std::mem::replace(&mut self.current, other) else { return };
         let outcome = Outcome {

@@ -70,6 +70,8 @@ fn intent(request: &ModelRequest<'_>, preferences: Arc<Preferences>) -> Result<I
         probed: None,
         mode: request.caller.mode().unwrap_or(defaults.mode),
         deadline: request.received + request.timeout,
+        is_shortened: request.timeout < defaults.deadline,
+        tenant: request.account.tenant,
         seed: fastrand::u64(..),
         max_attempts: defaults.max_attempts,
         eligible_tiers: TierChoice::resolve(call.service_tier(), *variant_sort),

@@ -3,7 +3,7 @@
 use super::{
     Observations, ObservedState, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow,
 };
-use crate::health::{BreakerState, Health, RegionVerdict};
+use crate::health::{BreakerState, Health, OutageReason, RegionVerdict};
 use crate::{EndpointIndex, Timestamp};
 
 /// Observes one endpoint. Call [`look`](Observer::look) about once a second: the time between two calls counts for the state that the first one
@@ -43,6 +43,7 @@ impl Observer {
             Judge::Here => Observations {
                 drained,
                 verdict: RegionVerdict::Healthy,
+                is_out: health.outage(endpoint, now).is_some_and(|outage| outage.is_confirmed),
                 edges: 1,
                 open_breakers: u32::from(health.breaker(endpoint, now) != BreakerState::Closed),
                 answers: self.recent.last(now),
@@ -51,7 +52,8 @@ impl Observer {
             }
             .state(),
         };
-        let is_silent = self.host_answers == Some(false);
+        let is_silent = self.host_answers == Some(false)
+            || health.outage(endpoint, now).is_some_and(|outage| outage.reason == OutageReason::NotResponding);
         self.reason = StateReason::of(state, Symptoms { is_silent, is_slow: health.is_slow(endpoint) });
         if let Some((held, length)) = self.times.look(state, now)
             && held.is_uptime().is_some()

@@ -1,0 +1,80 @@
+//! Tells routing how a running attempt is doing, and keeps the evidence about the replica that serves it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidegate_routing::{Abandoned, AttemptPlan, Check, Phase, Progress, ReplicaHealth, Timestamp};
+
+use super::Generation;
+use crate::context::Placement;
+
+impl Generation {
+    /// How far an attempt has come that has no first token yet.
+    pub(crate) fn progress(&self, attempt: &AttemptPlan) -> Progress {
+        if matches!(self.placement(attempt), Placement::Queued) { Progress::Queued } else { Progress::Waiting }
+    }
+
+    /// Asks routing what to do with an attempt that is still running.
+    pub(crate) fn check(&mut self, attempt: &AttemptPlan, progress: Progress) -> Check {
+        let (now, replica) = (self.now(), self.replica(attempt));
+        let (Some(plan), state) = (&mut self.plan, &self.context.state) else { return Check::Abandon(Abandoned::Timeout) };
+        let mut check = plan.check(&state.snapshot, &state.health, attempt, progress, now);
+        if let Some(replica) = replica {
+            check = replica.review(plan.attempt_id(attempt), progress, check, state.snapshot.settings(), now);
+        }
+        if let Check::Abandon(why) = check
+            && progress != Progress::Queued
+        {
+            self.worker.shared.metrics.abandoned(&state.target(attempt.endpoint).provider.info.slug, why.label());
+        }
+        check
+    }
+
+    /// Asks routing what to do with the stream in progress.
+    pub(crate) fn check_stream(&mut self, last_chunk: Timestamp, idle_timeout: Duration) -> Check {
+        let Some(attempt) = self.current.as_ref().map(|current| current.plan) else { return Check::Wait(idle_timeout) };
+        self.check(&attempt, Progress::Streaming { last_chunk, idle_timeout })
+    }
+
+    /// The stream in progress has continued after a pause.
+    #[cold]
+    pub(crate) fn resumed(&mut self, pause: Duration, now: Timestamp) {
+        if let (Some(plan), Some(current)) = (&mut self.plan, &self.current) {
+            plan.resumed(&self.context.state.health, &current.plan, pause, now);
+        }
+    }
+
+    /// The attempt in progress has responded. Does nothing unless a replica serves it.
+    #[inline]
+    pub(super) fn replica_responded(&mut self, phase: Phase, now: Timestamp) {
+        if self.context.live.has_placement()
+            && let Some(attempt) = self.current.as_ref().map(|current| current.plan)
+            && let Some(replica) = self.replica(&attempt)
+        {
+            replica.responded(phase, self.context.state.snapshot.settings(), now);
+        }
+    }
+
+    /// Keeps the time that an attempt has spent in the edge's queue from counting against the endpoint.
+    pub(super) fn exclude_queue(&mut self, attempt: &AttemptPlan, now: Timestamp) {
+        let at = match self.placement(attempt) {
+            Placement::None => return,
+            Placement::Queued => now,
+            Placement::Replica { at, .. } => at,
+        };
+        if let Some(plan) = &mut self.plan {
+            plan.dispatched(attempt, at);
+        }
+    }
+
+    /// The replica that serves an attempt. Also tells the plan when the attempt left the queue.
+    fn replica(&mut self, attempt: &AttemptPlan) -> Option<Arc<ReplicaHealth>> {
+        let Placement::Replica { health, at } = self.placement(attempt) else { return None };
+        self.plan.as_mut()?.dispatched(attempt, at);
+        Some(health)
+    }
+
+    fn placement(&self, attempt: &AttemptPlan) -> Placement {
+        self.context.live.placement(attempt.number)
+    }
+}

@@ -1,0 +1,324 @@
+//! What one edge knows about outages of one endpoint or pool: its own evidence, and its region's notice.
+//!
+//! All workers share a pool. While nothing is wrong, a request only reads a few atomics here and takes no lock.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::{Evidence, EvidenceReport, Outage, OutageNotice, Phase, SECOND_PROBE, TENANT_MEMORY, Threshold, Tracker, WEIGHT};
+use crate::health::baseline::Baselines;
+use crate::{Settings, Timestamp};
+
+#[derive(Debug, Default)]
+#[repr(C)]
+pub(crate) struct Scope {
+    /// There is evidence, an outage or lateness: responses must take the lock.
+    is_active: AtomicBool,
+    /// There is an outage: decisions must take the lock.
+    has_outage: AtomicBool,
+    /// The state has counts for the next report.
+    has_counts: AtomicBool,
+    /// For the next report: the start of the newest attempt that has responded, completed its stream, and delivered chunks; 0 for none.
+    newest: [AtomicU64; 3],
+    /// The tenant of a recent response, and when it last changed.
+    tenant: AtomicU64,
+    tenant_changed: AtomicU64,
+    state: Mutex<Option<Box<State>>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    tracker: Tracker,
+    /// The region's notice, and when it was received.
+    notice: Option<(OutageNotice, Timestamp)>,
+    /// Counts for the next report.
+    proofs: u32,
+    probes_sent: u32,
+    probes_failed: u32,
+    /// When a response last came although it was overdue.
+    late_at: Option<Timestamp>,
+    /// Rises with each late response, and falls with each punctual one.
+    lateness: u8,
+    /// Groups that have responded during the outage, and when. They keep their traffic.
+    exempt: Vec<(u64, Timestamp)>,
+    /// When the last confirmed outage ended.
+    recovered: Timestamp,
+    /// Only a pool uses these.
+    baselines: Baselines,
+}
+
+/// A sign that an endpoint works.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Response {
+    pub(crate) phase: Phase,
+    /// When the attempt began.
+    pub(crate) started: Timestamp,
+    /// It was overdue.
+    pub(crate) is_late: bool,
+    pub(crate) group: u64,
+    pub(crate) tenant: u64,
+}
+
+/// What an outage means for a new request, from the least to the most restrictive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Access {
+    Open,
+    Probe,
+    Closed,
+}
+
+impl Scope {
+    pub(crate) fn has_outage(&self) -> bool {
+        self.has_outage.load(Relaxed)
+    }
+
+    /// The outage that affects this group.
+    pub(crate) fn outage(&self, group: u64, now: Timestamp) -> Option<Outage> {
+        self.has_outage().then(|| self.with(now, |state| state.outage_of(group, now))).flatten()
+    }
+
+    pub(crate) fn access(&self, group: u64, tenant: u64, now: Timestamp) -> Access {
+        if self.has_outage() { self.with(now, |state| state.access(group, tenant, now)) } else { Access::Open }
+    }
+
+    /// Whether a probe is due, and this is the group that failed last. An idle pool needs one probe, not one for each model.
+    pub(crate) fn awaits_probe(&self, group: u64, now: Timestamp) -> bool {
+        let failed_last = |state: &State| state.tracker.entries.last().is_none_or(|entry| entry.evidence.group == group);
+        self.has_outage() && self.with(now, |state| failed_last(state) && state.access(group, 0, now) == Access::Probe)
+    }
+
+    /// Takes the turn to probe, if one is needed. Returns the access that the request had.
+    pub(crate) fn begin_probe(&self, group: u64, tenant: u64, settings: &Settings, now: Timestamp) -> Access {
+        self.with(now, |state| {
+            let access = state.access(group, tenant, now);
+            if access == Access::Probe {
+                state.tracker.probe_sent(settings, now);
+                state.probes_sent += 1;
+                if state.notice.is_some() {
+                    // The region sets the pace. This only bridges the time until it has heard of the probe.
+                    state.tracker.probes.next = now + SECOND_PROBE;
+                }
+                self.has_counts.store(true, Relaxed);
+            }
+            access
+        })
+    }
+
+    /// Adds evidence. `groups` must fail together for an outage.
+    pub(crate) fn failed(&self, evidence: Evidence, groups: usize, is_shared: bool, settings: &Settings) {
+        let threshold = Threshold { failures: settings.breaker_consecutive as usize, groups, reporters: 1, is_shared };
+        self.with(evidence.at, |state| {
+            state.exempt.retain(|(group, _)| *group != evidence.group);
+            state.tracker.add(evidence, 0, threshold, evidence.at);
+        });
+        self.has_counts.store(true, Relaxed);
+    }
+
+    pub(crate) fn probe_failed(&self, now: Timestamp) {
+        if self.has_outage() {
+            self.with(now, |state| {
+                state.tracker.probe_failed();
+                state.probes_failed += 1;
+            });
+            self.has_counts.store(true, Relaxed);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn responded(&self, response: &Response, settings: &Settings, now: Timestamp) {
+        self.note(if response.phase == Phase::Start { STARTED } else { COMPLETED }, response.started);
+        if self.tenant.load(Relaxed) != response.tenant {
+            self.note_tenant(response.tenant, now);
+        }
+        if response.is_late || self.is_active.load(Relaxed) {
+            self.with(now, |state| state.responded(response, settings, now));
+        }
+    }
+
+    /// A stream delivers chunks.
+    pub(crate) fn flowing(&self, started: Timestamp, now: Timestamp) {
+        self.note(FLOWING, started);
+        if self.is_active.load(Relaxed) {
+            self.with(now, |state| state.tracker.flowing(started));
+        }
+    }
+
+    /// Whether a tenant other than this one has used it lately.
+    pub(crate) fn is_shared(&self, tenant: u64, now: Timestamp) -> bool {
+        let (last, changed) = (self.tenant.load(Relaxed), self.tenant_changed.load(Relaxed));
+        (last != 0 && last != tenant) || (changed != 0 && now.since(Timestamp(changed)) <= TENANT_MEMORY)
+    }
+
+    /// Whether another tenant's attempts have failed too.
+    pub(crate) fn fails_for_others(&self, tenant: u64, now: Timestamp) -> bool {
+        self.with(now, |state| state.tracker.entries.iter().any(|entry| entry.evidence.tenant != tenant && !entry.evidence.is_weak))
+    }
+
+    /// Streams that are silent, and that no other stream's progress has contradicted.
+    pub(crate) fn stalled_streams(&self, now: Timestamp) -> usize {
+        self.with(now, |state| state.tracker.entries.iter().filter(|entry| entry.evidence.is_stall()).count())
+    }
+
+    /// Whether an overdue attempt has succeeded `within` this time, so that the next one may too.
+    pub(crate) fn responds_late(&self, within: Duration, now: Timestamp) -> bool {
+        self.with(now, |state| state.late_at.is_some_and(|at| now.since(at) <= within))
+    }
+
+    /// Whether a request would fare no better here than at an endpoint that keeps it waiting.
+    pub(crate) fn is_troubled(&self, now: Timestamp) -> bool {
+        let is_troubled =
+            |state: &mut State| state.outage().is_some() || state.tracker.weight(Phase::Start) > 2 * WEIGHT || state.lateness > LATE_STEP;
+        self.is_active.load(Relaxed) && self.with(now, is_troubled)
+    }
+
+    /// Whether there is evidence of more than one attempt.
+    pub(crate) fn has_several_late(&self, now: Timestamp) -> bool {
+        self.with(now, |state| state.tracker.entries.len() > 1)
+    }
+
+    /// When the last confirmed outage ended.
+    pub(crate) fn recovered(&self, now: Timestamp) -> Timestamp {
+        self.with(now, |state| state.recovered)
+    }
+
+    pub(crate) fn baselines<T>(&self, work: impl FnOnce(&mut Baselines) -> T) -> T {
+        work(&mut self.state.lock().get_or_insert_default().baselines)
+    }
+
+    /// What happened since the last call.
+    pub(crate) fn take_report(&self, scope: u64, groups: usize, now: Timestamp) -> Option<EvidenceReport> {
+        if !self.has_counts.load(Relaxed) && self.newest.iter().all(|newest| newest.load(Relaxed) == 0) {
+            return None;
+        }
+        self.has_counts.store(false, Relaxed);
+        let newest = |sign: usize| Some(self.newest[sign].swap(0, Relaxed)).filter(|micros| *micros != 0).map(Timestamp);
+        let tenant = self.tenant.load(Relaxed);
+        let mut report = EvidenceReport {
+            scope,
+            groups: groups as u32,
+            started: newest(STARTED),
+            completed: newest(COMPLETED),
+            flowing: newest(FLOWING),
+            tenant,
+            is_shared: self.is_shared(tenant, now),
+            ..EvidenceReport::default()
+        };
+        if let Some(state) = &mut *self.state.lock() {
+            let new = state
+                .tracker
+                .entries
+                .iter_mut()
+                .filter_map(|entry| (!std::mem::replace(&mut entry.is_reported, true)).then_some(entry.evidence));
+            report.failures = new.take(EvidenceReport::MAX_FAILURES).collect();
+            report.proofs = std::mem::take(&mut state.proofs);
+            report.probes_sent = std::mem::take(&mut state.probes_sent);
+            report.probes_failed = std::mem::take(&mut state.probes_failed);
+        }
+        Some(report)
+    }
+
+    /// Takes the region's notice. `None` says that the region knows of no outage.
+    pub(crate) fn set_notice(&self, notice: Option<OutageNotice>, now: Timestamp) {
+        if notice.is_none() && !self.has_outage() {
+            return;
+        }
+        self.with(now, |state| {
+            if state.notice.is_some() && notice.is_none() {
+                // The region's probes stand for this edge's own.
+                state.tracker.clear();
+            }
+            state.notice = notice.map(|notice| (notice, now));
+        });
+    }
+
+    fn note(&self, sign: usize, started: Timestamp) {
+        if started.micros() > self.newest[sign].load(Relaxed) + ROUGHLY {
+            self.newest[sign].store(started.micros(), Relaxed);
+        }
+    }
+
+    /// Writes at most once a second, because with many tenants nearly every response has another one.
+    fn note_tenant(&self, tenant: u64, now: Timestamp) {
+        let changed = self.tenant_changed.load(Relaxed);
+        if tenant != 0
+            && (changed == 0 || now.since(Timestamp(changed)) >= Duration::from_secs(1))
+            && self.tenant.swap(tenant, Relaxed) != 0
+        {
+            self.tenant_changed.store(now.micros(), Relaxed);
+        }
+    }
+
+    /// Runs `work` under the lock, and updates the flags.
+    fn with<T>(&self, now: Timestamp, work: impl FnOnce(&mut State) -> T) -> T {
+        let mut guard = self.state.lock();
+        let state = guard.get_or_insert_default();
+        let was_confirmed = state.outage().is_some_and(|outage| outage.is_confirmed);
+        state.notice.take_if(|(_, received)| now.since(*received) > NOTICE_LIFETIME);
+        let result = work(state);
+        let has_outage = state.outage().is_some();
+        if !has_outage {
+            state.exempt.clear();
+            if was_confirmed {
+                state.recovered = now;
+            }
+        }
+        self.has_outage.store(has_outage, Relaxed);
+        self.is_active.store(has_outage || state.lateness > 0 || !state.tracker.entries.is_empty(), Relaxed);
+        result
+    }
+}
+
+impl State {
+    /// Of this edge's outage and the region's, the one that says more.
+    fn outage(&self) -> Option<Outage> {
+        let both = [self.tracker.outage, self.notice.map(|(notice, _)| notice.outage)];
+        both.into_iter().flatten().max_by_key(|outage| (outage.is_confirmed, outage.tenant.is_none()))
+    }
+
+    fn outage_of(&self, group: u64, now: Timestamp) -> Option<Outage> {
+        self.outage().filter(|_| !self.exempt.iter().any(|(one, at)| *one == group && now.since(*at) <= EXEMPTION))
+    }
+
+    fn access(&self, group: u64, tenant: u64, now: Timestamp) -> Access {
+        if self.outage_of(group, now).is_none_or(|outage| outage.tenant.is_some_and(|only| only != tenant)) {
+            return Access::Open;
+        }
+        // Models that have not failed get the first chance: their success shows that the outage is not the provider's.
+        let groups = || self.tracker.entries.iter().map(|entry| entry.evidence.group);
+        let yields = self.notice.is_none() && groups().any(|one| one == group) && groups().any(|one| one != group);
+        let due = if yields { self.tracker.probes.next + HEAD_START } else { self.tracker.probes.next };
+        if now >= due && self.notice.is_none_or(|(notice, _)| notice.may_probe) { Access::Probe } else { Access::Closed }
+    }
+
+    fn responded(&mut self, response: &Response, settings: &Settings, now: Timestamp) {
+        if response.is_late {
+            (self.late_at, self.lateness) = (Some(now), (self.lateness + LATE_STEP).min(4 * LATE_STEP));
+        } else if response.phase == Phase::Start {
+            self.lateness = self.lateness.saturating_sub(1);
+        }
+        // An attempt that began before the outage proves nothing about new requests.
+        let is_proof = |outage: &Outage| outage.phase == response.phase && response.started >= outage.since;
+        if self.outage().as_ref().is_some_and(is_proof) {
+            self.proofs += 1;
+            self.exempt.retain(|(group, at)| *group != response.group && now.since(*at) <= EXEMPTION);
+            self.exempt.push((response.group, now));
+            self.tracker.proved(settings, now);
+        }
+        self.tracker.responded(response.phase, response.started);
+    }
+}
+
+const STARTED: usize = 0;
+const COMPLETED: usize = 1;
+const FLOWING: usize = 2;
+/// Microseconds. Workers write the time of a response no more often than this.
+const ROUGHLY: u64 = 100_000;
+/// As long as a region's verdict holds.
+const NOTICE_LIFETIME: Duration = Duration::from_secs(15);
+/// A model keeps its traffic for this long after its own success.
+const EXEMPTION: Duration = Duration::from_secs(30);
+const HEAD_START: Duration = Duration::from_secs(1);
+/// One late response outweighs this many punctual ones.
+const LATE_STEP: u8 = 4;

@@ -1,0 +1,206 @@
+use super::*;
+use crate::testing::{World, endpoint, outcome};
+use crate::{Abandoned, AttemptEnd, AttemptPlan, BreakerState, Check, Intent, ModelIndex, Outcome, Plan, Preferences, Progress};
+
+const FAILS: AttemptEnd = AttemptEnd::Server(500);
+
+/// 6 models of 2 authors at the providers `a` and `b`, with a history of fast responses for tenant 1.
+fn world(is_aggregated: bool, settings: Settings) -> World {
+    let one = |model: u32, provider: &str| crate::EndpointSpec {
+        model: format!("author-{}/{model}", model / 5).into(),
+        is_aggregated,
+        ..endpoint(&format!("{provider}/{model}"), 1_000)
+    };
+    let world = World::with_settings((0..6).flat_map(|model| [one(model, "a"), one(model, "b")]).collect(), settings);
+    (0..120).for_each(|seed| end(&world, intent(&world, seed % 6, 1), AttemptEnd::Success));
+    world
+}
+
+fn usual() -> World {
+    world(false, Settings::default())
+}
+
+/// A request that prefers `a`.
+fn intent(world: &World, model: u32, tenant: u64) -> Intent {
+    let preferences = Preferences { order: vec!["a".into()], ..Preferences::default() }.into();
+    static SEED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
+    let seed = SEED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    Intent { preferences, tenant, ..Intent::new(ModelIndex::new(model), world.now + Duration::from_secs(600), seed) }
+}
+
+fn start(world: &World, intent: Intent) -> (Plan, AttemptPlan) {
+    let mut plan = world.plan(intent);
+    let attempt = world.attempt(&mut plan);
+    (plan, attempt)
+}
+
+fn end(world: &World, intent: Intent, end: AttemptEnd) {
+    let (mut plan, attempt) = start(world, intent);
+    world.end(&mut plan, &attempt, end);
+}
+
+fn check(world: &World, (plan, attempt): &mut (Plan, AttemptPlan), progress: Progress) -> Check {
+    plan.check(&world.snapshot, &world.health, attempt, progress, world.now)
+}
+
+/// Starts attempts at model 0, and lets them become overdue.
+fn hang(world: &mut World, count: usize, tenant: u64) -> Vec<(Plan, AttemptPlan)> {
+    let whole = |world: &World| Intent { needs: crate::Needs { buffered: true, ..Default::default() }, ..intent(world, 0, tenant) };
+    if world.health.outage(world.index("a/0"), world.now).is_none() && count > 1 {
+        (0..20).for_each(|_| end(world, Intent { tenant: 1, ..whole(world) }, AttemptEnd::Success));
+    }
+    let mut waiting: Vec<_> = (0..count).map(|_| start(world, whole(world))).collect();
+    world.pass(Duration::from_secs(3));
+    waiting.iter_mut().for_each(|one| assert!(matches!(check(world, one, Progress::Waiting), Check::Overdue(_))));
+    waiting
+}
+
+fn goes_to_a(world: &World, model: u32, tenant: u64) -> bool {
+    world.first(intent(world, model, tenant)).starts_with('a')
+}
+
+#[test]
+fn only_failures_of_the_provider_across_models_are_pooled() {
+    for (is_aggregated, models, failure, is_pooled) in [
+        (false, [0, 1, 2, 0, 1], FAILS, true),
+        (false, [0, 0, 0, 0, 1], FAILS, false),
+        (false, [0, 1, 2, 3, 5], AttemptEnd::RateLimited, false),
+        (true, [0, 1, 2, 3, 0], FAILS, false),
+        (true, [0, 1, 2, 3, 5], FAILS, true),
+    ] {
+        let world = world(is_aggregated, Settings::default());
+        models.into_iter().for_each(|model| end(&world, intent(&world, model, 1), failure));
+        assert_eq!(goes_to_a(&world, 4, 1), !is_pooled, "{is_aggregated} {models:?} {failure:?}");
+    }
+}
+
+#[test]
+fn a_models_own_success_exempts_it_and_three_end_the_outage() {
+    let mut world = usual();
+    (0..5).for_each(|model| end(&world, intent(&world, model % 3, 1), FAILS));
+    world.pass(FIRST_PROBE);
+    end(&world, intent(&world, 3, 1), FAILS);
+    assert!(!goes_to_a(&world, 5, 1), "the probe was the pool's");
+    world.pass(SECOND_PROBE);
+    end(&world, intent(&world, 4, 1), AttemptEnd::Success);
+    let is_out = |world: &World, name| world.health.outage(world.index(name), world.now).is_some();
+    assert!(!is_out(&world, "a/4") && is_out(&world, "a/5"));
+    (0..2).for_each(|_| end(&world, intent(&world, 4, 1), AttemptEnd::Success));
+    assert!(!is_out(&world, "a/5"));
+}
+
+#[test]
+fn overdue_attempts_count_while_they_wait_and_are_taken_back() {
+    let mut world = usual();
+    let mut waiting = hang(&mut world, 5, 1);
+    assert!(!goes_to_a(&world, 0, 1) && goes_to_a(&world, 1, 1));
+    assert!(world.health.outage(world.index("a/0"), world.now).is_some_and(|outage| !outage.is_confirmed));
+    let (plan, attempt) = &mut waiting[4];
+    world.end(plan, attempt, AttemptEnd::Success);
+    assert_eq!(world.health.outage(world.index("a/0"), world.now), None);
+}
+
+#[test]
+fn waiting_attempts_fail_over_only_after_two_failed_probes_and_unless_switched_off() {
+    for early_failover in [true, false] {
+        let mut world = world(false, Settings { early_failover, ..Settings::default() });
+        let mut waiting = hang(&mut world, 5, 1);
+        for _ in 0..2 {
+            world.pass(SECOND_PROBE);
+            assert!(matches!(check(&world, &mut waiting[0], Progress::Waiting), Check::Overdue(_)));
+            assert!(hang(&mut world, 1, 1)[0].1.probe);
+        }
+        assert_eq!(check(&world, &mut waiting[0], Progress::Waiting) == Check::Abandon(Abandoned::Outage), early_failover);
+    }
+}
+
+#[test]
+fn one_tenants_silence_moves_only_its_own_requests() {
+    let mut world = usual();
+    for (mut plan, attempt) in hang(&mut world, 8, 2) {
+        world.end(&mut plan, &attempt, AttemptEnd::FirstTokenTimeout);
+    }
+    assert!(!goes_to_a(&world, 0, 2) && goes_to_a(&world, 0, 1));
+}
+
+#[test]
+fn shortened_timeouts_and_time_in_the_own_queue_are_no_evidence() {
+    let mut world = usual();
+    for _ in 0..10 {
+        end(&world, Intent { is_shortened: true, ..intent(&world, 0, 1) }, AttemptEnd::FirstTokenTimeout);
+        let mut queued = start(&world, intent(&world, 0, 1));
+        world.pass(Duration::from_secs(20));
+        assert!(matches!(check(&world, &mut queued, Progress::Queued), Check::Wait(_)));
+        queued.0.dispatched(&queued.1, world.now);
+        assert!(matches!(check(&world, &mut queued, Progress::Waiting), Check::Wait(_)));
+        queued.0.ended(&world.snapshot, &world.health, &queued.1, &Outcome { end: AttemptEnd::Cancelled, ..outcome(FAILS) }, world.now);
+    }
+    assert_eq!((world.health.breaker(world.index("a/0"), world.now), goes_to_a(&world, 0, 1)), (BreakerState::Closed, true));
+}
+
+#[test]
+fn a_stalled_stream_ends_even_alone() {
+    let mut world = usual();
+    let mut stream = start(&world, intent(&world, 0, 1));
+    stream.0.first_token(&world.snapshot, &world.health, &stream.1, Duration::from_millis(300), world.now);
+    let progress = Progress::Streaming { last_chunk: world.now, idle_timeout: stream.1.idle_timeout };
+    world.pass(Duration::from_secs(479));
+    assert!(matches!(check(&world, &mut stream, progress), Check::Overdue(_)));
+    world.pass(Duration::from_secs(1));
+    assert_eq!(check(&world, &mut stream, progress), Check::Abandon(Abandoned::Stalled));
+}
+
+#[test]
+fn a_new_edge_takes_the_regions_baseline() {
+    let world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
+    world.health.set_region_first_token(world.index("a"), Duration::from_millis(1_500));
+    let (mut plan, attempt) = start(&world, intent(&world, 0, 1));
+    assert_eq!(world.wait(&mut plan, &attempt), Duration::from_secs(6));
+}
+
+#[test]
+fn a_region_needs_a_quorum_of_edges_and_invites_more_of_them_to_probe_over_time() {
+    let (mut region, settings, now) = (RegionOutages::default(), Settings::default(), Timestamp(1_000_000));
+    for edge in 0..14 {
+        assert_eq!(region.outage(7), None, "{edge} of 40 edges may be faulty");
+        let failure = |n| Evidence {
+            started: now,
+            is_weak: false,
+            attempt: edge * 8 + n,
+            at: now,
+            reason: OutageReason::Errors,
+            phase: Phase::Start,
+            group: n,
+            tenant: 1,
+        };
+        let report = EvidenceReport { scope: 7, groups: 3, failures: (0..5).map(failure).collect(), ..EvidenceReport::default() };
+        region.merge(&format!("edge-{edge}"), &report, 40, &settings, now);
+    }
+    let invited = |seconds| {
+        (0..40).filter(|edge| region.notices(&format!("edge-{edge}"), 40, now + Duration::from_secs(seconds))[0].may_probe).count()
+    };
+    assert!(invited(0) == 0 && invited(1) < 5 && invited(7) == 40);
+}
+
+#[test]
+fn a_silent_replica_gets_only_probes_and_its_streams_end() {
+    let (replica, settings, last_chunk) = (ReplicaHealth::default(), Settings::default(), Timestamp(1_000_000));
+    let progress = Progress::Streaming { last_chunk, idle_timeout: settings.idle_timeout };
+    let review = |attempt, now| replica.review(attempt, progress, Check::Overdue(Duration::ZERO), &settings, now);
+    let now = last_chunk + Duration::from_secs(3);
+    for attempt in [1, 1, 2] {
+        assert!(replica.is_available(now));
+        assert_eq!(review(attempt, now), Check::Overdue(Duration::ZERO));
+    }
+    assert!(!replica.is_available(now) && replica.is_available(now + FIRST_PROBE));
+    assert_eq!(review(1, last_chunk + settings.idle_timeout), Check::Abandon(Abandoned::Stalled));
+    replica.responded(Phase::Stream, &settings, now);
+    assert!(!replica.is_silent());
+}
+
+#[test]
+fn a_provider_with_most_of_a_models_endpoints_can_be_ejected() {
+    let world = World::new(["a/1", "a/2", "a/3", "b"].map(|name| endpoint(name, 1_000)).into());
+    ["a/1", "a/2", "a/3"].into_iter().for_each(|name| world.observe(name, FAILS, 5));
+    assert_eq!(world.share("b", 100, |_| {}), 1.0);
+}

@@ -1,0 +1,95 @@
+//! The part of [`Health`] that reads and exchanges outages and baselines.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::Health;
+use super::baseline::{Baseline, WaitKind};
+use super::outage::{Access, EvidenceReport, Outage, OutageNotice, Scope};
+use crate::{EndpointIndex, Snapshot, Timestamp};
+
+/// Where the evidence about one endpoint goes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scopes<'a> {
+    pub(crate) endpoint: &'a Scope,
+    pub(crate) pool: &'a Scope,
+    pub(crate) group: u64,
+    /// How many groups of the pool must fail together.
+    pub(crate) groups: usize,
+}
+
+impl<'a> Scopes<'a> {
+    pub(crate) fn both(&self) -> [&'a Scope; 2] {
+        [self.endpoint, self.pool]
+    }
+
+    /// Of the endpoint's outage and the pool's, the one that says more.
+    pub(crate) fn outage(&self, now: Timestamp) -> Option<Outage> {
+        let outages = self.both().into_iter().filter_map(|scope| scope.outage(self.group, now));
+        outages.max_by_key(|outage| (outage.is_confirmed, outage.tenant.is_none()))
+    }
+
+    pub(crate) fn access(&self, tenant: u64, now: Timestamp) -> Access {
+        self.endpoint.access(self.group, tenant, now).max(self.pool.access(self.group, tenant, now))
+    }
+}
+
+impl Health {
+    /// The outage of an endpoint or of its provider, as this edge and its region know it.
+    pub fn outage(&self, endpoint: EndpointIndex, now: Timestamp) -> Option<Outage> {
+        self.scopes(endpoint)?.outage(now)
+    }
+
+    /// The evidence since the last call, for the region.
+    pub fn take_evidence(&self, snapshot: &Snapshot, now: Timestamp) -> Vec<EvidenceReport> {
+        let cells = snapshot.endpoints().iter().zip(&self.endpoints);
+        let endpoints = cells.filter_map(|(endpoint, cell)| cell.outages.take_report(endpoint.hash, 1, now));
+        endpoints.chain(self.pools.all.iter().filter_map(|pool| pool.scope.take_report(pool.id, pool.groups, now))).collect()
+    }
+
+    /// Stores all outages that the region knows of.
+    pub fn set_outages(&self, snapshot: &Snapshot, notices: &[OutageNotice], now: Timestamp) {
+        let notices: HashMap<u64, OutageNotice> = notices.iter().map(|notice| (notice.scope, *notice)).collect();
+        let endpoints = snapshot.endpoints().iter().zip(&self.endpoints).map(|(endpoint, cell)| (endpoint.hash, &cell.outages));
+        for (id, scope) in endpoints.chain(self.pools.all.iter().map(|pool| (pool.id, &*pool.scope))) {
+            scope.set_notice(notices.get(&id).copied(), now);
+        }
+    }
+
+    /// Stores the region's 95th percentile of an endpoint's time to first token. It applies until this edge has its own.
+    pub fn set_region_first_token(&self, endpoint: EndpointIndex, p95: Duration) {
+        if let Some(cell) = self.cell(endpoint) {
+            cell.with(|state| state.baselines.get_or_insert_default().region_first_token = Some(p95.as_secs_f32()));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn scopes(&self, endpoint: EndpointIndex) -> Option<Scopes<'_>> {
+        let (pool, group) = self.pools.of(endpoint)?;
+        Some(Scopes { endpoint: &self.cell(endpoint)?.outages, pool: &pool.scope, group, groups: pool.groups })
+    }
+
+    /// The usual wait at an endpoint: its own, else the region's, else that of the provider's other models.
+    pub(crate) fn baseline(&self, endpoint: EndpointIndex, kind: WaitKind) -> Option<Baseline> {
+        let known = self.cell(endpoint)?.with(|state| {
+            let own = state.baselines.as_ref().ok_or(0.0)?;
+            let of_region = || own.of_region(kind).map(|p95| (p95, p95.max(own.longest(kind))));
+            own.usual(kind).or_else(of_region).ok_or_else(|| own.longest(kind))
+        });
+        match known {
+            Ok((p50, p95)) => Some(Baseline { p50, p95, is_inherited: false }),
+            Err(longest) => {
+                let (p50, p95) = self.scopes(endpoint)?.pool.baselines(|all| all.usual(kind))?;
+                Some(Baseline { p50, p95: p95.max(longest), is_inherited: true })
+            }
+        }
+    }
+
+    pub(crate) fn learn_wait(&self, endpoint: EndpointIndex, kind: WaitKind, seconds: f64) {
+        let is_shared =
+            self.cell(endpoint).is_some_and(|cell| cell.with(|state| state.baselines.get_or_insert_default().record(kind, seconds)));
+        if is_shared && let Some(scopes) = self.scopes(endpoint) {
+            scopes.pool.baselines(|all| all.record(kind, seconds));
+        }
+    }
+}

@@ -1,0 +1,436 @@
+//! Watches an attempt while it waits: when it becomes evidence, and when it is abandoned.
+//!
+//! The edge calls [`Plan::check`] from the one timer that an attempt has anyway. A response that comes on time never gets here.
+
+use std::time::Duration;
+
+use super::{AttemptPlan, CandidateState, Plan, Running};
+use crate::health::{Access, Baseline, Evidence, Health, OutageReason, Phase, Response, Scopes, WaitKind};
+use crate::id::mix;
+use crate::{AttemptEnd, EndpointIndex, Outcome, Settings, Snapshot, Timestamp};
+
+/// How far an attempt has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It waits in the edge's own queue.
+    Queued,
+    /// It waits for the first token, or for a response that is not streamed.
+    Waiting,
+    /// It has had its first token.
+    Streaming {
+        /// When the last chunk came.
+        last_chunk: Timestamp,
+        /// The stream is not ended before it has been silent for this long.
+        idle_timeout: Duration,
+    },
+}
+
+/// What to do with an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// Nothing is wrong. Check again after this long.
+    Wait(Duration),
+    /// It is overdue. Check again after this long.
+    Overdue(Duration),
+    /// End it as a timeout.
+    Abandon(Abandoned),
+}
+
+/// Why an attempt is abandoned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Abandoned {
+    /// Its first-token timeout has passed.
+    Timeout,
+    /// It is overdue, and the endpoint's outage is confirmed.
+    Outage,
+    /// Its stream has stalled.
+    Stalled,
+}
+
+impl Abandoned {
+    /// Label from a fixed set, for metrics.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Abandoned::Timeout => "timeout",
+            Abandoned::Outage => "outage",
+            Abandoned::Stalled => "stalled",
+        }
+    }
+}
+
+/// What is known of a running attempt's wait.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Watch {
+    /// When the attempt was sent, or when its first token came.
+    since: Timestamp,
+    baseline: Option<Baseline>,
+    has_alternative: bool,
+    /// It counts as evidence now.
+    is_overdue: bool,
+    /// It has outlasted the median, and counts as weak evidence.
+    is_past_median: bool,
+    /// It is the probe of an outage, and has not shown anything yet.
+    is_probe: bool,
+    /// Seconds.
+    longest_pause: f32,
+}
+
+/// Where else a request could go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Alternative {
+    None,
+    /// The other endpoints are slow or silent too.
+    Troubled,
+    Healthy,
+}
+
+impl Watch {
+    pub(super) fn new(baseline: Option<Baseline>, has_alternative: bool, is_probe: bool, now: Timestamp) -> Watch {
+        Watch { since: now, baseline, has_alternative, is_overdue: false, is_past_median: false, is_probe, longest_pause: 0.0 }
+    }
+
+    /// The part of a wait for the first token that was spent at the provider.
+    pub(super) fn without_queue(&self, attempt: &AttemptPlan, wait: Duration) -> Duration {
+        if self.since == attempt.started { wait } else { wait.saturating_sub(self.since - attempt.started) }
+    }
+}
+
+impl Plan {
+    /// Pauses of a stream below this need not be reported.
+    pub const NOTABLE_PAUSE: Duration = Duration::from_secs(1);
+    /// A stream is first checked this long after its first token. No shorter pause is overdue.
+    pub const MIN_OVERDUE_PAUSE: Duration = Duration::from_secs(3);
+
+    /// The attempt has left the edge's own queue. Its wait for the provider starts `at` that time.
+    pub fn dispatched(&mut self, attempt: &AttemptPlan, at: Timestamp) {
+        if let Some(running) = self.running_mut(attempt).filter(|running| !running.first_token_known) {
+            running.watch.since = running.watch.since.max(at);
+        }
+    }
+
+    /// Decides about an attempt that is still running. Call it first after [`AttemptPlan::check_after`], and then as the result says.
+    #[cold]
+    pub fn check(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, progress: Progress, now: Timestamp) -> Check {
+        let (Some(mut watch), Some(scopes)) = (self.running_mut(attempt).map(|running| running.watch), health.scopes(attempt.endpoint))
+        else {
+            return Check::Abandon(Abandoned::Timeout);
+        };
+        let check = match progress {
+            Progress::Queued | Progress::Waiting if now.since(attempt.started) >= attempt.first_token_timeout => {
+                Check::Abandon(Abandoned::Timeout)
+            }
+            Progress::Queued => Check::Wait(RECHECK),
+            Progress::Waiting => self.check_start(&mut watch, snapshot, health, attempt, &scopes, now),
+            Progress::Streaming { last_chunk, idle_timeout } => {
+                let check = self.check_stream(&mut watch, snapshot, health, attempt, (last_chunk, idle_timeout), now);
+                self.store(attempt, watch);
+                return check;
+            }
+        };
+        self.store(attempt, watch);
+        let left = attempt.first_token_timeout.saturating_sub(now.since(attempt.started));
+        match check {
+            Check::Wait(wait) => Check::Wait(wait.min(left)),
+            Check::Overdue(wait) => Check::Overdue(wait.min(left)),
+            Check::Abandon(_) => check,
+        }
+    }
+
+    /// A stream has continued after a pause of at least [`Plan::NOTABLE_PAUSE`]. If it was overdue, that is taken back.
+    #[cold]
+    pub fn resumed(&mut self, health: &Health, attempt: &AttemptPlan, pause: Duration, now: Timestamp) {
+        let Some(running) = self.running_mut(attempt) else { return };
+        running.watch.longest_pause = running.watch.longest_pause.max(pause.as_secs_f32());
+        if std::mem::take(&mut running.watch.is_overdue) {
+            health.scopes(attempt.endpoint).iter().flat_map(Scopes::both).for_each(|scope| scope.flowing(attempt.started, now));
+        }
+    }
+
+    fn check_start(
+        &self,
+        watch: &mut Watch,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        scopes: &Scopes<'_>,
+        now: Timestamp,
+    ) -> Check {
+        let (settings, waited) = (snapshot.settings(), now.since(watch.since));
+        let overdue_after = self.overdue_after(watch.baseline, settings);
+        let first_check = self.first_check(watch.baseline, settings);
+        if waited < first_check {
+            return Check::Wait(first_check - waited);
+        }
+        if waited < overdue_after {
+            if !std::mem::replace(&mut watch.is_past_median, true) {
+                let evidence = Evidence { is_weak: true, ..self.evidence(scopes, attempt, OutageReason::NotResponding, Phase::Start, now) };
+                self.count_silence(scopes, evidence, settings);
+            }
+            return Check::Wait(overdue_after - waited);
+        }
+        let alternative = self.count_overdue(watch, snapshot, health, attempt, Phase::Start, now);
+        if !watch.has_alternative || alternative != Alternative::Healthy {
+            return Check::Overdue(RECHECK);
+        }
+        let timeout = self.usual_timeout(watch.baseline, settings);
+        if waited < timeout {
+            return Check::Overdue(RECHECK.min(timeout - waited));
+        }
+        let outage = scopes.outage(now).filter(|outage| outage.phase == Phase::Start);
+        if settings.early_failover && outage.is_some_and(|outage| outage.is_confirmed) {
+            return Check::Abandon(Abandoned::Outage);
+        }
+        // A stream needs no probes, because nothing has been generated yet. It waits on if the provider is known to be merely slow, or if the
+        // baseline is another model's.
+        let is_trusted = watch.baseline.is_some_and(|baseline| !baseline.is_inherited) || outage.is_some();
+        // If several attempts are late together, that may turn out to be slowness, so they wait twice as long.
+        let is_due = waited >= 2 * timeout || !scopes.pool.has_several_late(now);
+        if !self.intent.needs.buffered && is_trusted && is_due && !scopes.pool.responds_late(LATE_MEMORY, now) {
+            return Check::Abandon(Abandoned::Timeout);
+        }
+        Check::Overdue(RECHECK)
+    }
+
+    fn check_stream(
+        &self,
+        watch: &mut Watch,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        (last_chunk, idle_timeout): (Timestamp, Duration),
+        now: Timestamp,
+    ) -> Check {
+        let (Some(scopes), silent) = (health.scopes(attempt.endpoint), now.since(last_chunk)) else { return Check::Wait(idle_timeout) };
+        // Images and audio come in a few large chunks, so only their own timeout applies.
+        let usual = health.baseline(attempt.endpoint, WaitKind::PAUSE).filter(|_| !self.intent.needs.buffered);
+        let overdue_after =
+            usual.map_or(idle_timeout, |usual| seconds(usual.p95 * OVERDUE_FACTOR).max(Self::MIN_OVERDUE_PAUSE).min(idle_timeout));
+        if silent < overdue_after {
+            if silent < Self::NOTABLE_PAUSE && last_chunk.since(watch.since) >= Self::NOTABLE_PAUSE {
+                scopes.both().iter().for_each(|scope| scope.flowing(attempt.started, now));
+                if watch.is_probe && now.since(watch.since) >= PROBE_STREAM {
+                    watch.is_probe = false;
+                    self.responded(&scopes, attempt, Phase::Stream, false, snapshot.settings(), now);
+                }
+            }
+            return Check::Wait(overdue_after - silent);
+        }
+        self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
+        // A model that writes a long tool argument is silent for minutes. The more streams are silent together, the sooner they are ended.
+        let others = scopes.endpoint.stalled_streams(now).saturating_sub(1) as u32;
+        let limit = match scopes.outage(now) {
+            Some(outage) if outage.is_confirmed && outage.reason == OutageReason::NotResponding => idle_timeout,
+            _ if others > 0 => idle_timeout + idle_timeout.saturating_mul(STALL_DOUBT) / others,
+            _ => idle_timeout.saturating_mul(LONE_STALL),
+        };
+        if silent >= limit { Check::Abandon(Abandoned::Stalled) } else { Check::Overdue((limit - silent).min(Self::MIN_OVERDUE_PAUSE)) }
+    }
+
+    /// Counts an overdue attempt as evidence, once. A probe has failed only if the wait is not the same everywhere.
+    fn count_overdue(
+        &self,
+        watch: &mut Watch,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        phase: Phase,
+        now: Timestamp,
+    ) -> Alternative {
+        let alternative = self.alternative(health, attempt.endpoint, now);
+        let Some(scopes) = health.scopes(attempt.endpoint) else { return alternative };
+        if !std::mem::replace(&mut watch.is_overdue, true) {
+            let evidence = self.evidence(&scopes, attempt, OutageReason::NotResponding, phase, now);
+            self.count_silence(&scopes, evidence, snapshot.settings());
+        }
+        let wait = match alternative {
+            Alternative::Healthy if phase == Phase::Stream => Duration::ZERO,
+            Alternative::Healthy => self.overdue_after(watch.baseline, snapshot.settings()),
+            Alternative::None | Alternative::Troubled => snapshot.settings().first_token_timeout_most,
+        };
+        if watch.is_probe && now.since(watch.since) >= wait && !scopes.pool.responds_late(STILL_SLOW, now) {
+            watch.is_probe = false;
+            scopes.both().iter().for_each(|scope| scope.probe_failed(now));
+        }
+        alternative
+    }
+
+    fn count_silence(&self, scopes: &Scopes<'_>, evidence: Evidence, settings: &Settings) {
+        let is_shared = scopes.pool.is_shared(self.intent.tenant, evidence.at);
+        scopes.endpoint.failed(evidence, 1, is_shared, settings);
+        scopes.pool.failed(evidence, scopes.groups, is_shared, settings);
+    }
+
+    /// The first token, or a response that is not streamed, has come.
+    pub(super) fn watch_response(
+        &self,
+        watch: &mut Watch,
+        settings: &Settings,
+        health: &Health,
+        attempt: &AttemptPlan,
+        after: Duration,
+        now: Timestamp,
+    ) {
+        let Some(scopes) = health.scopes(attempt.endpoint) else { return };
+        health.learn_wait(attempt.endpoint, WaitKind::of(&self.intent.needs), watch.without_queue(attempt, after).as_secs_f64());
+        self.responded(&scopes, attempt, Phase::Start, std::mem::take(&mut watch.is_overdue), settings, now);
+        watch.since = now;
+        watch.is_probe = watch.is_probe && scopes.outage(now).is_some_and(|outage| outage.phase == Phase::Stream);
+    }
+
+    /// Turns the end of an attempt into evidence. Returns the end that the endpoint's breaker learns of.
+    pub(super) fn watch_end(
+        &self,
+        running: &mut Running,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        outcome: &Outcome,
+        now: Timestamp,
+    ) -> AttemptEnd {
+        let end = outcome.end;
+        let (settings, watch) = (snapshot.settings(), &mut running.watch);
+        let Some(scopes) = health.scopes(attempt.endpoint) else { return end };
+        let phase = if running.first_token_known { Phase::Stream } else { Phase::Start };
+        match end {
+            AttemptEnd::Success if phase == Phase::Start => {
+                self.watch_response(watch, settings, health, attempt, outcome.first_token.unwrap_or(outcome.elapsed), now);
+                // Without this, an endpoint whose clients have stopped streaming would never recover.
+                if watch.is_probe {
+                    self.responded(&scopes, attempt, Phase::Stream, false, settings, now);
+                }
+            }
+            AttemptEnd::Success => {
+                health.learn_wait(attempt.endpoint, WaitKind::PAUSE, f64::from(watch.longest_pause));
+                self.responded(&scopes, attempt, Phase::Stream, false, settings, now);
+            }
+            AttemptEnd::Connect | AttemptEnd::Server(_) | AttemptEnd::Overloaded | AttemptEnd::Cut => {
+                scopes.pool.failed(self.evidence(&scopes, attempt, OutageReason::Errors, phase, now), scopes.groups, false, settings);
+                if watch.is_probe {
+                    scopes.both().iter().for_each(|scope| scope.probe_failed(now));
+                }
+            }
+            AttemptEnd::Cancelled | AttemptEnd::FirstTokenTimeout if phase == Phase::Start => {
+                let waited = now.since(watch.since);
+                let is_overdue = waited >= self.overdue_after(watch.baseline, settings);
+                let alternative =
+                    if is_overdue { self.count_overdue(watch, snapshot, health, attempt, phase, now) } else { Alternative::None };
+                // Clients may give up before a long response is overdue. Then no probe would ever fail.
+                if watch.is_probe && watch.is_past_median && self.alternative(health, attempt.endpoint, now) == Alternative::Healthy {
+                    scopes.both().iter().for_each(|scope| scope.probe_failed(now));
+                }
+                let is_timeout = match end {
+                    AttemptEnd::FirstTokenTimeout if !self.intent.is_shortened => true,
+                    // A client that gives up this late has seen what a timeout would have shown.
+                    _ => waited >= self.usual_timeout(watch.baseline, settings) && alternative != Alternative::Troubled,
+                };
+                return if is_timeout && self.is_everyones(&scopes, now) { AttemptEnd::FirstTokenTimeout } else { AttemptEnd::Cancelled };
+            }
+            AttemptEnd::IdleTimeout if !self.is_everyones(&scopes, now) => return AttemptEnd::Cancelled,
+            _ => {}
+        }
+        end
+    }
+
+    /// Whether this tenant's silent attempt may count against the endpoint for all tenants.
+    fn is_everyones(&self, scopes: &Scopes<'_>, now: Timestamp) -> bool {
+        !scopes.pool.is_shared(self.intent.tenant, now) || scopes.endpoint.fails_for_others(self.intent.tenant, now)
+    }
+
+    /// After this long, the wait for a first token or a whole response is evidence.
+    pub(super) fn overdue_after(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
+        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
+        seconds(baseline.p95 * OVERDUE_FACTOR * self.oversize()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
+    }
+
+    /// After this long, the wait is weak evidence.
+    pub(super) fn first_check(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
+        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
+        seconds(baseline.p50 * self.oversize()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
+    }
+
+    /// No attempt is abandoned sooner, unless its deadline is near.
+    pub(super) fn usual_timeout(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
+        let Some(baseline) = baseline else { return settings.first_token_timeout_most };
+        let timeout = seconds(baseline.p95 * settings.first_token_timeout_factor * self.oversize()).max(settings.first_token_timeout_least);
+        if self.intent.needs.buffered { timeout } else { timeout.min(settings.first_token_timeout_most) }
+    }
+
+    /// The largest prompt class has no upper bound, so its baseline grows with the prompt.
+    fn oversize(&self) -> f64 {
+        (f64::from(self.intent.needs.prompt_tokens) / LARGE_PROMPT).max(1.0)
+    }
+
+    fn alternative(&self, health: &Health, endpoint: EndpointIndex, now: Timestamp) -> Alternative {
+        let others = self.candidates.iter().filter(|one| one.endpoint != endpoint && one.state == CandidateState::Untried);
+        let mut found = Alternative::None;
+        for (other, scopes) in others.filter_map(|one| Some((one.endpoint, health.scopes(one.endpoint)?))) {
+            let is_usable =
+                scopes.access(self.intent.tenant, now) == Access::Open && health.breaker(other, now) == crate::BreakerState::Closed;
+            // The pool that keeps this attempt waiting is troubled by definition, so another endpoint of it is judged by itself.
+            let is_same_pool = health.scopes(endpoint).is_some_and(|own| std::ptr::eq(own.pool, scopes.pool));
+            if is_usable && !scopes.endpoint.is_troubled(now) && (is_same_pool || !scopes.pool.is_troubled(now)) {
+                return Alternative::Healthy;
+            }
+            found = Alternative::Troubled;
+        }
+        found
+    }
+
+    #[inline]
+    fn responded(&self, scopes: &Scopes<'_>, attempt: &AttemptPlan, phase: Phase, is_late: bool, settings: &Settings, now: Timestamp) {
+        let response = Response { phase, started: attempt.started, is_late, group: scopes.group, tenant: self.intent.tenant };
+        scopes.both().iter().for_each(|scope| scope.responded(&response, settings, now));
+    }
+
+    fn evidence(&self, scopes: &Scopes<'_>, attempt: &AttemptPlan, reason: OutageReason, phase: Phase, now: Timestamp) -> Evidence {
+        Evidence {
+            attempt: self.attempt_id(attempt),
+            started: attempt.started,
+            is_weak: false,
+            at: now,
+            reason,
+            phase,
+            group: scopes.group,
+            tenant: self.intent.tenant,
+        }
+    }
+
+    /// Identifies an attempt among those of all requests.
+    pub fn attempt_id(&self, attempt: &AttemptPlan) -> u64 {
+        mix(self.intent.seed).wrapping_add(u64::from(attempt.number))
+    }
+
+    pub(super) fn running_mut(&mut self, attempt: &AttemptPlan) -> Option<&mut Running> {
+        [self.running.as_mut(), self.waiting.as_mut()].into_iter().flatten().find(|running| running.number == attempt.number)
+    }
+
+    pub(super) fn store(&mut self, attempt: &AttemptPlan, watch: Watch) {
+        if let Some(running) = self.running_mut(attempt) {
+            running.watch = watch;
+        }
+    }
+}
+
+/// Cheaper than `Duration::from_secs_f64`, and it saturates.
+fn seconds(seconds: f64) -> Duration {
+    Duration::from_micros((seconds * 1e6) as u64)
+}
+
+/// A wait is overdue at this multiple of its p95.
+const OVERDUE_FACTOR: f64 = 2.0;
+/// A shorter wait may be a retransmission or a garbage collection, however fast the endpoint usually is.
+const MIN_OVERDUE: Duration = Duration::from_secs(2);
+/// A provider whose overdue attempt has succeeded this recently is slow, not down.
+const STILL_SLOW: Duration = Duration::from_secs(10);
+/// After an overdue attempt has succeeded, streams wait beyond their usual timeout for this long.
+const LATE_MEMORY: Duration = Duration::from_secs(120);
+/// How often an overdue attempt looks whether the outage has been confirmed.
+const RECHECK: Duration = Duration::from_millis(500);
+/// A probe's stream has succeeded once it has flowed for this long.
+const PROBE_STREAM: Duration = Duration::from_secs(5);
+/// Beside one other silent stream, a stream ends after 7 idle timeouts; beside 12, after 1.5. Healthy pauses of 330 s have been seen.
+const STALL_DOUBT: u32 = 6;
+/// A stream that is silent by itself ends after this many idle timeouts, which is before the default deadline.
+const LONE_STALL: u32 = 8;
+/// Tokens. Twice the lower bound of the largest prompt class.
+const LARGE_PROMPT: f64 = 65_536.0;
