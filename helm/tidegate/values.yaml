@@ -225,7 +225,7 @@ control:
   # @type settings of a control node
   config: {}
   # -- Finalize an upgrade at this feature level, as soon as every control node and edge of all regions supports it. After that, `helm rollback`
-  # to the previous version no longer works. `null`: the level stays. A new cluster starts at the newest level.
+  # to the previous version no longer works. This version has level 4. `null`: the level stays. A new cluster starts at the newest level.
   # @type integer or null
   finalizeFeatureLevel: null
 
@@ -438,6 +438,9 @@ redis:
   trial: true
   # -- Image of the trial Redis.
   image: docker.io/valkey/valkey:8.1-alpine
+  # -- Apply changes to the pod of the trial Redis, which restarts it empty. Otherwise an upgrade keeps the running pod, and its notes name the
+  # changes that wait. Set it when `tidegate status` says that Redis may be replaced.
+  allowRestart: false
   # -- Your Redis or Valkey, as `quota.redis` of the configuration: `{address: "redis:6379"}`, `{sentinels: [...], primary: mymaster}` or
   # `{cluster: [...]}`, with `tls: {}` where it is encrypted. Switches `trial` off.
   # @type redis

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: redis
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/part-of: tidegate
 spec:
   replicas: 1
@@ -21,11 +21,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: tidegate
-        app.kubernetes.io/instance: tidegate
         app.kubernetes.io/component: redis
-        app.kubernetes.io/version: 0.2.0
+        app.kubernetes.io/instance: tidegate
+        app.kubernetes.io/name: tidegate
         app.kubernetes.io/part-of: tidegate
+        app.kubernetes.io/version: 0.2.0
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

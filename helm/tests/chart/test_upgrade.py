@@ -69,6 +69,13 @@ def test_a_new_version_of_the_chart_alone_changes_nothing_that_is_fixed(case: Ca
     values = merged(case.values, {"image": {"tag": "pinned"}})
     assert rendered(values) != rendered(values, newer)
     assert refused(rendered(values), rendered(values, newer)) == []
+    # Without a cluster to look at, the same pod template is all that keeps a bundled Redis running.
+    assert redis_pods(rendered(values)) == redis_pods(rendered(values, newer))
+
+
+def redis_pods(manifests: list[Manifest]) -> list[Manifest]:
+    deployments = [one for one in manifests if one["kind"] == "Deployment"]
+    return [one["spec"]["template"] for one in deployments if one["metadata"]["name"].endswith(("-redis", "-storage"))]
 
 
 def test_the_chart_before_can_be_upgraded(request: pytest.FixtureRequest, tmp_path: Path) -> None:
@@ -104,4 +111,4 @@ def chart_of(named: str, folder: Path) -> Path:
 def test_control_nodes_get_the_feature_level_only_when_it_is_set() -> None:
     """The previous version does not know the key, so it must not be there by default."""
     assert "finalize_feature_level" not in str(rendered({}))
-    assert "finalize_feature_level: 3" in str(rendered({"control": {"finalizeFeatureLevel": 3}}))
+    assert "finalize_feature_level: 4" in str(rendered({"control": {"finalizeFeatureLevel": 4}}))

@@ -13,30 +13,12 @@ spec:
     matchLabels:
       {{- include "tidegate.selector" $context | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "tidegate.podLabels" $context | nindent 8 }}
-    spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        {{- include "tidegate.podSecurity" . | nindent 8 }}
-      {{- /* Beside the edges, on the same hosts. */}}
-      {{- include "tidegate.placement" (dict "root" . "role" (pick .Values.edge "nodeSelector" "tolerations")) | nindent 6 }}
-      containers:
-        - name: redis
-          image: {{ with .Values.global.imageRegistry }}{{ . }}/{{ $.Values.redis.image | splitList "/" | rest | join "/" }}{{ else }}{{ .Values.redis.image }}{{ end }}
-          args: [valkey-server, --save, "", --appendonly, "no", {{ with $server.entries }}--maxmemory, {{ int . }}mb, {{ end }}--maxmemory-policy, {{ $server.policy }}, --protected-mode, "no"]
-          ports: [{ name: redis, containerPort: 6379 }]
-          readinessProbe: { tcpSocket: { port: redis }, periodSeconds: 2 }
-          livenessProbe: { tcpSocket: { port: redis }, periodSeconds: 10 }
-          securityContext:
-            {{- include "tidegate.containerSecurity" . | nindent 12 }}
-          resources:
-            requests: { cpu: 50m, memory: {{ int (default 64 $server.entries) }}Mi }
-            limits: { memory: {{ int $server.limit }}Mi }
-          volumeMounts: [{ name: data, mountPath: /data }]
-      volumes: [{ name: data, emptyDir: {} }]
+    {{- $running := include "tidegate.redis.kept" $context | fromYaml }}
+    {{- if $running }}
+    {{- toYaml $running | nindent 4 }}
+    {{- else }}
+    {{- include "tidegate.redis.pod" $context | nindent 4 }}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tidegate-secrets-b794b896
+  name: tidegate-secrets-67a4df71
   namespace: tidegate
 $patch: delete
