@@ -117,6 +117,11 @@ impl Admin {
         Admin { parts: Arc::new(parts) }
     }
 
+    /// Whether this node's disk is nearly full.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.parts.proposer.agreement().room() == tidegate_consensus::Room::None
+    }
+
     /// The routes, for callers in this process.
     pub fn in_process(&self) -> InProcess {
         routes::api().with_state(self.clone()).in_process()

@@ -44,6 +44,8 @@ pub struct Gathered {
     pub unreachable: Vec<String>,
     /// The other control nodes that answered, by node id, with the highest feature level that each reports.
     pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,
+    /// Whether their disks are nearly full, by node id. Nodes before 0.3.0 do not say.
+    pub disks_full: BTreeMap<u64, bool>,
 }
 
 /// Which live edges have confirmed a revocation. Live edges are those that follow a node, and those that were lost (see [`Gathered::lost`]).
@@ -90,6 +92,7 @@ impl Edges {
                 Some(answer) => {
                     gathered.edges.extend(answer.edges);
                     gone.extend(answer.gone);
+                    gathered.disks_full.extend(answer.disk_full.map(|is_full| (member.id, is_full)));
                     gathered.node_levels.insert(member.id, FeatureLevel::new(answer.max_feature_level));
                 }
                 None => gathered.unreachable.push(member.name),

@@ -196,8 +196,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Removes segments that nobody needs any more, and those beyond the bound.
-    pub fn remove_old(&self, config: &JournalConfig) {
+    /// Removes segments that nobody needs any more, and those beyond the bound. Ages count less by `clock_jump`.
+    pub fn remove_old(&self, config: &JournalConfig, clock_jump: Duration) {
         let Ok(numbers) = segment::numbers(self.directory.path()) else { return };
         let readers = self.progress.readers();
         let needed = readers.iter().map(|(_, segment)| *segment).min().unwrap_or(u64::MAX);
@@ -211,7 +211,7 @@ impl Disk {
         for number in numbers.into_iter().filter(|number| *number < self.position.segment) {
             let Some((bytes, age)) = facts(number) else { continue };
             let beyond = total > config.keep_bytes;
-            if !beyond && (age < config.keep || number >= needed) {
+            if !beyond && (age.saturating_sub(clock_jump) < config.keep || number >= needed) {
                 break;
             }
             for (reader, _) in readers.iter().filter(|(_, at)| *at <= number) {

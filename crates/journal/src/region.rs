@@ -8,6 +8,7 @@
 //! own. The original sums then stop growing, so they can be imported without counting anything twice.
 
 mod export;
+mod import;
 mod passed;
 mod row;
 
@@ -23,6 +24,7 @@ use tidegate_quota::{RedisLink, RedisOptions, StoreError};
 use tokio::sync::Notify;
 
 pub use export::Export;
+pub use import::{OriginalRows, Originals};
 
 /// A region's ledger.
 pub struct RegionLedger {
@@ -31,15 +33,6 @@ pub struct RegionLedger {
     prefix: String,
     /// The ledger was found to have lost what was passed on to it.
     lost: Notify,
-}
-
-/// Original sums that control nodes may not have.
-#[derive(Debug)]
-pub struct Import {
-    /// Whose sums there are.
-    pub owners: BTreeSet<String>,
-    /// How many edges had stopped adding to them before they were read.
-    handovers: u64,
 }
 
 /// The two sets of sums. The region's totals are both together.
@@ -112,57 +105,38 @@ impl RegionLedger {
         Ok(Row::sum(rows.iter().filter(|row| filter.wants(row))))
     }
 
-    /// The import that control nodes still need, if there is one.
-    pub async fn due_import(&self) -> Result<Option<Import>, StoreError> {
-        let answer = self.link.run("handovers", cmd("HMGET").arg(self.handover_key()).arg("edges").arg("imported")).await?;
-        let (edges, imported): (Option<u64>, Option<u64>) = parsed("handovers", answer)?;
-        let handovers = edges.unwrap_or(0);
-        if imported.is_some_and(|imported| imported >= handovers) {
-            return Ok(None);
-        }
-        Ok(Some(Import { owners: self.owners(Series::Original).await?, handovers }))
-    }
-
-    /// The rows of one of [`Import::owners`].
-    pub async fn original_rows(&self, owner: &str, periods: &[Period]) -> Result<Vec<Row>, StoreError> {
-        self.rows(&[Series::Original], owner, periods).await
-    }
-
-    /// Notes that control nodes have acknowledged an import.
-    pub async fn imported(&self, import: &Import) -> Result<(), StoreError> {
-        self.link.run("imported", cmd("HSET").arg(self.handover_key()).arg("imported").arg(import.handovers)).await.map(drop)
-    }
-
-    /// Notes that an edge adds nothing more to the original sums, which makes an import due.
-    async fn handed_over(&self) -> Result<(), StoreError> {
-        self.link.run("handover", cmd("HINCRBY").arg(self.handover_key()).arg("edges").arg(1)).await.map(drop)
-    }
-
     async fn owners(&self, series: Series) -> Result<BTreeSet<String>, StoreError> {
         let names = self.scan("SSCAN", &self.owners_key(series)).await?;
         Ok(names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect())
     }
 
-    /// No command reads more than [`FIELDS_AT_ONCE`] fields, so that the limits in the same Redis never wait long.
     async fn rows(&self, series: &[Series], owner: &str, periods: &[Period]) -> Result<Vec<Row>, StoreError> {
         let keys = series.iter().flat_map(|series| periods.iter().map(|period| (*period, self.totals_key(*series, owner, *period))));
         let keys: Vec<(Period, String)> = keys.collect();
         let (mut rows, mut rest) = (Vec::new(), keys.as_slice());
-        while let Some((_, first)) = rest.first() {
-            let some: Vec<&String> = rest.iter().take(HASHES_AT_ONCE).map(|(_, key)| key).collect();
-            let answer = self.link.run("sums", cmd("EVAL").arg(READ).arg(some.len()).arg(some).arg(FIELDS_AT_ONCE)).await?;
-            let mut hashes: Vec<Vec<Vec<u8>>> = parsed("sums", answer)?;
-            if hashes.is_empty() {
-                hashes.push(self.scan("HSCAN", first).await?);
-            }
-            let (read, later) = rest.split_at(hashes.len().min(rest.len()));
-            for ((period, _), hash) in read.iter().zip(hashes) {
-                let mut words = hash.into_iter();
-                rows.extend(row::rows_of(*period, &std::iter::from_fn(|| words.next().zip(words.next())).collect()));
-            }
-            rest = later;
+        while !rest.is_empty() {
+            let (some, read) = self.first_rows(rest).await?;
+            rows.extend(some);
+            rest = &rest[read..];
         }
         Ok(rows)
+    }
+
+    /// The rows of the first of these hashes, and how many hashes that were. No command reads more than [`FIELDS_AT_ONCE`] fields, so that the
+    /// limits in the same Redis never wait long.
+    async fn first_rows(&self, keys: &[(Period, String)]) -> Result<(Vec<Row>, usize), StoreError> {
+        let some: Vec<&String> = keys.iter().take(HASHES_AT_ONCE).map(|(_, key)| key).collect();
+        let answer = self.link.run("sums", cmd("EVAL").arg(READ).arg(some.len()).arg(some).arg(FIELDS_AT_ONCE)).await?;
+        let mut hashes: Vec<Vec<Vec<u8>>> = parsed("sums", answer)?;
+        if let Some((_, first)) = keys.first().filter(|_| hashes.is_empty()) {
+            hashes.push(self.scan("HSCAN", first).await?);
+        }
+        let (mut rows, read) = (Vec::new(), hashes.len().min(keys.len()));
+        for ((period, _), hash) in keys.iter().zip(hashes) {
+            let mut words = hash.into_iter();
+            rows.extend(row::rows_of(*period, &std::iter::from_fn(|| words.next().zip(words.next())).collect()));
+        }
+        Ok((rows, read))
     }
 
     /// The members of a set, or the fields and values of a hash. Some may come twice.
@@ -182,10 +156,6 @@ impl RegionLedger {
     /// The key of the set of all owners that have sums.
     fn owners_key(&self, series: Series) -> String {
         format!("{}:{}owners", self.prefix, series.infix())
-    }
-
-    fn handover_key(&self) -> String {
-        format!("{}:handover", self.prefix)
     }
 
     fn record_key(&self, id: &str) -> String {

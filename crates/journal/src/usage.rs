@@ -9,7 +9,9 @@ pub mod outbox;
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
@@ -18,7 +20,21 @@ use tidegate_ledger::{Facets, Filter, Increments, Period, Row, UsageTotals};
 use tidegate_proto::v1::{RollupPeriod, RollupRow, UsageBatch, UsageRows, UsageSequences};
 use tokio::sync::Notify;
 
+use crate::segment::Position;
+
 pub use collector::{Collector, Start};
+
+/// Whether control nodes have the usage that edges added to the region's Redis without reporting it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Import {
+    /// They have, or there is none.
+    #[default]
+    Done,
+    /// Redis has the only copy of some.
+    Due,
+    /// Redis was wiped after an import, and an older edge has refilled it. Those totals may include usage that is reported, so they are left out.
+    Ambiguous,
+}
 
 /// What control nodes have not acknowledged yet.
 pub struct Unsent {
@@ -28,6 +44,9 @@ pub struct Unsent {
     /// Names this process in its batches.
     source: Bytes,
     is_unsettled: AtomicBool,
+    import: Mutex<Import>,
+    /// See [`Unsent::leave_to_import`].
+    left_to_import: OnceLock<Range<Position>>,
     state: Mutex<State>,
     /// What the writer of an edge without a journal has left for the collector; `None` before [`Unsent::begin_in_memory`].
     inbox: Mutex<Option<Inbox>>,
@@ -74,6 +93,8 @@ impl Unsent {
             directory,
             source: new_source(),
             is_unsettled: AtomicBool::new(false),
+            import: Mutex::default(),
+            left_to_import: OnceLock::new(),
             state: Mutex::new(State { open, ..State::default() }),
             inbox: Mutex::default(),
             changed: Notify::new(),
@@ -104,6 +125,21 @@ impl Unsent {
     /// Notes whether Redis has yet to count some of this edge's usage.
     pub fn set_unsettled(&self, is_unsettled: bool) {
         self.is_unsettled.store(is_unsettled, Ordering::Relaxed);
+    }
+
+    /// The state of the region's import, as far as this edge knows.
+    pub fn import(&self) -> Import {
+        *self.import.lock()
+    }
+
+    /// Notes the state of the region's import, which the next batch tells control nodes.
+    pub fn set_import(&self, import: Import) {
+        *self.import.lock() = import;
+    }
+
+    /// Names the part of the journal that an older version has passed on to Redis. With [`Start::Redis`], the collector waits for this call.
+    pub(crate) fn leave_to_import(&self, part: Range<Position>) {
+        self.left_to_import.get_or_init(|| part);
     }
 
     /// For an edge without a journal: its totals so far. Every later record must go to [`Unsent::push_frames`].

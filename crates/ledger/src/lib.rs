@@ -28,6 +28,7 @@ mod invoice;
 mod money;
 mod option;
 mod price;
+mod retention_clock;
 mod rollup;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -41,6 +42,7 @@ pub use invoice::{Billable, Invoice, Itemization, LineItem};
 pub use money::{Money, MoneyError, Rate};
 pub use option::{PriceOption, PriceOptions, PriceTime};
 pub use price::{PriceOverride, PriceTable, UtcWindow};
+pub use retention_clock::RetentionClock;
 pub use rollup::{
     Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, PROBES_KEY, Period, RecentTotals, Retention, Rollups, Row,
     RunningTotals, UsageTotals,

@@ -331,6 +331,13 @@ impl Rollups {
         self.days = self.days.split_off(&day.saturating_sub(kept.days));
     }
 
+    /// The start of the last hour in which [`Self::expire`] removes nothing, in milliseconds of Unix time. `None` if nothing can expire.
+    pub fn complete_until(&self, kept: Retention) -> Option<u64> {
+        let by_hours = self.hours.keys().next().map(|oldest| u64::from(*oldest) + u64::from(kept.hours));
+        let by_days = self.days.keys().next().map(|oldest| (u64::from(*oldest) + u64::from(kept.days)) * 24 + 23);
+        by_hours.into_iter().chain(by_days).min().map(|hour| hour * 3_600_000)
+    }
+
     /// Every sum.
     pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
         let row = |period, (facets, totals): (&Facets, &UsageTotals)| Row { period, facets: facets.clone(), totals: *totals };

@@ -153,10 +153,12 @@ pub struct RegionProgress {
     pub region: String,
     /// True if the totals may lack usage that is older than 30 s.
     pub behind: bool,
-    /// The totals have every request that ended before this time, in RFC 3339. Null if an edge has never reported.
+    /// The totals have every request that ended before this time, in RFC 3339. Null if an edge has never reported, and while `importing`.
     pub complete_until: Option<String>,
     /// The edges that are behind. One that was killed stays here for a day, or until it restarts.
     pub edges_behind: Vec<String>,
+    /// True while the totals may lack usage from before an upgrade that is in the region's Redis. The region is `behind` then.
+    pub importing: bool,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]

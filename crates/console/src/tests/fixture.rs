@@ -206,7 +206,13 @@ impl Source for Fixture {
     }
 
     async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        let region = |name: &str, behind| RegionProgress { region: name.into(), behind, complete_until: None, edges_behind: Vec::new() };
+        let region = |name: &str, behind| RegionProgress {
+            region: name.into(),
+            behind,
+            complete_until: None,
+            edges_behind: Vec::new(),
+            importing: false,
+        };
         Ok(vec![region("eu", false), region("us", true)])
     }
 

@@ -1,8 +1,8 @@
 //! The status of this node, the cluster and the edges.
 
 use schemars::JsonSchema;
-use serde::Serialize;
-use tidegate_admin::{FeatureLevelView, Json};
+use serde::{Deserialize, Serialize};
+use tidegate_admin::{FeatureLevelView, Json, Query};
 use tidegate_consensus::Status;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EdgeStatus, RolloutStage};
@@ -67,6 +67,8 @@ pub(super) struct NodeStatus {
     /// The number of edges that follow this node.
     edges_here: usize,
     rollout: Option<RunningRollout>,
+    /// Why this node stores no usage.
+    usage_problem: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -90,6 +92,7 @@ pub(super) async fn status(admin: Admin) -> Json<NodeStatus> {
         settled_digest: state.settled().digest().to_string(),
         resources: state.newest().len(),
         edges_here: admin.parts.edges.here().len(),
+        usage_problem: admin.parts.usage.as_ref().and_then(|usage| usage.problem()).map(|problem| problem.to_string()),
         rollout: running.map(|rollout| RunningRollout { revision: rollout.revision, waiting: rollout.stage() == RolloutStage::Waiting }),
     })
 }
@@ -117,10 +120,21 @@ struct Member {
     admin_address: Option<String>,
     sync_address: Option<String>,
     build: Option<String>,
+    /// Whether its disk is nearly full. Null for another node, unless `disks` is set and that node responds.
+    disk_full: Option<bool>,
 }
 
-pub(super) async fn cluster(admin: Admin) -> Json<ClusterStatus> {
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ClusterQuery {
+    /// Ask the other nodes about their disks. This takes up to 2 s while one is down.
+    #[serde(default)]
+    disks: bool,
+}
+
+pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> Json<ClusterStatus> {
+    let mut disks_full = if query.disks { admin.parts.edges.everywhere().await.disks_full } else { Default::default() };
     let status = admin.parts.proposer.agreement().status();
+    disks_full.insert(status.node_id, admin.is_disk_full());
     let state = admin.parts.published.load();
     let members = status.members.iter().map(|member| {
         let meta = state.members_meta().get(&member.id);
@@ -136,6 +150,7 @@ pub(super) async fn cluster(admin: Admin) -> Json<ClusterStatus> {
             admin_address: meta.map(|meta| meta.admin_address.clone()),
             sync_address: meta.map(|meta| meta.sync_address.clone()),
             build: meta.map(|meta| meta.build.clone()),
+            disk_full: disks_full.get(&member.id).copied(),
         }
     });
     Json(ClusterStatus { members: members.collect(), raft: status.into() })

@@ -161,6 +161,7 @@ impl Sync for SyncService {
             edges: self.parts.followers.statuses(now_ms),
             gone: self.parts.followers.gone(now_ms),
             max_feature_level: FeatureLevel::NEWEST.get(),
+            disk_full: Some(self.parts.admin.is_disk_full()),
         }))
     }
 

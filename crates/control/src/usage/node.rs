@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use thiserror::Error;
 use tidegate_consensus::{MemberStatus, Room};
-use tidegate_ledger::{Period, Retention};
+use tidegate_ledger::{Period, Retention, RetentionClock};
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{UsageBatch, UsageErasure, UsageLogPosition, UsageRows};
 use tidegate_runtime::{Clock, Shutdown};
@@ -106,6 +106,8 @@ pub(super) struct Inner {
     pub(super) reports: Semaphore,
     pub(super) lookups: Semaphore,
     pub(super) stopping: Shutdown,
+    /// What the last round of the upkeep has found.
+    problem: Mutex<Option<UsageError>>,
 }
 
 type Committed = oneshot::Sender<Result<UsageLogPosition, UsageError>>;
@@ -128,12 +130,18 @@ impl MeshUsage {
             reports: Semaphore::new(REPORTS_AT_ONCE),
             lookups: Semaphore::new(LOOKUPS_AT_ONCE),
             stopping: Shutdown::new(),
+            problem: Mutex::default(),
         })))
     }
 
     /// The region of this node.
     pub(crate) fn region(&self) -> &str {
         &self.0.parts.region
+    }
+
+    /// Why this node stores no usage; `None` while it does.
+    pub(crate) fn problem(&self) -> Option<UsageError> {
+        self.0.problem.lock().clone()
     }
 
     /// Runs a report on a store that has had all of the cluster's usage. It may be behind now.
@@ -254,6 +262,7 @@ impl MeshUsage {
     /// Writes totals, trims the log and deletes what has expired.
     pub(super) async fn maintain_until(self, stop: Shutdown) {
         let (mut pause, mut failing) = (Duration::ZERO, false);
+        let mut retention_clock = None;
         loop {
             // Both branches only wait.
             tokio::select! {
@@ -265,11 +274,20 @@ impl MeshUsage {
                 self.others().iter().map(|member| all.get(&member.id).copied().unwrap_or_default()).collect()
             };
             let (UsageConfig { max_bytes, retention }, now_ms) = (self.0.parts.config, self.0.parts.clock.unix_millis());
-            let upkeep = Upkeep { max_bytes, retention, now_ms, copied };
-            let done = self.blocking(move |store| Ok((store.maintain(&upkeep)?, store.size()?, store.edges()?))).await;
+            let monotonic_ms = self.0.parts.clock.micros() / 1_000;
+            let round = move |store: &Store| {
+                let mut clock = match retention_clock {
+                    Some(clock) => clock,
+                    None => RetentionClock::new(store.maintained_ms(retention)?.map_or(now_ms, |at| at.min(now_ms)), monotonic_ms),
+                };
+                let upkeep = Upkeep { max_bytes, retention, now_ms: clock.now(now_ms, monotonic_ms), copied };
+                Ok((store.maintain(&upkeep)?, store.size()?, store.edges()?, clock))
+            };
+            let done = self.blocking(round).await;
             pause = MAINTAIN_EVERY;
             let problem = match done {
-                Ok((has_more, bytes, edges)) => {
+                Ok((has_more, bytes, edges, clock)) => {
+                    retention_clock = Some(clock);
                     self.0.metrics.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
                     let behind = edges.iter().filter(|edge| progress::is_behind(edge, now_ms)).count();
                     self.0.metrics.edges_behind.set(i64::try_from(behind).unwrap_or(i64::MAX));
@@ -283,6 +301,7 @@ impl MeshUsage {
                 tracing::error!(%error, directory = %self.0.parts.directory.display(), "this node stores no usage; edges keep it");
             }
             failing = problem.is_some();
+            *self.0.problem.lock() = problem;
         }
     }
 }

@@ -35,13 +35,24 @@ pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], now_ms: 
         }
         behind.extend(is_behind(edge, now_ms).then(|| edge.name.clone()));
     }
-    let shown = |(region, (until_ms, edges_behind)): (&str, (u64, Vec<String>))| RegionProgress {
-        region: region.to_owned(),
-        behind: !edges_behind.is_empty(),
-        complete_until: (until_ms != 0).then(|| UnixMillis(until_ms).to_string()),
-        edges_behind,
+    let shown = |(region, (until_ms, edges_behind)): (&str, (u64, Vec<String>))| {
+        let importing = is_importing(reported, region, now_ms);
+        RegionProgress {
+            region: region.to_owned(),
+            behind: importing || !edges_behind.is_empty(),
+            complete_until: (until_ms != 0 && !importing).then(|| UnixMillis(until_ms).to_string()),
+            edges_behind,
+            importing,
+        }
     };
     regions.into_iter().map(shown).collect()
+}
+
+/// Whether a running edge says that the region's import is unfinished, or the last one that reported did.
+fn is_importing(reported: &[UsageEdge], region: &str, now_ms: u64) -> bool {
+    let edges = || reported.iter().filter(|edge| edge.region == region);
+    let running = edges().filter(|edge| !edge.stopped && !is_behind(edge, now_ms));
+    running.chain(edges().max_by_key(|edge| edge.until_ms)).any(|edge| edge.importing)
 }
 
 /// An idle edge reports every 10 s.
@@ -59,7 +70,7 @@ mod tests {
             name: format!("{region}-1"),
             until_ms,
             stopped,
-            unsettled: false,
+            ..UsageEdge::default()
         };
         let reported = [edge("cut-off", 1_000, false), edge("current", 99_000, false), edge("stopped", 1_000, true)];
         let connected = |region: &str, connected_since_ms| EdgeStatus {
@@ -73,5 +84,18 @@ mod tests {
         assert_eq!(shown, [("current", false, true), ("cut-off", true, true), ("old-version", true, false), ("stopped", false, true)]);
         assert_eq!(regions[1].edges_behind, ["cut-off-1"]);
         assert_eq!(["cut-off", "current", "stopped"].map(|region| is_in_flux(&reported, region, 100_000)), [true, false, false]);
+    }
+
+    #[test]
+    fn a_region_is_behind_until_an_edge_has_finished_its_import() {
+        let edge = |until_ms, stopped, importing| UsageEdge { region: "eu".into(), until_ms, stopped, importing, ..UsageEdge::default() };
+        for (reported, expected) in [
+            (vec![edge(98_000, false, true), edge(99_000, false, false)], true),
+            (vec![edge(1_000, true, true)], true),
+            (vec![edge(98_000, true, true), edge(99_000, false, false)], false),
+        ] {
+            let region = regions(&reported, &[], 100_000).remove(0);
+            assert_eq!([region.importing, region.behind, region.complete_until.is_none()], [expected; 3], "{reported:?}");
+        }
     }
 }

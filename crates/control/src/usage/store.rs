@@ -16,7 +16,7 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidegate_ledger::{Period, Row};
+use tidegate_ledger::{Period, Retention, Row};
 use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageKeyName, UsageLogPosition, UsageSequences, UsageSource, UsageStoreHead, UsageTail};
 
 pub(crate) use layout::Series;
@@ -58,6 +58,11 @@ impl Store {
     /// Flushes, trims and expires. True when there is more to delete.
     pub(super) fn maintain(&self, upkeep: &Upkeep) -> io::Result<bool> {
         self.with(|open| upkeep.run(open))
+    }
+
+    /// A time up to which [`Self::maintain`] deletes no totals; `None` for a new store.
+    pub(super) fn maintained_ms(&self, retention: Retention) -> io::Result<Option<u64>> {
+        Ok(upkeep::last_round_ms(&self.head()?, retention))
     }
 
     pub(super) fn head(&self) -> io::Result<UsageStoreHead> {

@@ -1,6 +1,7 @@
 //! Sends this edge's usage to control nodes, over a connection of its own, so that revocations never wait behind it.
 
 mod backfill;
+mod import;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use tidegate_runtime::mesh::{ChannelOptions, Dial, Expect, Role, channel};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-pub(crate) use backfill::{import_from_redis, resend_after_restore};
+pub(crate) use backfill::resend_after_restore;
+pub(crate) use import::import_from_redis;
 
 use super::control_link::Nodes;
 use crate::config::ControlEndpoint;
@@ -73,6 +75,8 @@ impl Sender<'_> {
                 tokio::select! {
                     () = unsent.changed() => {}
                     _ = cluster.changed() => {}
+                    // Batches wait for the feature level to rise, which sends no notice.
+                    () = sleep(LOOK_EVERY), if !unsent.is_wanted() && unsent.has_begun() => {}
                     () = self.totals.failed.notified() => {
                         self.connect();
                         sleep(LOOK_EVERY).await;

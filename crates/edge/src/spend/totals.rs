@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidegate_admin::read::UsageScope;
 use tidegate_journal::region::{RegionLedger, owner_of};
+use tidegate_journal::usage::Import;
 use tidegate_ledger::{Facets, Generation, Period, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::StoreError;
@@ -49,7 +50,8 @@ impl TotalsSource {
         caller: &Caller,
         questions: &[UsageQuestion],
     ) -> Result<Totals, TotalsUnavailable> {
-        if let Some(mesh) = mesh {
+        // Until an import is done, Redis has more than control nodes.
+        if let Some(mesh) = mesh.filter(|mesh| mesh.unsent().import() != Import::Due) {
             match mesh.for_caller(questions).await {
                 Ok(rows) => return Ok(Totals { rows, scope: UsageScope::Mesh }),
                 Err(status) => tracing::debug!(error = status.message(), "the usage totals of the mesh cannot be read"),

@@ -6,6 +6,7 @@
 //! Counters of limits are raised to the region's sums after a loss. So a record with a pending settlement is not passed on yet: it would count twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,13 +19,13 @@ use tidegate_quota::{Gate, MOST_REDIS_ARGUMENTS, StoreError};
 use tidegate_runtime::{Clock, Shutdown};
 
 use super::passed::Passed;
-use super::{RegionLedger, Series, bytes_of, owner_of, row};
+use super::{RegionLedger, Series, bytes_of, owner_of, parsed, row};
 use crate::checkpoint;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::Position;
 use crate::tail::{Tail, Tailed};
-use crate::usage::{Unsent, outbox};
+use crate::usage::{Import, Unsent, outbox};
 
 /// The task's state.
 pub struct Export {
@@ -91,6 +92,13 @@ impl Export {
         if self.is_new {
             self.progress.reached_region(self.progress.written());
         }
+        if let Some(unsent) = &self.unsent {
+            // Reports must not wait for a Redis that is down.
+            if self.region.has_originals().await.unwrap_or(false) {
+                unsent.set_import(Import::Due);
+            }
+            unsent.leave_to_import(self.passed_by_older_version().await.unwrap_or_default());
+        }
         let mut failing = false;
         let mut next: Option<Next> = None;
         // The place that the region's ledger should have. It is also remembered while the ledger cannot be asked; otherwise a loss would go
@@ -152,6 +160,18 @@ impl Export {
         }
     }
 
+    /// The part of the journal that another version has passed on since this one last ran, if an import will read this Redis. 0.1.0 knows no
+    /// outbox, and adds to the original sums after a rollback.
+    async fn passed_by_older_version(&self) -> Result<Range<Position>, StoreError> {
+        if !outbox::exists(&self.directory) || !self.region.saw_handover().await? {
+            return Ok(Range::default());
+        }
+        let fields = [self.journal.clone(), format!("{}:own", self.journal)];
+        let answer = self.region.link.run("place", cmd("HMGET").arg(self.places_key()).arg(&fields)).await?;
+        let (place, own): (Option<String>, Option<String>) = parsed("place", answer)?;
+        Ok(summed_until(&own.unwrap_or_default())..summed_until(&place.unwrap_or_default()))
+    }
+
     fn must_hand_over(&self, series: Series) -> bool {
         series == Series::Original && self.unsent.as_ref().is_some_and(|unsent| unsent.is_wanted())
     }
@@ -159,13 +179,13 @@ impl Export {
     /// Divides the journal at the place that the region's ledger has: control nodes import what is before it from Redis, and get the rest from this
     /// edge.
     async fn hand_over(&self, next: Next) -> Result<Step, StoreError> {
-        let place = match next.place.parse() {
-            Ok(Passed::Records { read, summed }) => read.max(summed),
-            Ok(Passed::Totals { until, .. }) => until,
-            Ok(Passed::Nothing) | Err(()) => Position::default(),
-        };
         self.region.handed_over().await?;
-        self.begin_outbox(place).await?;
+        if let Some(unsent) = &self.unsent
+            && self.region.has_originals().await?
+        {
+            unsent.set_import(Import::Due);
+        }
+        self.begin_outbox(summed_until(&next.place)).await?;
         Ok(Step::On(next, 0))
     }
 
@@ -316,6 +336,15 @@ impl Export {
 
     fn places_key(&self) -> String {
         format!("{}:places", self.region.prefix)
+    }
+}
+
+/// Up to where the sums of a journal with this place are in the region's ledger.
+fn summed_until(place: &str) -> Position {
+    match place.parse() {
+        Ok(Passed::Records { read, summed }) => read.max(summed),
+        Ok(Passed::Totals { until, .. }) => until,
+        Ok(Passed::Nothing) | Err(()) => Position::default(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The thread that turns records into batches.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message;
-use tidegate_ledger::{Generation, Row};
+use tidegate_ledger::{Generation, Period, RetentionClock, Row};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{GenerationRecord, JournalEntry, UsageBatch, UsageEdge, UsageRows};
 use tidegate_runtime::Clock;
 
 use super::outbox::{self, Outbox};
-use super::{BATCH_ROWS, Phase, Unsent, batches_of, new_source};
+use super::{BATCH_ROWS, Import, Phase, Unsent, batches_of, new_source};
 use crate::checkpoint;
 use crate::frame::{self, Frame};
 use crate::metrics::LedgerMetrics;
@@ -61,15 +62,19 @@ struct Run<'a> {
     until_ms: u64,
     /// What the newest batch said.
     was_unsettled: bool,
+    was_importing: bool,
     /// Since the last seal.
     records: u64,
     swept: Instant,
+    retention_clock: RetentionClock,
 }
 
 struct Journal {
     tail: Tail,
     outbox: Outbox,
     read: Position,
+    /// Records that control nodes get from Redis.
+    skipped: Range<Position>,
 }
 
 impl Collector {
@@ -106,20 +111,26 @@ impl Collector {
         let journal = match self.unsent.directory.as_deref() {
             Some(directory) => {
                 if self.start == Start::OwnTotals && self.unsent.is_wanted() && !outbox::exists(directory) {
-                    begin_with_own_totals(directory)?;
+                    begin_with_own_totals(directory, &self.region)?;
                 }
-                if !outbox::exists(directory) {
+                let left_to_import = self.unsent.left_to_import.get().cloned();
+                if !outbox::exists(directory) || (self.start == Start::Redis && left_to_import.is_none()) {
                     return Ok(None);
                 }
-                let (outbox, waiting) = Outbox::open(directory)?;
+                let (mut outbox, waiting) = Outbox::open(directory)?;
+                let skipped = self.written_by_first_releases(directory, left_to_import.unwrap_or_default(), outbox.position)?;
+                if !skipped.is_empty() && skipped.start == outbox.position {
+                    // The next start cannot tell any more who has passed these records on.
+                    outbox.append(skipped.end, &[])?;
+                }
                 let mut state = self.unsent.state.lock();
                 waiting.into_iter().for_each(|entry| state.enqueue(entry.batches, Some(entry.number)));
                 let tail = Tail::new(directory.to_owned(), Destination::Control.as_str(), outbox.position, Arc::clone(&self.progress));
-                Some(Journal { tail, read: outbox.position, outbox })
+                Some(Journal { tail, read: outbox.position, outbox, skipped })
             }
             None => {
                 let Some(rows) = self.unsent.inbox.lock().as_mut().map(|inbox| std::mem::take(&mut inbox.earlier)) else { return Ok(None) };
-                let batches = earlier(rows, &new_source())?;
+                let batches = earlier(rows, &self.region, &new_source())?;
                 self.unsent.state.lock().enqueue(batches, None);
                 None
             }
@@ -133,9 +144,27 @@ impl Collector {
             sealed: None,
             until_ms: 0,
             was_unsettled: false,
+            was_importing: false,
+            retention_clock: RetentionClock::new(self.clock.unix_millis(), self.clock.micros() / 1_000),
             records: 0,
             swept: Instant::now(),
         }))
+    }
+
+    /// The end of `part` that is not sealed and that 0.1.0 has written. 0.2.0 adds only to the copy in Redis, and its records have line items.
+    fn written_by_first_releases(&self, directory: &Path, part: Range<Position>, sealed: Position) -> io::Result<Range<Position>> {
+        let mut start = part.start.max(sealed);
+        let mut tail = Tail::new(directory.to_owned(), Destination::Control.as_str(), sealed, Arc::clone(&self.progress));
+        while start < part.end
+            && let Tailed::Record(record, until) = tail.next_record()?
+            && until <= part.end
+        {
+            if !record.line_items.is_empty() {
+                // A process begins a segment of its own.
+                start = start.max(Position { segment: until.segment + 1, offset: 0 });
+            }
+        }
+        Ok(start..part.end)
     }
 }
 
@@ -154,7 +183,11 @@ impl Run<'_> {
         let is_due = match (has_rows, is_waiting) {
             (true, false) => after(SEAL_EVERY),
             (true, true) => after(SEAL_ANYWAY),
-            (false, false) => after(HEARTBEAT) || self.was_unsettled != unsent.is_unsettled.load(Ordering::Relaxed),
+            (false, false) => {
+                after(HEARTBEAT)
+                    || self.was_unsettled != unsent.is_unsettled.load(Ordering::Relaxed)
+                    || self.was_importing != (unsent.import() != Import::Done)
+            }
             (false, true) => false,
         };
         if is_due || has_ended {
@@ -162,7 +195,8 @@ impl Run<'_> {
         }
         if let Some(journal) = self.journal.as_ref().filter(|_| self.swept.elapsed() >= SWEEP_EVERY) {
             self.swept = Instant::now();
-            journal.outbox.remove_old()?;
+            let held_back = now_ms - self.retention_clock.now(now_ms, self.collector.clock.micros() / 1_000);
+            journal.outbox.remove_old(Duration::from_millis(held_back))?;
         }
         Ok(())
     }
@@ -206,19 +240,27 @@ impl Run<'_> {
         let open = |(period, facets, totals)| Row { period, facets: Clone::clone(facets), totals: Clone::clone(totals) };
         let rows: Vec<Row> = unsent.state.lock().open.iter().map(open).collect();
         let (first, unsettled) = (self.sequence + 1, unsent.is_unsettled.load(Ordering::Relaxed));
+        let importing = unsent.import() != Import::Done;
         let mut batches = batches_of(&rows, &unsent.source, first, |added| UsageRows { added, ..UsageRows::default() })?;
         if batches.is_empty() {
             batches.push(UsageBatch { source: unsent.source.clone(), sequence: first, ..UsageBatch::default() });
         }
         if let Some(last) = batches.last_mut() {
-            last.edge =
-                Some(UsageEdge { region: region.clone(), name: edge.clone(), until_ms: self.until_ms, stopped: is_last, unsettled });
+            last.edge = Some(UsageEdge {
+                region: region.clone(),
+                name: edge.clone(),
+                until_ms: self.until_ms,
+                stopped: is_last,
+                unsettled,
+                importing,
+            });
         }
         let entry = match self.journal.as_mut().filter(|_| !rows.is_empty()) {
             Some(journal) => Some(journal.outbox.append(journal.read, &batches).inspect(|_| journal.tail.done_until(journal.read))?),
             None => None,
         };
         (self.sequence, self.sealed, self.was_unsettled) = (self.sequence + batches.len() as u64, Some(Instant::now()), unsettled);
+        self.was_importing = importing;
         metrics.exported.with_label_values(&[Destination::Control.as_str()]).inc_by(std::mem::take(&mut self.records));
         let mut state = unsent.state.lock();
         state.open.clear();
@@ -237,9 +279,13 @@ impl Run<'_> {
 
 impl Journal {
     fn next_record(&mut self) -> io::Result<Option<GenerationRecord>> {
-        let Tailed::Record(record, until) = self.tail.next_record()? else { return Ok(None) };
-        self.read = until;
-        Ok(Some(*record))
+        while let Tailed::Record(record, until) = self.tail.next_record()? {
+            self.read = until;
+            if until <= self.skipped.start || until > self.skipped.end {
+                return Ok(Some(*record));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -252,14 +298,16 @@ fn next_in(frames: &mut impl io::Read) -> io::Result<Option<GenerationRecord>> {
     Ok(None)
 }
 
-fn begin_with_own_totals(directory: &Path) -> io::Result<()> {
+fn begin_with_own_totals(directory: &Path, region: &str) -> io::Result<()> {
     let checkpoint = checkpoint::read(directory)?.unwrap_or_default();
     // Named after the journal, so that a copy of this volume does not count again.
     let source = Bytes::copy_from_slice(&blake3::hash(segment::journal_id(directory)?.as_bytes()).as_bytes()[..16]);
-    outbox::create(directory, checkpoint.position, earlier(checkpoint.rollups.rows().collect(), &source)?)
+    outbox::create(directory, checkpoint.position, earlier(checkpoint.rollups.rows().collect(), region, &source)?)
 }
 
-fn earlier(mut rows: Vec<Row>, source: &Bytes) -> io::Result<Vec<UsageBatch>> {
+fn earlier(mut rows: Vec<Row>, region: &str, source: &Bytes) -> io::Result<Vec<UsageBatch>> {
+    // An edge keeps these without its region, and budgets are restored by region.
+    rows.iter_mut().filter(|row| row.period == Period::Total).for_each(|row| row.facets.region = region.into());
     rows.sort_by(|a, b| (a.period, &a.facets).cmp(&(b.period, &b.facets)));
     batches_of(&rows, source, 1, |earlier| UsageRows { earlier, ..UsageRows::default() })
 }

@@ -115,8 +115,9 @@ impl Outbox {
         Ok(number)
     }
 
-    /// Removes acknowledged files that are old or beyond the size limit. The newest entry always stays.
-    pub(super) fn remove_old(&self) -> io::Result<()> {
+    /// Removes acknowledged files that are old or beyond the size limit. The newest entry always stays. Ages count less by
+    /// `clock_jump`.
+    pub(super) fn remove_old(&self, clock_jump: Duration) -> io::Result<()> {
         let folder = self.journal.join(FOLDER);
         let (files, acknowledged) = (files(&folder)?, acknowledged(&folder).min(self.number.saturating_sub(1)));
         let mut bytes = 0;
@@ -124,7 +125,7 @@ impl Outbox {
             let (path, last) = (path(&folder, pair[0]), pair[1] - 1);
             let facts = fs::metadata(&path)?;
             bytes += facts.len();
-            if last <= acknowledged && (bytes > KEPT_BYTES || facts.modified()?.elapsed().is_ok_and(|age| age > KEPT_FOR)) {
+            if last <= acknowledged && (bytes > KEPT_BYTES || facts.modified()?.elapsed().is_ok_and(|age| age > KEPT_FOR + clock_jump)) {
                 fs::remove_file(path)?;
             }
         }

@@ -65,6 +65,8 @@ struct Counters {
 struct Ledger {
     journal: bool,
     failing: Vec<String>,
+    /// Older edges do not send this.
+    only_in_redis: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -159,6 +161,7 @@ impl Edge {
         lines.extend(self.overrides.iter().map(|forced| format!("  {}", super::overrides::sentence(forced))));
         let reminder = self.control_plane.as_ref().and_then(|plane| super::control::finalize::reminder(&plane.feature_level));
         lines.extend(reminder.map(|reminder| format!("  {reminder}")));
+        lines.extend(self.ledger.only_in_redis.as_deref().map(|what| format!("  {}", redis_advice(what))));
         if !self.ledger.journal {
             lines.push("  no journal: usage is lost when this edge exits (`ledger.directory`)".to_owned());
         }
@@ -221,6 +224,18 @@ impl Edge {
             }
         }
         problems
+    }
+}
+
+/// Whether the region's Redis may be replaced, from what only it has.
+fn redis_advice(only_in_redis: &str) -> &'static str {
+    match only_in_redis {
+        "nothing" => "Redis may be replaced: the control plane has all of its usage totals",
+        "everything" => "keep Redis: it has the only copy of the region's usage totals until the upgrade is finalized",
+        "ambiguous" => {
+            "an older edge has refilled Redis with usage totals that cannot be imported: reports may lack some (docs/upgrades.md)"
+        }
+        _ => "keep Redis: its usage totals are being imported, and reports are incomplete until then",
     }
 }
 

@@ -56,6 +56,10 @@ pub(super) fn behind(report: &Value) -> impl Iterator<Item = String> {
     report["regions"].as_array().into_iter().flatten().filter(|region| region["behind"] == true).map(move |region| {
         let edges: Vec<String> = region["edges_behind"].as_array().into_iter().flatten().map(text).collect();
         let since = region["complete_until"].as_str().map(|time| format!(" since {time}")).unwrap_or_default();
+        if region["importing"] == true {
+            let name = text(&region["region"]);
+            return format!("warning: region {name} is incomplete: usage from before the upgrade is still only in its Redis");
+        }
         format!("warning: region {} is behind: usage{since} may be missing from {}", text(&region["region"]), edges.join(", "))
     })
 }

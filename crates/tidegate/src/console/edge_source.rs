@@ -146,7 +146,13 @@ impl Source for StandaloneSource {
     }
 
     async fn regions(&self) -> Result<Vec<RegionProgress>> {
-        Ok(vec![RegionProgress { region: self.region.clone(), behind: false, complete_until: None, edges_behind: Vec::new() }])
+        Ok(vec![RegionProgress {
+            region: self.region.clone(),
+            behind: false,
+            complete_until: None,
+            edges_behind: Vec::new(),
+            importing: false,
+        }])
     }
 
     async fn requests(&self, query: RequestQuery) -> Result<RequestList> {

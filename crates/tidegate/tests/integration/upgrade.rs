@@ -1,11 +1,12 @@
 //! Upgrades from the released binaries, and rollbacks to them.
 //!
 //! `fixtures` opens data that they wrote and runs with every change. `released` runs the binaries themselves: `bash .ci/test upgrade`.
-//! `usage` takes parts of the same mesh away.
+//! `import` moves usage from Redis to control nodes in unusual orders. `usage` takes parts of the same mesh away.
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and reports what it tried")]
 
 mod fixtures;
+mod import;
 mod mesh;
 mod released;
 mod usage;
@@ -19,3 +20,5 @@ struct Release {
 
 const FIRST: Release = Release { commit: "a0bec84", level: 1 };
 const SECOND: Release = Release { commit: "c796a9f", level: 2 };
+const THIRD: Release = Release { commit: "42da86a", level: 3 };
+const RELEASES: [Release; 3] = [FIRST, SECOND, THIRD];

@@ -163,3 +163,33 @@ fn a_copy_of_another_store_keeps_what_only_this_one_has_and_a_damaged_one_change
     ours.insert(vec![one(1, 1)], NOW_MS).unwrap();
     assert_eq!(all(&ours), [15; 3]);
 }
+
+#[test]
+fn a_start_with_a_clock_that_is_ahead_deletes_nothing() {
+    let ((_folder, store), ahead_ms) = (store(), NOW_MS + 1_000 * 86_400_000);
+    // The first round of a new store has nothing to go by, and must not keep later usage out.
+    maintain(&store, u64::MAX, ahead_ms, Vec::new());
+    maintain(&store, u64::MAX, NOW_MS, Vec::new());
+    store.insert(vec![added(1, 1, vec![row(Period::Hour(HOUR - Retention::default().hours), "o", "k", 1)])], NOW_MS).unwrap();
+    let mut clock = tidegate_ledger::RetentionClock::new(store.maintained_ms(Retention::default()).unwrap().unwrap(), 0);
+    maintain(&store, u64::MAX, clock.now(ahead_ms, 1_000), Vec::new());
+    assert_eq!(all(&store), [1; 3]);
+}
+
+#[test]
+fn totals_that_were_imported_without_a_region_count_once_when_regions_import_them_again() {
+    let import = |(source, region, requests): (u8, &str, u64)| {
+        let imported = vec![RollupRow { region: region.to_owned(), ..row(Period::Total, "o", "k", requests) }];
+        batch(source, 1, &UsageRows { imported, ..UsageRows::default() })
+    };
+    let (old, eu, us) = ((1, "", 30), (2, "eu", 30), (3, "us", 10));
+    for (imports, expected) in
+        [(vec![old, us], [30, 0]), (vec![old, eu], [30, 30]), (vec![old, us, eu], [40, 30]), (vec![eu, old, us], [40, 30])]
+    {
+        let (_folder, store) = store();
+        store.insert(imports.iter().copied().map(import).collect(), NOW_MS).unwrap();
+        let counted =
+            [None, Some("eu".to_owned())].map(|region| requests(&store, Series::Lifetime, Filter { region, ..Filter::default() }));
+        assert_eq!(counted, expected, "{imports:?}");
+    }
+}

@@ -13,6 +13,7 @@ use super::write::{OpenStore, Writer};
 pub(in crate::usage) struct Upkeep {
     pub(in crate::usage) max_bytes: u64,
     pub(in crate::usage) retention: Retention,
+    /// From a `RetentionClock`.
     pub(in crate::usage) now_ms: u64,
     /// How much of the log each other member has.
     pub(in crate::usage) copied: Vec<UsageLogPosition>,
@@ -29,6 +30,10 @@ impl Upkeep {
                 writer.remove(&layout::edge_key(&edge.region, &edge.name))?;
             }
             let (hour, day) = (Period::hour_of(self.now_ms).number(), Period::day_of(self.now_ms).number());
+            if writer.head.first_hour > hour {
+                // A clock was ahead for long, or when the store was made. New usage must be stored again.
+                (writer.head.first_hour, writer.head.first_day) = (0, 0);
+            }
             writer.head.first_hour = writer.head.first_hour.max(hour.saturating_sub(self.retention.hours));
             writer.head.first_day = writer.head.first_day.max(day.saturating_sub(self.retention.days));
             Ok(self.trim(writer, everywhere)? || expire(writer)? || self.make_room(writer, hour, day)?)
@@ -72,6 +77,14 @@ impl Upkeep {
         tracing::warn!(hours, days, "the usage store is near `usage.max_bytes`, and keeps less than is configured");
         Ok(true)
     }
+}
+
+/// The time of the store's last round, to the hour. `None` before the first.
+pub(super) fn last_round_ms(head: &UsageStoreHead, retention: Retention) -> Option<u64> {
+    // Where hours were given up for room, the days tell more. Both err toward a time at which nothing expires.
+    let (by_hours, by_days) =
+        (u64::from(head.first_hour) + u64::from(retention.hours), u64::from(head.first_day) + u64::from(retention.days));
+    (head.first_hour != 0).then(|| by_hours.min(by_days * 24 + 23) * 3_600_000)
 }
 
 /// The space that a store needs on disk, estimated.

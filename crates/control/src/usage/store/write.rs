@@ -92,7 +92,9 @@ impl Writer<'_> {
         self.put(&layout::log_key(self.head.last), &batch)?;
         if let Some(edge) = &batch.edge {
             let key = layout::edge_key(&edge.region, &edge.name);
-            if self.table.message::<UsageEdge>(&key)?.is_none_or(|known| known.until_ms <= edge.until_ms) {
+            // A report from the future was made while a clock was wrong.
+            let is_outdated = |known: UsageEdge| known.until_ms <= edge.until_ms || known.until_ms > batch.stored_ms + CLOCK_SKEW_MS;
+            if self.table.message::<UsageEdge>(&key)?.is_none_or(is_outdated) {
                 self.put(&key, edge)?;
             }
         }
@@ -137,9 +139,40 @@ impl Writer<'_> {
         row.totals = row.totals.beyond(&known);
         if row.totals != UsageTotals::default() {
             known += row.totals;
+            let before = self.imported_without_region(&row)?;
             self.put(&key, &RollupRow::from(&known))?;
+            let after = self.imported_without_region(&row)?;
+            if row.period == Period::Total && row.facets.region.is_empty() {
+                row.totals = after.beyond(&before);
+            } else if after != before {
+                self.subtract_without_region(&row, &before.beyond(&after))?;
+            }
             self.count_in(row.period, &row);
             self.must_flush = true;
+        }
+        Ok(())
+    }
+
+    /// Below feature level 4, totals since the beginning are imported without their region. They count only as far as they exceed what all regions
+    /// have imported for the owner of this row. Zero for other periods.
+    fn imported_without_region(&self, row: &Row) -> io::Result<UsageTotals> {
+        let (mut without, mut with) = (UsageTotals::default(), UsageTotals::default());
+        if row.period == Period::Total {
+            let owner = Series::Lifetime.prefix(0, [&*row.facets.organisation, &*row.facets.key, &*row.facets.workspace]);
+            self.table.scan(&layout::under([vec![layout::IMPORTED], owner].concat()), &mut |key, value| {
+                let has_region = Series::Lifetime.parse(&key[1..]).1.any(|(facet, name)| facet == Facet::Region && !name.is_empty());
+                *(if has_region { &mut with } else { &mut without }) += UsageTotals::from(&layout::decode::<RollupRow>(value)?);
+                Ok(true)
+            })?;
+        }
+        Ok(without.beyond(&with))
+    }
+
+    fn subtract_without_region(&mut self, row: &Row, amount: &UsageTotals) -> io::Result<()> {
+        self.flush()?;
+        for key in [Series::Lifetime, Series::Keys].map(|series| series.key(0, &row.facets.owner())) {
+            let rest = self.totals(&key)?.beyond(amount);
+            self.put(&key, &RollupRow::from(&rest))?;
         }
         Ok(())
     }
@@ -235,6 +268,8 @@ pub(super) fn require_format(head: &UsageStoreHead) -> io::Result<()> {
 
 /// Grows when an older reader would misread the store.
 const FORMAT: u32 = 1;
+/// More than the clocks of two nodes differ when both are right.
+const CLOCK_SKEW_MS: u64 = 60_000;
 /// About 50 MB.
 const MOST_UNFLUSHED: usize = 100_000;
 /// The operating system caches the rest.

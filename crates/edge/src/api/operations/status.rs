@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
+use tidegate_journal::usage::{Import, Unsent};
 use tidegate_routing::Timestamp;
 
 use super::EdgeSource;
@@ -61,6 +62,9 @@ struct LedgerStatus {
     journal: bool,
     /// Destinations that cannot be written to.
     failing: Vec<&'static str>,
+    /// What the region's Redis has that control nodes lack: `everything` before the upgrade is finalized, `history` until that is imported,
+    /// `ambiguous` if an older edge has refilled it, or `nothing`. Null without Redis or without a control plane.
+    only_in_redis: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -124,6 +128,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         ledger: LedgerStatus {
             journal: shared.config.ledger.directory.is_some(),
             failing: shared.ledger.failing().into_iter().map(Destination::as_str).collect(),
+            only_in_redis: shared.totals.region().and(shared.mesh_totals.as_ref()).map(|totals| only_in_redis(totals.unsent())),
         },
         credentials_out: credentials_out.collect(),
         refusals: refusals.collect(),
@@ -135,4 +140,13 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         }),
         overrides: state.config.overrides.iter().map(OverrideView::from).collect(),
     })
+}
+
+fn only_in_redis(unsent: &Unsent) -> &'static str {
+    match unsent.import() {
+        _ if !unsent.is_wanted() || !unsent.has_begun() => "everything",
+        Import::Due => "history",
+        Import::Ambiguous => "ambiguous",
+        Import::Done => "nothing",
+    }
 }

@@ -1,13 +1,11 @@
-//! Older usage that control nodes may lack: what a region's Redis had before the upgrade, and what a backup did not have.
+//! Sends usage again that a restored backup did not have.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_journal::region::RegionLedger;
-use tidegate_journal::usage::{BATCH_ROWS, batches_of, new_source, one_upload};
-use tidegate_ledger::Period;
-use tidegate_proto::v1::{UsageBatch, UsageRows, UsageSourcesRequest};
+use tidegate_journal::usage::one_upload;
+use tidegate_proto::v1::{UsageBatch, UsageSourcesRequest};
 use tidegate_runtime::Shutdown;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -16,53 +14,7 @@ use super::{UPLOAD_TIMEOUT, upload};
 use crate::shared::Shared;
 use crate::spend::mesh_totals::MeshTotals;
 
-type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
-
-/// Sends control nodes the totals that only Redis has, whenever an edge of the region has begun to report. Any edge may do it, several at once too.
-pub(crate) async fn import_from_redis(shared: Arc<Shared>, stop: Shutdown) {
-    let (Some(totals), Some(region)) = (&shared.mesh_totals, shared.totals.region()) else { return };
-    let importing = async {
-        loop {
-            let mut pause = LOOK_EVERY;
-            if totals.unsent().has_begun() && totals.unsent().is_wanted() {
-                match import(&shared, totals, region).await {
-                    Ok(()) => pause = IMPORT_EVERY,
-                    Err(error) => tracing::debug!(%error, "the totals in Redis were not imported yet"),
-                }
-            }
-            sleep(pause).await;
-        }
-    };
-    // Dropping an import is safe: it stays due.
-    tokio::select! {
-        () = stop.requested() => {}
-        () = importing => {}
-    }
-}
-
-async fn import(shared: &Shared, totals: &MeshTotals, region: &RegionLedger) -> Outcome {
-    totals.client()?;
-    let Some(import) = region.due_import().await? else { return Ok(()) };
-    let (now_ms, kept) = (shared.clock.unix_millis(), shared.config.ledger.retention);
-    let last = |now: Period, count: u32| now.number().saturating_sub(count)..=now.number();
-    let (hours, days) = (last(Period::hour_of(now_ms), kept.hours), last(Period::day_of(now_ms), kept.days));
-    let periods: Vec<Period> = hours.map(Period::Hour).chain(days.map(Period::Day)).chain([Period::Total]).collect();
-    let (source, mut sequence, mut rows) = (new_source(), 1, Vec::new());
-    for (owner, left) in import.owners.iter().zip((0..import.owners.len()).rev()) {
-        rows.extend(region.original_rows(owner, &periods).await?);
-        if rows.len() >= BATCH_ROWS || left == 0 {
-            let batches =
-                batches_of(&std::mem::take(&mut rows), &source, sequence, |imported| UsageRows { imported, ..UsageRows::default() })?;
-            sequence += batches.len() as u64;
-            upload_all(totals, &batches).await?;
-        }
-    }
-    region.imported(&import).await?;
-    if !import.owners.is_empty() {
-        tracing::info!(owners = import.owners.len(), "the control plane has the usage totals that were in Redis");
-    }
-    Ok(())
-}
+pub(super) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Sends acknowledged batches again that the cluster does not have, once for each cluster that this edge follows.
 pub(crate) async fn resend_after_restore(shared: Arc<Shared>, stop: Shutdown) {
@@ -105,13 +57,13 @@ async fn resend(totals: &MeshTotals) -> Outcome {
     Ok(())
 }
 
-async fn stored(totals: &MeshTotals, ids: Vec<bytes::Bytes>) -> Result<Vec<tidegate_proto::v1::UsageSource>, Status> {
+pub(super) async fn stored(totals: &MeshTotals, ids: Vec<bytes::Bytes>) -> Result<Vec<tidegate_proto::v1::UsageSource>, Status> {
     let (mut client, cluster_id) = totals.client()?;
     let response = timeout(UPLOAD_TIMEOUT, client.stored(UsageSourcesRequest { cluster_id, ids })).await;
     Ok(response.map_err(|_| Status::deadline_exceeded("the control node did not respond in time"))??.into_inner().sources)
 }
 
-async fn upload_all(totals: &MeshTotals, mut batches: &[UsageBatch]) -> Result<(), Status> {
+pub(super) async fn upload_all(totals: &MeshTotals, mut batches: &[UsageBatch]) -> Result<(), Status> {
     while !batches.is_empty() {
         let some: Vec<UsageBatch> = one_upload(batches.iter()).cloned().collect();
         batches = &batches[some.len()..];
@@ -122,5 +74,3 @@ async fn upload_all(totals: &MeshTotals, mut batches: &[UsageBatch]) -> Result<(
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// For an import that another edge left unfinished.
-const IMPORT_EVERY: Duration = Duration::from_secs(60);

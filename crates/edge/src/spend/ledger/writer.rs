@@ -17,7 +17,7 @@ use tidegate_journal::progress::Progress;
 use tidegate_journal::recover::{self, Recovered};
 use tidegate_journal::segment::{Directory, Position};
 use tidegate_journal::usage::Unsent;
-use tidegate_ledger::{Ending, RunningTotals};
+use tidegate_ledger::{Ending, RetentionClock, RunningTotals};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun as BegunEntry, Delivered as DeliveredEntry, GenerationRecord, JournalEntry};
 use tidegate_quota::{Gate, Settlement};
@@ -35,6 +35,7 @@ use crate::spend::bill::{Bill, Delivered};
 pub(super) struct Writer {
     config: LedgerConfig,
     clock: Clock,
+    retention_clock: RetentionClock,
     batches: Arc<Batches>,
     /// The empty batch that each thread gets in exchange for its own.
     empty: [Batch; LANES],
@@ -92,7 +93,9 @@ impl Writer {
     ) -> Self {
         let now = Instant::now();
         let Results { running, progress, unsent } = results;
+        let safe_ms = running.lock().rollups().complete_until(config.retention).unwrap_or(u64::MAX);
         Self {
+            retention_clock: RetentionClock::new(safe_ms.min(clock.unix_millis()), clock.micros() / 1_000),
             config: config.clone(),
             clock,
             batches,
@@ -370,8 +373,9 @@ impl Writer {
     fn write_checkpoint(&mut self) {
         self.summed = Instant::now();
         let now_ms = self.clock.unix_millis();
+        let expiry_ms = self.retention_clock.now(now_ms, self.clock.micros() / 1_000);
         let Some(disk) = &mut self.disk else {
-            self.running.lock().rollups().expire(self.config.retention, now_ms);
+            self.running.lock().rollups().expire(self.config.retention, expiry_ms);
             self.changed = false;
             return;
         };
@@ -388,13 +392,13 @@ impl Writer {
         let bytes = {
             let mut running = self.running.lock();
             let rollups = running.rollups();
-            rollups.expire(self.config.retention, now_ms);
+            rollups.expire(self.config.retention, expiry_ms);
             checkpoint::encode(rollups, requests, disk.position(), now_ms)
         };
         if disk.write_checkpoint(bytes) {
             self.changed = false;
         }
-        disk.remove_old(&self.config.journal);
+        disk.remove_old(&self.config.journal, Duration::from_millis(now_ms - expiry_ms));
     }
 
     /// The last round: what is left is written, or counted as lost.

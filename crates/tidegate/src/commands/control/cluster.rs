@@ -24,7 +24,7 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
                 format!("node {} of cluster {}", answer["node_id"], answer["cluster_id"].as_str().unwrap_or_default())
             });
         }
-        ControlCommand::Status { plane } => status(plane, output)?,
+        ControlCommand::Status { plane } => return status(plane, output),
         ControlCommand::Finalize(args) => return finalize::run(args, output),
         ControlCommand::TransferLeader { to, reason, plane } => {
             let answer = post(plane, "transfer-leader", &json!({ "to": to, "reason": reason.or("tidegate control transfer-leader") }))?;
@@ -81,13 +81,29 @@ fn done(output: &mut Output, plane: &ControlPlane, answer: &Value, text: impl Fn
     }
 }
 
-fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
+fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(plane)?;
-    let (node, cluster) = (client.get("/status")?, client.get("/cluster")?);
+    let (node, cluster) = (client.get("/status")?, client.get("/cluster?disks=true")?);
+    let problems = problems(&node, &cluster);
     if plane.json {
-        output.line(json!({ "node": node, "cluster": cluster }));
-        return Ok(());
+        output.line(json!({ "node": node, "cluster": cluster, "problems": problems }));
+    } else {
+        print_status(&node, &cluster, output);
+        problems.iter().for_each(|problem| output.note(problem));
     }
+    Ok(if problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// What makes `status` fail.
+fn problems(node: &Value, cluster: &Value) -> Vec<String> {
+    let own = [("refusing", "rejects commands"), ("fatal", "has stopped"), ("usage_problem", "stores no usage")];
+    let own = own.into_iter().filter_map(|(key, what)| Some(format!("{what}: {}", node[key].as_str()?)));
+    let others = cluster["members"].as_array().into_iter().flatten().filter(|member| member["id"] != node["node_id"]);
+    let full = others.filter(|member| member["disk_full"] == true).filter_map(|member| member["name"].as_str());
+    own.chain(full.map(|name| format!("the disk of control node `{name}` is nearly full"))).collect()
+}
+
+fn print_status(node: &Value, cluster: &Value, output: &mut Output) {
     let text = |value: &Value, key: &str| match &value[key] {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.clone(),
@@ -95,28 +111,23 @@ fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
     };
     if node["node_id"] == 0 {
         output.line("this node belongs to no cluster: `tidegate control init --cluster-id NAME`, or `tidegate control join`");
-        return Ok(());
+        return;
     }
     if node["role"] == "removed" {
-        let (cluster, id) = (text(&node, "cluster_id"), &node["node_id"]);
+        let (cluster, id) = (text(node, "cluster_id"), &node["node_id"]);
         output.line(format_args!("node {id} was removed from cluster {cluster}: ask another control node for its members"));
         output.line("stop the process of this one, or let it in again: `tidegate control join`");
-        return Ok(());
+        return;
     }
     output.line(format_args!(
         "cluster {}, node {} ({}), term {}, revision {}, applied {}",
-        text(&node, "cluster_id"),
-        text(&node, "node_id"),
-        text(&node, "role"),
-        text(&node, "term"),
-        text(&node, "revision"),
-        text(&node, "applied"),
+        text(node, "cluster_id"),
+        text(node, "node_id"),
+        text(node, "role"),
+        text(node, "term"),
+        text(node, "revision"),
+        text(node, "applied"),
     ));
-    for (key, what) in [("refusing", "rejects commands"), ("fatal", "has stopped")] {
-        if let Some(why) = node[key].as_str() {
-            output.note(format_args!("{what}: {why}"));
-        }
-    }
     let rows = cluster["members"].as_array().into_iter().flatten().map(|member| {
         let role = match (member["leader"].as_bool(), member["voter"].as_bool()) {
             (Some(true), _) => "leader",
@@ -138,5 +149,19 @@ fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
     if let Some(reminder) = finalize::reminder(&node["feature_level"]) {
         output.line(reminder);
     }
-    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_on_any_node_and_a_full_usage_store_are_problems() {
+        let cluster = |full: Value| json!({ "members": [{ "id": 1, "name": "c1" }, { "id": 2, "name": "c2", "disk_full": full }] });
+        let node = json!({ "node_id": 1, "refusing": null });
+        assert!(problems(&node, &cluster(false.into())).is_empty() && problems(&node, &cluster(Value::Null)).is_empty());
+        assert_eq!(problems(&node, &cluster(true.into())), ["the disk of control node `c2` is nearly full"]);
+        let node = json!({ "node_id": 1, "refusing": "the disk is nearly full", "usage_problem": "it is full" });
+        assert_eq!(problems(&node, &cluster(false.into())), ["rejects commands: the disk is nearly full", "stores no usage: it is full"]);
+    }
 }

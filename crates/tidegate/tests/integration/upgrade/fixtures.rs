@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tidegate_testkit::processes::until;
 
 use super::mesh::{EDGES, Mesh, current};
-use super::{FIRST, Release, SECOND};
+use super::{FIRST, RELEASES, Release, SECOND, THIRD};
 
 #[test]
 fn data_of_the_first_release_opens_and_stays_at_its_level_until_the_upgrade_is_finalized() {
@@ -34,8 +34,14 @@ fn data_of_the_second_release_opens_and_keeps_its_features_before_the_upgrade_is
 }
 
 #[test]
+fn data_of_the_third_release_opens_and_its_usage_counts_once() {
+    let (mesh, key) = open(THIRD);
+    finalize(&mesh, &key, THIRD);
+}
+
+#[test]
 fn a_backup_of_each_release_is_restored_at_its_level() {
-    for release in [FIRST, SECOND] {
+    for release in RELEASES {
         let (mesh, expected) = unpack(release);
         fs::remove_dir_all(mesh.path("data/control-1")).unwrap();
         mesh.start("control-1", current());
@@ -45,7 +51,7 @@ fn a_backup_of_each_release_is_restored_at_its_level() {
 }
 
 /// Starts the current binary on a release's data, and checks that all of it is there.
-fn open(release: Release) -> (Mesh, String) {
+pub(super) fn open(release: Release) -> (Mesh, String) {
     let (mesh, expected) = unpack(release);
     let [key, revoked] = ["key", "revoked"].map(|name| expected[name].as_str().unwrap().to_owned());
     mesh.start_redis();
@@ -86,7 +92,7 @@ fn finalize(mesh: &Mesh, key: &str, release: Release) {
 
     mesh.command(1, &["control", "finalize", "--dry-run"]);
     assert_eq!(mesh.level(1), release.level);
-    assert_eq!(mesh.admin(1, "/usage")["error"]["code"], "feature_level");
+    assert_eq!(mesh.admin(1, "/usage")["error"]["code"] == "feature_level", release.level < 3);
     mesh.command(1, &["control", "finalize", "--yes"]);
     // Each edge has 6 requests from the release, and at least one from now.
     let served: u64 = EDGES.iter().map(|edge| mesh.usage(edge)["requests"].as_u64().unwrap()).sum();
@@ -137,7 +143,8 @@ pub(crate) fn write(release: Release, binary: &Path) {
     mesh.stop("control-1", "TERM");
     mesh.stop("redis-1", "TERM");
     // The ballast is 64 MiB of reserved space, which a node makes anew.
-    fs::remove_file(mesh.path("data/control-1/ballast")).unwrap();
+    let ballast = mesh.path("data/control-1/ballast");
+    assert!(!ballast.exists() || fs::remove_file(ballast).is_ok());
     copy(&mesh.path("data"), &folder(release).join("data"), &|bytes| zstd::encode_all(bytes, 19).unwrap());
     fs::write(folder(release).join("expected.json"), format!("{expected:#}\n")).unwrap();
 }

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use tidegate_testkit::processes::until;
 
 use super::mesh::{EDGES, Mesh, current};
-use super::{FIRST, Release, SECOND, fixtures};
+use super::{FIRST, RELEASES, Release, SECOND, THIRD, fixtures};
 
 const NODES: u16 = 3;
 
@@ -36,6 +36,9 @@ orders! {
     second_release_leader_first: SECOND, LEADER_FIRST;
     second_release_leader_second: SECOND, LEADER_SECOND;
     second_release_leader_last: SECOND, LEADER_LAST;
+    third_release_leader_first: THIRD, LEADER_FIRST;
+    third_release_leader_second: THIRD, LEADER_SECOND;
+    third_release_leader_last: THIRD, LEADER_LAST;
 }
 
 fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
@@ -95,6 +98,8 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
         assert!(mesh.level(3) > release.level);
     });
     load.assert_recorded(&mesh);
+    let served: u64 = load.served.lock().iter().sum();
+    until(format_args!("{served} requests on control nodes"), || mesh.admin(1, "/usage?period=all")["total"]["requests"] == served);
     println!("{} {order:?}: {:?} requests, none failed", release.commit, load.served.lock());
 
     // A backup from before the finalization is the way back after it.
@@ -108,7 +113,7 @@ fn upgrade_roll_back_and_finalize(release: Release, order: [&'static str; 5]) {
 #[test]
 #[ignore = "needs the released binaries: bash .ci/test upgrade"]
 fn a_cluster_without_traffic_keeps_the_level_of_its_release() {
-    for release in [FIRST, SECOND] {
+    for release in RELEASES {
         let mesh = Mesh::prepare(NODES);
         mesh.install(&binary(release), NODES);
         for node in 1..=NODES {
@@ -123,7 +128,7 @@ fn a_cluster_without_traffic_keeps_the_level_of_its_release() {
 #[test]
 #[ignore = "needs the released binaries: bash .ci/test upgrade"]
 fn the_previous_binary_starts_on_an_edge_s_data_without_a_control_node() {
-    for release in [FIRST, SECOND] {
+    for release in RELEASES {
         let mesh = Mesh::prepare(1);
         let key = mesh.install(&binary(release), 1);
         for name in ["control-1", "edge-1", "edge-2"] {
@@ -168,12 +173,12 @@ fn nodes_that_a_leader_of_the_second_release_has_stopped_continue_when_they_are_
 #[test]
 #[ignore = "needs the released binaries: bash .ci/test upgrade"]
 fn every_release_has_fixtures() {
-    for release in [FIRST, SECOND] {
+    for release in RELEASES {
         fixtures::write(release, &binary(release));
     }
 }
 
-fn binary(release: Release) -> PathBuf {
+pub(super) fn binary(release: Release) -> PathBuf {
     Path::new(&std::env::var("TIDEGATE_RELEASES").expect("run `bash .ci/test upgrade`")).join(format!("tidegate-{}", release.commit))
 }
 

@@ -1,0 +1,89 @@
+//! Usage from before feature level 3 reaches control nodes once, also when the upgrade takes a detour.
+
+use std::fs;
+
+use tidegate_testkit::processes::until;
+
+use super::mesh::{EDGES, Mesh, current};
+use super::{SECOND, fixtures, released};
+
+#[test]
+fn a_late_edge_and_a_restored_cluster_get_their_imports() {
+    let (mesh, key) = fixtures::open(SECOND);
+    assert!(advice(&mesh).contains("keep Redis"));
+    // The second edge becomes a new one of the same Redis, which the control node does not hear any more.
+    let own_file = fs::read_to_string(mesh.path("edge-2.yaml")).unwrap();
+    let redis = format!("quota: {{redis: {{address: \"{}\", call_timeout: 5s}}}}\n", mesh.address("redis-1", 0));
+    mesh.stop("edge-2", "TERM");
+    fs::remove_dir_all(mesh.path("data/edge-2/ledger")).unwrap();
+    mesh.write("edge-2.yaml", &(own_file.replace(&mesh.address("control-1", 1), &mesh.address("control-2", 1)) + &redis));
+    mesh.start("edge-2", current());
+    mesh.command(1, &["control", "finalize", "--yes"]);
+    // The release has served 6 requests at this Redis, and `open` 1.
+    wait_for_total(&mesh, 7);
+
+    serve(&mesh, "edge-2", &key, 3);
+    assert_eq!(mesh.chat("edge-1", &key), 200);
+    mesh.stop("edge-2", "TERM");
+    wait_for_total(&mesh, 11);
+
+    restore(&mesh, current());
+    mesh.command(1, &["control", "finalize", "--yes"]);
+    wait_for_total(&mesh, 11);
+}
+
+#[test]
+#[ignore = "needs the released binaries: bash .ci/test upgrade"]
+fn usage_counts_once_after_going_back_with_a_backup_and_finalizing_again() {
+    let (mesh, previous) = (Mesh::prepare(1), released::binary(SECOND));
+    let key = mesh.install(&previous, 1);
+    let serve = |count| serve(&mesh, "edge-1", &key, count);
+    let upgrade = || {
+        for name in ["control-1"].into_iter().chain(EDGES) {
+            mesh.stop(name, "TERM");
+            mesh.start(name, current());
+        }
+        mesh.command(1, &["control", "finalize", "--yes"]);
+    };
+    serve(30);
+    mesh.command(1, &["control", "backup", "--output", "data/backup"]);
+    upgrade();
+    wait_for_total(&mesh, 30);
+    serve(5);
+    wait_for_total(&mesh, 35);
+    restore(&mesh, &previous);
+    serve(2);
+    upgrade();
+    serve(3);
+    wait_for_total(&mesh, 40);
+}
+
+fn serve(mesh: &Mesh, edge: &str, key: &str, requests: u64) {
+    for _ in 0..requests {
+        until(format_args!("{edge} to serve"), || mesh.chat(edge, key) == 200);
+    }
+}
+
+/// Replaces the cluster by its backup from before the upgrade, as the manual says.
+fn restore(mesh: &Mesh, binary: &std::path::Path) {
+    for (name, lost) in [("edge-1", "data/edge-1/state"), ("control-1", "data/control-1")] {
+        mesh.stop(name, "TERM");
+        fs::remove_dir_all(mesh.path(lost)).unwrap();
+    }
+    mesh.start("control-1", binary);
+    mesh.command(1, &["control", "restore", "data/backup", "--cluster-id", "restored"]);
+    mesh.start("edge-1", binary);
+}
+
+fn wait_for_total(mesh: &Mesh, requests: u64) {
+    until(format_args!("a complete report of {requests} requests"), || {
+        let is_imported = advice(mesh).contains("Redis may be replaced");
+        let report = mesh.admin(1, "/usage?period=all");
+        assert!(report["total"]["requests"].as_u64() <= Some(requests), "{report}");
+        is_imported && report["total"]["requests"] == requests && report["regions"][0]["importing"] == false
+    });
+}
+
+fn advice(mesh: &Mesh) -> String {
+    String::from_utf8(mesh.run(1, &["status", "--url", &format!("http://{}", mesh.address("edge-1", 1))]).stdout).unwrap()
+}
