@@ -76,16 +76,17 @@ impl Importer<'_> {
         let mut state = decide(&originals, &receipts, receipt);
         if state == Import::Due {
             unsent.set_import(state);
-            if !self.import(&originals, region).await? {
+            if !self.lease(LEASE).await {
                 return Ok(RETRY_AFTER.max(least_pause));
             }
+            self.import(&originals, region).await?;
             // In this order: a receipt without the note would make this Redis look wiped.
             self.region.imported().await?;
             upload_all(self.totals, &[UsageBatch { source, sequence: receipt, ..UsageBatch::default() }]).await?;
             tracing::info!(requests = originals.requests, "the control plane has the usage totals that were in Redis");
             self.totals.backfilled.notify_one();
             // An old edge that keeps serving makes one import due after the other.
-            self.region.lease_import(unsent.source(), (began.elapsed() * PAUSE_PER_IMPORT).min(LONGEST_PAUSE)).await?;
+            self.lease((began.elapsed() * PAUSE_PER_IMPORT).min(LONGEST_PAUSE)).await;
             state = Import::Done;
         }
         if state == Import::Ambiguous && unsent.import() != state {
@@ -95,8 +96,8 @@ impl Importer<'_> {
         Ok(CHECK_EVERY.max(least_pause))
     }
 
-    /// False when another edge is importing. Memory is bounded by one batch and one period of one owner.
-    async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> Outcome<bool> {
+    /// Memory is bounded by one batch and one period of one owner.
+    async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> Outcome {
         let (now_ms, kept) = (self.shared.clock.unix_millis(), self.shared.config.ledger.retention);
         // The clock of another edge may be in the next period already.
         let last = |now: Period, count: u32| (now.number().saturating_sub(count)..=now.number() + 1).rev();
@@ -105,35 +106,56 @@ impl Importer<'_> {
         let periods: Vec<Period> = [Period::Total].into_iter().chain(days.map(Period::Day)).chain(hours.map(Period::Hour)).collect();
         let (source, mut sequence, mut rows) = (new_source(), 1, Vec::new());
         for owner in &originals.owners {
-            let mut rest = self.region.original_rows(owner, &periods);
-            // A Redis that is full gives no lease, and can still be read.
-            while self.region.lease_import(self.totals.unsent().source(), LEASE).await.unwrap_or(true) {
-                let Some(mut some) = rest.next().await? else { break };
-                for row in some.iter_mut().filter(|row| row.period == Period::Total) {
-                    row.facets.region = region.clone().unwrap_or_default();
+            let (mut rest, mut failures) = (self.region.original_rows(owner, &periods), 0);
+            while !rest.is_done() {
+                match rest.next().await {
+                    Ok(some) => {
+                        rows.extend(some.into_iter().flatten().map(|row| with_region(row, region.as_ref())));
+                        failures = 0;
+                    }
+                    Err(error) => retry(&mut failures, error).await?,
                 }
-                rows.extend(some);
                 if rows.len() >= BATCH_ROWS {
                     sequence += self.send(&std::mem::take(&mut rows), &source, sequence).await?;
+                    // An import that has begun goes on even if it has lost the lease.
+                    self.lease(LEASE).await;
                 }
             }
-            if !rest.is_done() {
-                return Ok(false);
-            }
         }
-        self.send(&rows, &source, sequence).await?;
-        Ok(true)
+        self.send(&rows, &source, sequence).await.map(drop)
     }
 
-    /// Returns the number of batches. One failed upload does not start a long import over.
+    /// Returns the number of batches.
     async fn send(&self, rows: &[Row], source: &Bytes, sequence: u64) -> Outcome<u64> {
         let batches = batches_of(rows, source, sequence, |imported| UsageRows { imported, ..UsageRows::default() })?;
-        if upload_all(self.totals, &batches).await.is_err() {
-            sleep(RETRY_AFTER).await;
-            upload_all(self.totals, &batches).await?;
+        let mut failures = 0;
+        while let Err(status) = upload_all(self.totals, &batches).await {
+            retry(&mut failures, status).await?;
         }
         Ok(batches.len() as u64)
     }
+
+    /// False while another edge has the lease. A Redis that is full gives none, and can still be read.
+    async fn lease(&self, time: Duration) -> bool {
+        self.region.lease_import(self.totals.unsent().source(), time).await.unwrap_or(true)
+    }
+}
+
+/// Waits before the next attempt, or gives up. One slow call must not start a long import over.
+async fn retry<E>(failures: &mut u32, error: E) -> Result<(), E> {
+    *failures += 1;
+    if *failures >= ATTEMPTS {
+        return Err(error);
+    }
+    sleep(RETRY_AFTER).await;
+    Ok(())
+}
+
+fn with_region(mut row: Row, region: Option<&Arc<str>>) -> Row {
+    if let Some(region) = region.filter(|_| row.period == Period::Total) {
+        row.facets.region = Arc::clone(region);
+    }
+    row
 }
 
 fn decide(originals: &Originals, receipts: &UsageSequences, receipt: u64) -> Import {
@@ -148,6 +170,8 @@ fn decide(originals: &Originals, receipts: &UsageSequences, receipt: u64) -> Imp
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// For one step of an import.
+const ATTEMPTS: u32 = 10;
 /// Failed rounds in a row. The restart of a control node takes fewer.
 const WARN_AFTER: u32 = 5;
 /// How soon the usage of an edge that missed the finalization is noticed.

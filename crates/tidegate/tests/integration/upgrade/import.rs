@@ -30,6 +30,24 @@ fn a_late_edge_and_a_restored_cluster_get_their_imports() {
     restore(&mesh, current());
     mesh.command(1, &["control", "finalize", "--yes"]);
     wait_for_total(&mesh, 11);
+
+    // Imported usage counts against credits after Redis and the edge are lost. The 1 request that was reported would leave room for more.
+    let charged: f64 = mesh.admin(1, "/usage?period=all")["total"]["charged_usd"].as_str().unwrap().parse().unwrap();
+    let credits = format!("acme: {{credits: {charged:.6}}}");
+    mesh.write("mesh.yaml", &fs::read_to_string(mesh.path("mesh.yaml")).unwrap().replace("acme: {}", &credits));
+    for name in ["edge-1", "redis-1"] {
+        mesh.stop(name, "TERM");
+        fs::remove_dir_all(mesh.path(&format!("data/{name}"))).unwrap();
+    }
+    fs::create_dir(mesh.path("data/redis-1")).unwrap();
+    mesh.command(1, &["apply", "-f", "mesh.yaml", "--yes", "--immediate"]);
+    mesh.start_redis();
+    mesh.start("edge-1", current());
+    until("the credits to be restored", || {
+        let status = mesh.chat("edge-1", &key);
+        assert_ne!(status, 200);
+        status == 402
+    });
 }
 
 #[test]
@@ -79,8 +97,11 @@ fn wait_for_total(mesh: &Mesh, requests: u64) {
     until(format_args!("a complete report of {requests} requests"), || {
         let is_imported = advice(mesh).contains("Redis may be replaced");
         let report = mesh.admin(1, "/usage?period=all");
-        assert!(report["total"]["requests"].as_u64() <= Some(requests), "{report}");
-        is_imported && report["total"]["requests"] == requests && report["regions"][0]["importing"] == false
+        // A request fails while an edge still has the provider's port from the fixture.
+        let count = |name: &str| report["total"][name].as_u64().unwrap_or(0);
+        let served = count("requests") - count("failed");
+        assert!(served <= requests, "{report}");
+        is_imported && served == requests && report["regions"][0]["importing"] == false
     });
 }
 
