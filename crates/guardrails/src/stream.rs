@@ -3,7 +3,7 @@
 //! No event is added or removed. An event whose text may end inside a value waits until the text goes on or ends; what was held back is then
 //! put into the next delta, or back into this one. So the filter needs to know no API's order of events.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use tidegate_json::scan::ScanError;
@@ -22,8 +22,8 @@ pub struct StreamFilter {
     first: usize,
     waiting_bytes: usize,
     channels: HashMap<Id, Open>,
-    /// The channels that are not JSON. There are a few per choice.
-    texts: Vec<Id>,
+    /// The channels that are not JSON, by choice.
+    texts: HashMap<u32, Vec<Id>>,
 }
 
 struct Event {
@@ -45,7 +45,7 @@ type Id = (TextRole, u32, u32);
 impl StreamFilter {
     /// For a stream of this API.
     pub fn new(api: Api, framing: Framing) -> Self {
-        Self { api, framing, waiting: VecDeque::new(), first: 0, waiting_bytes: 0, channels: HashMap::new(), texts: Vec::new() }
+        Self { api, framing, waiting: VecDeque::new(), first: 0, waiting_bytes: 0, channels: HashMap::new(), texts: HashMap::new() }
     }
 
     /// Takes whole events, and appends those that are ready to `out`. After a value that blocks, nothing more is appended.
@@ -88,7 +88,7 @@ impl StreamFilter {
                 continue;
             }
             let open = self.channels.entry(id).or_insert_with(|| {
-                self.texts.extend((form == TextForm::Delta).then_some(id));
+                self.texts.entry(item).or_default().extend((form == TextForm::Delta).then_some(id));
                 Open { channel: if form == TextForm::Delta { Channel::text() } else { Channel::json() }, last: None }
             });
             let edited = open.channel.push(&text.text, scanner, redactor);
@@ -108,9 +108,12 @@ impl StreamFilter {
         self.waiting.push_back(event);
         released.into_iter().for_each(|earlier| self.waiting[earlier - self.first].holds -= 1);
         // A text has ended when its choice goes on with something else. The arguments of parallel calls may alternate.
-        let has_ended = |id: &mut Id| !continued.contains(id) && continued.iter().any(|(_, choice, _)| *choice == id.1);
-        for id in self.texts.extract_if(.., has_ended).collect::<Vec<_>>() {
-            self.close(id, scanner, redactor);
+        let (ids, mut choices): (HashSet<Id>, _) = (continued.iter().copied().collect(), HashSet::new());
+        for (_, choice, _) in continued.into_iter().filter(|(_, choice, _)| choices.insert(*choice)) {
+            let Some(texts) = self.texts.get_mut(&choice) else { continue };
+            for id in texts.extract_if(.., |id| !ids.contains(id)).collect::<Vec<_>>() {
+                self.close(id, scanner, redactor);
+            }
         }
     }
 

@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod canonical;
 mod read;
 pub mod scan;
 mod splice;
@@ -15,6 +16,7 @@ pub mod sse;
 mod text;
 mod write;
 
+pub use canonical::canonical;
 pub use read::{from_slice, from_str, tree};
 pub use splice::Edits;
 pub use text::{JsonStr, StringOr, Text};

@@ -17,7 +17,7 @@ use crate::scan::Cursor;
 
 /// Reads like `serde_json`, but fails if the lists and maps of `T` would take more than 3 times the text plus 2 MiB.
 ///
-/// A text of up to 64 KiB never fails for its size. For a longer one, do not take an error to mean that a field is absent.
+/// A text of up to 8 KiB never fails for its size. For a longer one, do not take an error to mean that a field is absent.
 #[inline]
 pub fn from_str<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, Error> {
     if json.len() <= SHORT { serde_json::from_str(json) } else { metered(json.as_bytes()) }
@@ -31,7 +31,7 @@ pub fn from_slice<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
 
 /// Builds a tree of at most `max_values` values and field names, which are counted first. Each takes up to 400 bytes.
 ///
-/// This is for documents whose documented limit is a number of values. Prefer [`from_slice`].
+/// This is for documents whose documented limit is a number of values or bytes. Prefer [`from_slice`].
 pub fn tree(json: &[u8], max_values: usize) -> Result<Value, Error> {
     // A value takes at least one byte.
     if json.len() > max_values {
@@ -52,8 +52,8 @@ fn metered<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Error> {
     deserializer.end().map(|()| value)
 }
 
-/// Texts up to this size are not metered. Options and stream chunks are shorter, so they pay one comparison.
-const SHORT: usize = 64 << 10;
+/// Texts up to this size are not metered. They cannot take much more than the budget, and stream chunks pay one comparison.
+const SHORT: usize = 8 << 10;
 /// While a list grows, its old buffer adds half of this.
 const BYTES_PER_BYTE: usize = 3;
 const BASE_BUDGET: usize = 2 << 20;

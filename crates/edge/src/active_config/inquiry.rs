@@ -110,13 +110,19 @@ impl<'a> Inquiry<'a> {
         Ok(Outgoing { method, uri, body, headers })
     }
 
-    /// The JSON of a successful response.
+    /// The JSON of a successful response, as a tree. On the path of a request, read [`Inquiry::body`] into a type instead.
     pub(crate) async fn json(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<Value, String> {
+        tidegate_json::tree(&self.body(origin, path, body).await?, MAX_VALUES)
+            .map_err(|_| format!("the response to {path} is not JSON, or has more than {MAX_VALUES} values"))
+    }
+
+    /// The body of a successful response.
+    pub(crate) async fn body(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<Vec<u8>, String> {
         let (head, body) = self.send(origin, path, body).await?;
         if !head.status.is_success() {
             return Err(format!("{path} responds with {}", head.status));
         }
-        tidegate_json::tree(&body, MAX_VALUES).map_err(|_| format!("the response to {path} is not JSON"))
+        Ok(body)
     }
 }
 

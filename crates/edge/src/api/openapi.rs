@@ -522,7 +522,7 @@ pub(crate) static ACTIVITY: Operation = Operation {
 /// Schemas of requests and answers. Requests are described by what is checked here, no more: unknown fields go on to the provider. Answers
 /// name the members that callers can rely on and allow others, because providers add their own.
 fn schemas() -> Value {
-    tidegate_json::from_str(include_str!("openapi/schemas.json")).expect("a part of this program, read by its tests")
+    tidegate_json::tree(include_bytes!("openapi/schemas.json"), usize::MAX).expect("a part of this program, read by its tests")
 }
 
 /// What can come in paths, queries and headers, each name with one meaning.

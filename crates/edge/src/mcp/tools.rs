@@ -101,8 +101,10 @@ impl Known {
     /// The headers that a stateless client would send with these arguments.
     pub(super) fn param_headers(&self, tool: &str, arguments: Option<&RawValue>) -> Headers {
         let header = |(name, pointer): &(String, String)| {
-            let step = |value, name: &str| field(value, &name.replace("~1", "/").replace("~0", "~"));
-            let argument = pointer.split('/').skip(1).try_fold(Checked::alone(arguments?.get()), step)?;
+            let argument = pointer
+                .split('/')
+                .skip(1)
+                .fold(Checked::alone(arguments?.get()), |value, name| value.pick([&name.replace("~1", "/").replace("~0", "~")])[0]);
             let text = match tidegate_json::from_str(Some(argument.get()).filter(|json| !json.starts_with(['[', '{']))?).ok()? {
                 Value::String(text) => text,
                 value @ (Value::Number(_) | Value::Bool(_)) => value.to_string(),
@@ -127,15 +129,11 @@ impl Tool {
             find_headers(Checked::alone(schema), &mut String::new(), &mut headers);
         }
         // Only fields that all versions have, so that clients of different versions do not look like a change.
-        let definition = match tidegate_json::from_str::<Value>(schema) {
-            Ok(mut schema) => {
-                schema.sort_all_objects();
-                format!("[{},{schema}]", json!(description))
-            }
-            // Too large for a tree, so another order of its fields counts as a change.
-            Err(_) => format!("[{},{schema}]", json!(description)),
-        };
-        let digest = blake3::hash(definition.as_bytes()).to_hex()[..32].to_owned();
+        // Digests are stored, so this form must stay the same in every release.
+        let schema = tidegate_json::canonical(schema).unwrap_or_else(|| b"null".into());
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(format!("[{},", json!(description)).as_bytes()).update(&schema).update(b"]");
+        let digest = hasher.finalize().to_hex()[..32].to_owned();
         Self { digest, description: format!("{description:.300}"), changed_at: None, headers }
     }
 }
@@ -184,24 +182,17 @@ pub(super) fn not_allowed(server: &Server, what: &str) -> Box<Failure> {
 
 /// The recursion ends with the deepest nesting that the scanner reads.
 fn find_headers(schema: Checked<'_>, pointer: &mut String, found: &mut Vec<(String, String)>) {
-    let Some(properties) = field(schema, "properties") else { return };
+    let [properties] = schema.pick(["properties"]);
     let _ = properties.each_field(|name, property| {
         let length = pointer.len();
         pointer.push('/');
         pointer.push_str(&name.replace('~', "~0").replace('/', "~1"));
         if found.len() < MAX_HEADERS && pointer.len() <= MAX_POINTER {
-            found.extend(field(property, HEADER).and_then(|header| header.read().ok()).map(|header| (header, pointer.clone())));
+            found.extend(property.pick([HEADER])[0].text().map(|header| (header.into_owned(), pointer.clone())));
             find_headers(property, pointer, found);
         }
         pointer.truncate(length);
     });
-}
-
-/// The last field with this name, if `object` is an object.
-fn field<'a>(object: Checked<'a>, wanted: &str) -> Option<Checked<'a>> {
-    let mut found = None;
-    object.each_field(|name, value| found = if name == wanted { Some(value) } else { found }).ok()?;
-    found
 }
 
 fn name(client: &Client, server: &Server) -> Name {

@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 use tidegate_proto::FeatureLevel;
 use tidegate_wire::{Api, ErrorType, Framing, RequestError};
 
@@ -80,14 +80,15 @@ struct Input {
 type Raw = Box<RawValue>;
 
 /// An object whose values keep their bytes.
-type Fields = BTreeMap<String, Raw>;
+type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Head {
+struct Head<'a> {
     id: Option<String>,
     status: Option<String>,
-    output: Vec<Raw>,
+    #[serde(borrow)]
+    output: Vec<&'a RawValue>,
 }
 
 impl<'a> Conversations<'a> {
@@ -134,7 +135,7 @@ impl<'a> Conversations<'a> {
             let gone = || missing("previous_response_id", "response", &id, 400);
             let Record { earlier, input: mut items, response } = self.record(&id).await?.ok_or_else(gone)?;
             (input.earlier, whole) = self.turns(&earlier).await?.ok_or_else(gone)?;
-            head(&response).output.iter().for_each(|item| items.push(item.get()));
+            head(response.get()).output.iter().for_each(|item| items.push(item.get()));
             whole.push(items.as_str());
             input.last_turn = Some(format!(r#"{{"earlier":{},"items":[{}]}}"#, json!(earlier), items.as_str()).into());
             input.earlier.push(id);
@@ -157,11 +158,11 @@ impl<'a> Conversations<'a> {
         Ok((expanded.into(), Some(Pending { tenant: self.tenant, owner: self.owner, input, previous: previous.map(ToOwned::to_owned) })))
     }
 
-    /// The whole conversation before a response. `None` if a part of it was evicted.
-    pub(crate) async fn input(&self, record: &Record) -> Result<Option<Vec<Raw>>, EdgeError> {
+    /// The whole conversation before a response, as a JSON list. `None` if a part of it was evicted.
+    pub(crate) async fn input(&self, record: &Record) -> Result<Option<String>, EdgeError> {
         let Some((_, mut items)) = self.turns(&record.earlier).await? else { return Ok(None) };
         items.push(record.input.as_str());
-        tidegate_json::from_str(&format!("[{}]", items.as_str())).map(Some).map_err(|_| damaged())
+        Ok(Some(["[", items.as_str(), "]"].concat()))
     }
 
     /// The IDs and items of these turns and all before them. `None` if one is missing.
@@ -192,7 +193,7 @@ impl<'a> Conversations<'a> {
     /// Deletes a response with its output items, and the turns that only it needed.
     pub(crate) async fn delete(&self, id: &str, record: &Record) -> Result<(), EdgeError> {
         let storage = &self.shared.storage;
-        for item in head(&record.response).output.iter().filter_map(|item| head(item).id) {
+        for item in head(record.response.get()).output.iter().filter_map(|item| head(item.get()).id) {
             storage.delete(&self.name("item", &item)).await.map_err(unavailable)?;
         }
         // Of two deletions at once, only one goes on. A response that has a turn is still needed by its continuations.
@@ -287,17 +288,18 @@ impl<'a> Conversations<'a> {
         Ok(resolved)
     }
 
-    async fn store(&self, input: &Input, response: &Raw) -> Result<(), String> {
+    async fn store(&self, input: &Input, response: &str) -> Result<(), String> {
         let (config, Head { id, output, .. }) = (&self.shared.config.storage, head(response));
-        let (size, ttl) = (input.bytes + response.get().len(), config.responses_ttl);
+        let (size, ttl) = (input.bytes + response.len(), config.responses_ttl);
         if size > config.entry_bytes {
             return Err(format!("the conversation has {size} bytes, and `storage.entry_bytes` is {}", config.entry_bytes));
         }
         let (earlier, added) = (&input.earlier, input.added.as_str());
         let record = match &earlier[earlier.len().saturating_sub(LISTED_TURNS)..] {
-            [] => format!(r#"{{"input":[{added}],"response":{response}}}"#),
-            listed => format!(r#"{{"earlier":{},"added":[{added}],"response":{response}}}"#, json!(listed)),
+            [] => r#"{"input":["#.to_owned(),
+            listed => format!(r#"{{"earlier":{},"added":["#, json!(listed)),
         };
+        let record = [&record, added, r#"],"response":"#, response, "}"].concat();
         let mut turns: Vec<Name> = earlier.iter().map(|id| self.name("turn", id)).collect();
         let last_turn = turns.pop().zip(input.last_turn.clone());
         for batch in turns.chunks(LISTED_TURNS) {
@@ -308,10 +310,16 @@ impl<'a> Conversations<'a> {
         if let Some(previous) = earlier.last() {
             self.count_continuations(previous, 1).await?;
         }
-        let items = output.iter().filter_map(|item| Some((self.name("item", &head(item).id?), bytes(item))));
+        let items = output
+            .iter()
+            .filter_map(|item| Some((self.name("item", &head(item.get()).id?), Bytes::copy_from_slice(item.get().as_bytes()))));
         let record = (self.name("response", &id.ok_or("the response has no ID")?), record.into());
         let values: Vec<_> = items.chain(last_turn).chain([record]).collect();
-        try_join_all(values.iter().map(|(name, value)| self.shared.store(name, self.owner, value.clone(), ttl))).await.map(drop)
+        // A write takes kilobytes while it runs, and a response may have thousands of items.
+        for batch in values.chunks(AT_ONCE) {
+            try_join_all(batch.iter().map(|(name, value)| self.shared.store(name, self.owner, value.clone(), ttl))).await?;
+        }
+        Ok(())
     }
 
     fn name(&self, kind: &str, id: &str) -> Name {
@@ -322,35 +330,38 @@ impl<'a> Conversations<'a> {
 impl Pending {
     /// Says in a response whether it is stored, and stores it if it has ended. False if that has failed.
     pub(crate) async fn finish(&self, shared: &Shared, id: &Arc<str>, response: Bytes) -> (Bytes, bool) {
-        let Ok(mut fields) = tidegate_json::from_slice::<Fields>(&response) else { return (response, false) };
-        fields.insert("store".to_owned(), raw(&self.input.is_some()));
-        fields.extend(self.previous.clone().map(|previous| ("previous_response_id".to_owned(), previous)));
-        let response = raw(&fields);
-        let has_ended = matches!(head(&response).status.as_deref(), Some("completed" | "incomplete"));
-        let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (bytes(&response), true) };
-        let stored = Conversations { shared, tenant: self.tenant, owner: self.owner, is_zdr: false }.store(input, &response).await;
+        let Ok(mut fields) = tidegate_json::from_slice::<Fields<'_>>(&response) else { return (response, false) };
+        fields.insert("store".to_owned(), if self.input.is_some() { RawValue::TRUE } else { RawValue::FALSE });
+        fields.extend(self.previous.as_deref().map(|previous| ("previous_response_id".to_owned(), previous)));
+        let written = object(&fields);
+        let has_ended = matches!(head(&written).status.as_deref(), Some("completed" | "incomplete"));
+        let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (written.into(), true) };
+        let stored = Conversations { shared, tenant: self.tenant, owner: self.owner, is_zdr: false }.store(input, &written).await;
         shared.metrics.policy("stored_response", "", if stored.is_ok() { "stored" } else { "failed" });
-        let Err(problem) = stored else { return (bytes(&response), true) };
+        let Err(problem) = stored else { return (written.into(), true) };
         shared.notes.add(id, format!("the response was not stored: {problem}"));
-        fields.insert("store".to_owned(), raw(&false));
-        (bytes(&fields), false)
+        fields.insert("store".to_owned(), RawValue::FALSE);
+        (object(&fields).into(), false)
     }
 
     /// Appends events to `out`. The last event of a stream waits until its response is stored.
     pub(crate) async fn pass_events(&self, shared: &Shared, id: &Arc<str>, chunk: &Bytes, out: &mut BytesMut) {
+        // A buffer that grows would hold a long response twice.
+        out.reserve(chunk.len() + 256);
         for event in Framing::Events.events(chunk).collect::<Vec<_>>() {
             let data = memchr::memmem::find(&event, b"\"response\":").and_then(|_| memchr::memchr(b'{', &event));
-            let mut fields: Fields = data.and_then(|start| tidegate_json::from_slice(&event[start..]).ok()).unwrap_or_default();
-            let (Some(start), Some(response)) = (data, fields.get("response")) else {
+            let fields: Fields<'_> = data.and_then(|start| tidegate_json::from_slice(&event[start..]).ok()).unwrap_or_default();
+            let Some(response) = fields.get("response").map(|response| event.slice_ref(response.get().as_bytes())) else {
                 out.extend_from_slice(&event);
                 continue;
             };
-            let (response, is_stored) = self.finish(shared, id, bytes(response)).await;
+            let start = response.as_ptr().addr() - event.as_ptr().addr();
+            let (before, after) = (&event[..start], &event[start + response.len()..]);
+            let (response, is_stored) = self.finish(shared, id, response).await;
             if !is_stored {
                 Api::Responses.write_note(Framing::Events, CHANGED.as_str(), "store", out);
             }
-            fields.extend(tidegate_json::from_slice(&response).ok().map(|response| ("response".to_owned(), response)));
-            [&event[..start], &bytes(&fields), b"\n\n"].iter().for_each(|part| out.extend_from_slice(part));
+            [before, &response, after].iter().for_each(|part| out.extend_from_slice(part));
         }
     }
 }
@@ -377,16 +388,14 @@ fn parse<T: serde::de::DeserializeOwned>(value: &RawValue, name: &str, expected:
     tidegate_json::from_str(value.get()).map_err(|_| RequestError::invalid(name, format!("`{name}` must be {expected}")))
 }
 
-fn head(object: &RawValue) -> Head {
-    tidegate_json::from_str(object.get()).unwrap_or_default()
+fn head(object: &str) -> Head<'_> {
+    tidegate_json::from_str(object).unwrap_or_default()
 }
 
-fn raw(value: &impl Serialize) -> Raw {
-    to_raw_value(value).unwrap_or_default()
-}
-
-fn bytes(value: &impl Serialize) -> Bytes {
-    serde_json::to_vec(value).unwrap_or_default().into()
+/// Allocates once: a response may be long.
+fn object(fields: &Fields<'_>) -> String {
+    let mut json = Vec::with_capacity(fields.iter().map(|(name, value)| name.len() + value.get().len() + 4).sum::<usize>() + 2);
+    serde_json::to_writer(&mut json, fields).ok().and_then(|()| String::from_utf8(json).ok()).unwrap_or_default()
 }
 
 const MAX_REFERENCES: usize = 4_096;

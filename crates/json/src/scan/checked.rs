@@ -5,7 +5,11 @@ use std::{borrow::Cow, ops::Deref};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{Cursor, Outline, ScanError, Span, outline::Ahead, typed::Reader};
+use super::{
+    Cursor, Outline, ScanError, Span,
+    outline::Ahead,
+    typed::{ListBudget, Reader},
+};
 
 /// One value, as written in JSON.
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +55,8 @@ impl<'a> Checked<'a> {
     }
 
     /// Reads the value as `serde_json` would. The error has only a position: serde's own text quotes values, which may be prompts.
+    ///
+    /// It also fails if a list would take more than 16 times its text plus 512 KiB.
     pub fn read<T: Deserialize<'a>>(self) -> Result<T, ScanError> {
         let mut cursor = self.cursor();
         let read = T::deserialize(&mut Reader { document: self.document, cursor: &mut cursor });
@@ -66,6 +72,12 @@ impl<'a> Checked<'a> {
         Ok(std::iter::from_fn(next).fuse())
     }
 
+    /// Converts the elements of an array, within the same budget as [`Checked::read`].
+    pub fn list<T>(self, mut convert: impl FnMut(Self) -> Option<T>) -> Option<Vec<T>> {
+        let mut budget = ListBudget::at(self.span.start);
+        self.elements().ok()?.map(|element| convert(element).filter(|_| budget.allows::<T>(element.span.end))).collect()
+    }
+
     /// Calls `each` with the name and the value of every member of an object.
     pub fn each_field(self, mut each: impl FnMut(Cow<'a, str>, Self)) -> Result<(), ScanError> {
         let mut cursor = self.cursor();
@@ -75,6 +87,28 @@ impl<'a> Checked<'a> {
             each(name, self.next(&mut cursor)?);
         }
         Ok(())
+    }
+
+    /// The values of these fields, found in one pass. As in a tree, the last of a repeated field counts, and a missing one is `null`.
+    pub fn pick<const N: usize>(self, names: [&str; N]) -> [Self; N] {
+        let mut found = [Self::alone("null"); N];
+        // Any other value has no fields.
+        let _ = self.each_field(|name, value| {
+            if let Some(at) = names.iter().position(|wanted| *wanted == name) {
+                found[at] = value;
+            }
+        });
+        found
+    }
+
+    /// The elements of an array. Any other value has none.
+    pub fn items(self) -> impl Iterator<Item = Self> {
+        self.elements().into_iter().flatten()
+    }
+
+    /// The decoded text, if the value is a string.
+    pub fn text(self) -> Option<Cow<'a, str>> {
+        self.cursor().string().ok().map(|string| string.decode(self.document.as_bytes()))
     }
 
     #[inline]

@@ -235,3 +235,16 @@ proptest! {
         let _ = check(&bytes);
     }
 }
+
+#[test]
+fn a_list_of_empty_elements_exceeds_its_budget() {
+    #[derive(serde::Deserialize)]
+    struct Part {
+        _text: Option<[u64; 25]>,
+    }
+    for (element, is_read) in [("{}", false), (r#"{"type":"text","text":"a"}"#, true)] {
+        let json = format!("[{}]", vec![element; 10_000].join(","));
+        assert_eq!(Checked::alone(&json).read::<Vec<Part>>().is_ok(), is_read, "{element}");
+        assert_eq!(Checked::alone(&json).list(|part| part.read::<Part>().ok()).is_some(), is_read, "{element}");
+    }
+}

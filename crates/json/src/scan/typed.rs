@@ -30,6 +30,27 @@ pub(super) struct Reader<'c, 'a> {
     pub(super) cursor: &'c mut Cursor<'a>,
 }
 
+/// Limits the memory of a list by the text that its elements were read from. `{}` is 2 bytes of text, and can be 200 bytes of a type with optional
+/// fields. An element that says anything is long enough, so lists of those have no limit but the document's.
+pub(super) struct ListBudget {
+    start: usize,
+    stored: usize,
+}
+
+impl ListBudget {
+    /// For a list that begins at this position.
+    pub(super) fn at(start: usize) -> Self {
+        Self { start, stored: 0 }
+    }
+
+    /// Charges for one more `T`, when the text has been read up to `position`.
+    #[inline]
+    pub(super) fn allows<T>(&mut self, position: usize) -> bool {
+        self.stored += size_of::<T>();
+        self.stored <= LIST_BASE + LIST_BYTES_PER_BYTE * (position - self.start)
+    }
+}
+
 impl<'a> Reader<'_, 'a> {
     #[inline]
     fn text(&self, span: Span) -> &'a str {
@@ -88,7 +109,7 @@ impl<'a> Deserializer<'a> for &mut Reader<'_, 'a> {
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let mut array = Container { members: self.cursor.enter_array().map_err(unread)?, reader: self, has_ended: false };
+        let mut array = Container::new(self.cursor.enter_array().map_err(unread)?, self);
         let value = visitor.visit_seq(&mut array)?;
         if array.has_element()? { Err(Error::custom("too many elements")) } else { Ok(value) }
     }
@@ -97,7 +118,7 @@ impl<'a> Deserializer<'a> for &mut Reader<'_, 'a> {
         if self.kind()? == Kind::Array {
             return self.deserialize_seq(visitor);
         }
-        visitor.visit_map(Container { members: self.cursor.enter_object().map_err(unread)?, reader: self, has_ended: false })
+        visitor.visit_map(Container::new(self.cursor.enter_object().map_err(unread)?, self))
     }
 
     fn deserialize_enum<V: Visitor<'a>>(
@@ -125,9 +146,15 @@ struct Container<'r, 'c, 'a> {
     reader: &'r mut Reader<'c, 'a>,
     members: ContainerState,
     has_ended: bool,
+    budget: ListBudget,
 }
 
-impl Container<'_, '_, '_> {
+impl<'r, 'c, 'a> Container<'r, 'c, 'a> {
+    #[inline]
+    fn new(members: ContainerState, reader: &'r mut Reader<'c, 'a>) -> Self {
+        Self { budget: ListBudget::at(reader.cursor.position()), reader, members, has_ended: false }
+    }
+
     /// A visitor may ask again after the end, and must not get the elements of the array around this one then.
     #[inline]
     fn has_element(&mut self) -> Result<bool, Error> {
@@ -140,6 +167,9 @@ impl<'a> SeqAccess<'a> for Container<'_, '_, 'a> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'a>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        if !self.budget.allows::<T::Value>(self.reader.cursor.position()) {
+            return Err(Error::custom("too many empty elements"));
+        }
         if self.has_element()? { seed.deserialize(&mut *self.reader).map(Some) } else { Ok(None) }
     }
 }
@@ -164,3 +194,6 @@ impl<'a> MapAccess<'a> for Container<'_, '_, 'a> {
 fn unread(error: ScanError) -> Error {
     Error::custom(error)
 }
+
+const LIST_BASE: usize = 512 << 10;
+const LIST_BYTES_PER_BYTE: usize = 16;

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
 
+use http::Method;
 use parking_lot::Mutex;
 use serde_json::json;
 use tidegate_config::{Environment, Secrets};
@@ -13,7 +14,7 @@ use tidegate_runtime::api_key::format_digest;
 use tokio::runtime::Runtime;
 
 use crate::HEAP;
-use crate::samples::{self, DIALECTS, Encoding, Sample, Side};
+use crate::samples::{self, CONVERSE, DIALECTS, Encoding, SERVICES, Sample, Side};
 use crate::shapes::Input;
 
 pub(crate) struct Rig {
@@ -33,7 +34,7 @@ pub(crate) struct Outcome {
 /// What the upstream responds: the first response whose text is in the head of the request.
 #[derive(Default)]
 struct Script {
-    responses: Vec<(&'static str, Arc<str>)>,
+    responses: Vec<(&'static str, Arc<[u8]>)>,
     is_first_used: bool,
 }
 
@@ -53,7 +54,7 @@ impl Rig {
         if sample.side == Side::Client || self.script.lock().is_first_used {
             return outcome;
         }
-        // Earlier cases have opened the circuit breaker.
+        // Earlier cases have opened the circuit breaker, or the edge remembers the findings of a service.
         self.restart();
         let outcome = self.measure(sample, input);
         assert!(self.script.lock().is_first_used, "{}: the upstream was not asked: {}", sample.name, outcome.beginning);
@@ -64,36 +65,50 @@ impl Rig {
         let kind = match sample.encoding {
             _ if sample.path.ends_with("/speech") => "audio/mpeg",
             Encoding::Events => "text/event-stream",
+            Encoding::Frames => FRAMES,
             Encoding::Json | Encoding::Form | Encoding::Address => "application/json",
         };
-        let own = |text: &str| (sample.trigger, response(kind, text));
+        let own = |text: &str| (sample.trigger, response(sample.upstream_status, kind, text));
         let (first, request) = match &sample.side {
             Side::Client => (own(&sample.other), (sample.encoding, &input.text)),
             Side::Upstream(encoding) => (own(&input.text), (*encoding, &sample.other)),
         };
-        let handshakes = samples::mcp_responses().map(|(trigger, body)| (trigger, response("application/json", &body.to_string())));
-        *self.script.lock() = Script { responses: [first].into_iter().chain(handshakes).collect(), is_first_used: false };
+        let chat = (sample.key != "key").then(|| ("/chat/completions", samples::recorded(DIALECTS[0]).0));
+        let others = samples::mcp_responses().into_iter().chain(chat);
+        let others = others.map(|(trigger, body)| (trigger, response(200, "application/json", &body.to_string())));
+        *self.script.lock() = Script { responses: [first].into_iter().chain(others).collect(), is_first_used: false };
         let (path, kind, body) = match request {
             (Encoding::Address, address) => (address, "", ""),
             (Encoding::Form, form) => (&sample.path, "multipart/form-data; boundary=b", form.as_str()),
-            (Encoding::Json | Encoding::Events, json) => (&sample.path, "application/json", json.as_str()),
+            (Encoding::Json | Encoding::Events | Encoding::Frames, json) => (&sample.path, "application/json", json.as_str()),
         };
-        let request = format!(
-            "{} {path} HTTP/1.1\r\nhost: edge\r\nauthorization: Bearer key\r\nx-openrouter-cache-clear: true\r\nconnection: close\r\n\
-             content-type: {kind}\r\ncontent-length: {}\r\n\r\n{body}",
-            sample.method,
-            body.len()
-        );
+        let write = |method: &Method, path: &str, body: &str| {
+            format!(
+                "{method} {path} HTTP/1.1\r\nhost: edge\r\nauthorization: Bearer {}\r\nx-openrouter-cache-clear: true\r\n\
+                 connection: close\r\ncontent-type: {kind}\r\ncontent-length: {}\r\n\r\n{body}",
+                sample.key,
+                body.len()
+            )
+        };
+        let request = write(&sample.method, path, body);
+        let Some((method, path)) = &sample.read else { return self.send(&request, 1_000) };
+        let stored = self.send(&request, 1 << 20).beginning;
+        let id = stored.split('"').find(|text| text.starts_with("resp_") || text.starts_with("gen-")).unwrap_or("none");
+        self.send(&write(method, &path.replace("{response_id}", &format!("{id:.100}")), ""), 1_000)
+    }
+
+    /// Keeps the first `kept` bytes of the response.
+    fn send(&self, request: &str, kept: usize) -> Outcome {
         let mut socket = TcpStream::connect(self.edge.as_ref().unwrap().bound().listeners[0].1).unwrap();
-        let mut beginning = Vec::with_capacity(2_000);
+        let mut beginning = Vec::with_capacity(2 * kept);
         let before = HEAP.current_usage();
         HEAP.reset_peak_usage();
         // An edge that rejects a request may close the connection before it has all of it.
         let _ = socket.write_all(request.as_bytes());
-        let _ = (&socket).take(1_000).read_to_end(&mut beginning).and_then(|_| io::copy(&mut socket, &mut io::sink()));
+        let _ = (&socket).take(kept as u64).read_to_end(&mut beginning).and_then(|_| io::copy(&mut socket, &mut io::sink()));
         let (peak, beginning) = (HEAP.peak_usage().saturating_sub(before), String::from_utf8_lossy(&beginning).into_owned());
         let status = beginning.get(9..12).and_then(|status| status.parse().ok());
-        Outcome { status: status.unwrap_or_else(|| panic!("{}: no response", sample.name)), peak, beginning }
+        Outcome { status: status.unwrap_or_else(|| panic!("no response to {request:.200}")), peak, beginning }
     }
 
     fn restart(&mut self) {
@@ -108,12 +123,23 @@ impl Rig {
             "keys": { "key": { "digest": format_digest(&tidegate_edge::auth::digest("key", None)), "rules": rules } },
             "providers": { "box": { "service": "mcp", "base_url": url } },
         });
+        for name in SERVICES {
+            file["providers"][name] = json!({ "service": name, "base_url": url });
+            file["guardrails"][name] =
+                json!({ "action": "mask", "service": name, "scan": "requests", "on_error": "fail_closed", "timeout": "30s" });
+            let digest = format_digest(&tidegate_edge::auth::digest(name, None));
+            file["keys"][name] = json!({ "digest": digest, "rules": { "guardrails": [name] } });
+        }
         let chat = DIALECTS.map(|dialect| (dialect, dialect, "text"));
         let others = ["embeddings", "rerank", "image", "speech", "transcription", "moderation"].map(|output| (output, DIALECTS[0], output));
         let mut endpoints = Vec::new();
         for (name, provider, output) in chat.into_iter().chain(others) {
             let model = format!("test/{name}");
             file["providers"][provider] = json!({ "base_url": url, "dialect": provider, "credentials": ["none"] });
+            if provider == CONVERSE {
+                file["providers"][provider]["dialect"] = "anthropic-messages".into();
+                file["providers"][provider]["quirks"] = json!({ "cloud_api": CONVERSE });
+            }
             file["models"][&model] = json!({ "output_modalities": [output] });
             endpoints.push(json!({
                 "model": model, "provider": provider, "context_length": 100_000_000, "max_output": 1_000, "inputs": ["text", "image"],
@@ -139,8 +165,24 @@ impl Drop for Rig {
     }
 }
 
-fn response(kind: &str, body: &str) -> Arc<str> {
-    format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: {kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into()
+fn response(status: u16, kind: &str, body: &str) -> Arc<[u8]> {
+    let body = if kind == FRAMES { body.lines().flat_map(frame).collect() } else { body.as_bytes().to_vec() };
+    let head = format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-type: {kind}\r\ncontent-length: {}\r\n\r\n", body.len());
+    [head.into_bytes(), body].concat().into()
+}
+
+/// An event of AWS: two lengths, a checksum, a header with its name, the payload, and another checksum.
+fn frame(event: &str) -> Vec<u8> {
+    let name = event.split_once(r#""event":""#).and_then(|(_, rest)| rest.split('"').next()).filter(|name| name.len() < 256);
+    let name = name.unwrap_or_default();
+    let header = [b"\x0b:event-type\x07\0".as_slice(), &[name.len() as u8], name.as_bytes()].concat();
+    let mut frame = [16 + header.len() + event.len(), header.len()].map(|length| (length as u32).to_be_bytes()).concat();
+    for part in [[&header, event.as_bytes()].concat(), Vec::new()] {
+        let mut checksum = flate2::Crc::new();
+        checksum.update(&frame);
+        frame.extend(checksum.sum().to_be_bytes().into_iter().chain(part));
+    }
+    frame
 }
 
 fn respond(mut socket: &TcpStream, script: &Mutex<Script>) -> io::Result<()> {
@@ -153,5 +195,7 @@ fn respond(mut socket: &TcpStream, script: &Mutex<Script>) -> io::Result<()> {
     script.is_first_used |= index == 0;
     let response = Arc::clone(&script.responses[index].1);
     drop(script);
-    socket.write_all(response.as_bytes())
+    socket.write_all(&response)
 }
+
+const FRAMES: &str = "application/vnd.amazon.eventstream";

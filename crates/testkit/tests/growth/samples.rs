@@ -21,6 +21,12 @@ pub(crate) struct Sample {
     pub(crate) trigger: &'static str,
     /// What the client gets while the document is unchanged.
     pub(crate) status: u16,
+    /// The status of the upstream's response.
+    pub(crate) upstream_status: u16,
+    /// The client's API key. The keys in [`SERVICES`] have an external guardrail.
+    pub(crate) key: &'static str,
+    /// The method and path of a read of the response that the exchange stores. Only the read is measured.
+    pub(crate) read: Option<(Method, String)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,9 +44,15 @@ pub(crate) enum Encoding {
     Address,
     /// A list of server-sent events.
     Events,
+    /// A list of events in AWS's binary frames. As text, each is a line: an object with its name in `event`, and its fields.
+    Frames,
 }
 
-pub(crate) const DIALECTS: [&str; 4] = ["openai-chat", "openai-responses", "anthropic-messages", "gemini"];
+/// The names of the providers. Each is a dialect, except for the last.
+pub(crate) const DIALECTS: [&str; 5] = ["openai-chat", "openai-responses", "anthropic-messages", "gemini", CONVERSE];
+pub(crate) const CONVERSE: &str = "bedrock-converse";
+/// The kinds of external guardrails.
+pub(crate) const SERVICES: [&str; 2] = ["guardrail", "presidio"];
 
 pub(crate) fn all() -> Vec<Sample> {
     tidegate_edge::routes().flat_map(|(method, path)| of_route(&method, &path)).collect()
@@ -57,6 +69,9 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         other: "{}".to_owned(),
         trigger: "HTTP/1.1",
         status: 200,
+        upstream_status: 200,
+        key: "key",
+        read: None,
     };
     let address = |status, document| vec![Sample { document, status, encoding: Encoding::Address, ..route.clone() }];
     let local = |status, document| vec![Sample { document, status, path: filled(path, DIALECTS[0]), ..route.clone() }];
@@ -65,17 +80,15 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
     let usage = json!({ "input_tokens": 1, "output_tokens": 1, "total_tokens": 2 });
     let image = json!({ "created": 1, "data": [{ "b64_json": "AAAA", "revised_prompt": "a" }], "usage": usage });
     match (method.as_str(), path.strip_prefix("/v1").unwrap_or(path)) {
-        ("POST", "/chat/completions") => route.conversation(&chat()),
+        ("POST", "/chat/completions") => [route.conversation(&chat()), route.services()].concat(),
         ("POST", "/responses") => route.conversation(&responses()),
         ("POST", "/messages") => route.conversation(&messages()),
         ("POST", "/completions") => route.conversation(&json!({ "model": "", "prompt": "a", "stop": ["b"], "echo": true, "unknown": 0 })),
-        (
-            "POST",
-            "/models/{model}:generateContent"
-            | "/models/{author}/{slug}:generateContent"
-            | "/models/{model}:streamGenerateContent"
-            | "/models/{author}/{slug}:streamGenerateContent",
-        ) => route.conversation(&gemini()),
+        ("POST", "/models/{model}:generateContent" | "/models/{model}:streamGenerateContent") => route.conversation(&gemini()),
+        // Only the model's name is found in another way.
+        ("POST", "/models/{author}/{slug}:generateContent" | "/models/{author}/{slug}:streamGenerateContent") => {
+            route.conversation(&gemini()).into_iter().take(1).collect()
+        }
         ("POST", "/messages/count_tokens") => local(200, messages()),
         ("POST", "/models/{model}:countTokens" | "/models/{author}/{slug}:countTokens") => local(200, gemini()),
         ("POST", "/embeddings") => json(
@@ -104,7 +117,11 @@ fn of_route(method: &Method, path: &str) -> Vec<Sample> {
         ("GET" | "DELETE", "/mcp") => address(405, json!({ "unknown": 0 })),
         ("GET" | "DELETE", "/mcp/{server}") => address(200, json!({ "server": "box" })),
         ("GET" | "DELETE", "/responses/{response_id}" | "/responses/{response_id}/input_items") => {
-            address(404, json!({ "response_id": "a" }))
+            let (mut document, (whole, _)) = (responses(), recorded(DIALECTS[1]));
+            document["model"] = format!("test/{}", DIALECTS[1]).into();
+            let (name, read) = (format!("{} of a stored response", route.name), Some((method.clone(), path.to_owned())));
+            let stored = Sample { name, read, method: Method::POST, path: "/v1/responses".to_owned(), ..route.clone() };
+            [address(404, json!({ "response_id": "a" })), stored.exchange(Encoding::Json, document, whole)].concat()
         }
         ("GET", "/models" | "/models/count" | "/models/user" | "/embeddings/models" | "/endpoints/zdr" | "/providers" | "/key") => {
             address(200, json!({ "supported_parameters": "tools" }))
@@ -140,22 +157,44 @@ impl Sample {
     fn conversation(&self, request: &Value) -> Vec<Self> {
         let mut samples = Vec::new();
         for dialect in DIALECTS {
-            let (whole, events) = recorded(dialect);
+            let ((whole, events), stream) = (recorded(dialect), if dialect == CONVERSE { Encoding::Frames } else { Encoding::Events });
             let (name, path) = (format!("{} to {dialect}", self.name), filled(&self.path, dialect));
             let mut client = Self { name, path, document: request.clone(), other: whole.to_string(), ..self.clone() };
             if self.path.contains(":stream") {
-                samples.push(client.responding("stream", Encoding::Events, events));
+                samples.push(client.responding("stream", stream, events));
                 continue;
             }
             if let Some(model) = client.document.get_mut("model") {
                 *model = format!("test/{dialect}").into();
                 let mut streaming = client.clone();
                 streaming.document["stream"] = true.into();
-                samples.push(streaming.responding("stream", Encoding::Events, events));
+                samples.push(streaming.responding("stream", stream, events));
+            }
+            // One function reads the errors of all dialects.
+            if dialect == DIALECTS[0] {
+                let error =
+                    json!({ "error": { "message": "a", "code": "b", "details": [{ "@type": "c" }], "metadata": {} }, "unknown": 0 });
+                samples.push(Self { status: 400, upstream_status: 400, ..client.responding("error", Encoding::Json, error) });
             }
             samples.extend([client.responding("response", Encoding::Json, whole), client]);
         }
         samples
+    }
+
+    /// A chat request that an external guardrail checks, and that service's response.
+    fn services(&self) -> Vec<Self> {
+        let mut request = chat();
+        request["model"] = format!("test/{}", DIALECTS[0]).into();
+        let generic = json!({ "action": "NONE", "blocked_reason": "a", "texts": null, "unknown": 0 });
+        let presidio = json!([{ "start": 0, "end": 1, "entity_type": "PERSON", "score": 1 }]);
+        let exchange = |(key, (trigger, response))| {
+            Self { name: format!("{} with {key}", self.name), key, trigger, ..self.clone() }.exchange(
+                Encoding::Json,
+                request.clone(),
+                response,
+            )
+        };
+        SERVICES.into_iter().zip([("guardrail_api", generic), ("/analyze", presidio)]).flat_map(exchange).collect()
     }
 
     fn mcp(&self, tool: &str) -> Vec<Self> {
@@ -192,12 +231,33 @@ fn filled(path: &str, dialect: &str) -> String {
 }
 
 /// A whole response with tool calls and the events of a stream, from the golden files of `wire`.
-fn recorded(dialect: &str) -> (Value, Value) {
+pub(crate) fn recorded(dialect: &str) -> (Value, Value) {
+    if dialect == CONVERSE {
+        return converse();
+    }
     let name = if dialect == "openai-chat" { "tool_calls" } else { "tools" };
     let base = format!("{}/../wire/testdata/{}/{name}", env!("CARGO_MANIFEST_DIR"), dialect.replace('-', "_"));
     let read = |extension: &str| std::fs::read_to_string(format!("{base}.{extension}")).unwrap();
     let event = |line: &str| line.strip_prefix("data: ").map(|data| serde_json::from_str(data).unwrap_or_else(|_| json!(data)));
     (serde_json::from_str(&read("response.json")).unwrap(), read("sse").lines().filter_map(event).collect())
+}
+
+fn converse() -> (Value, Value) {
+    let usage = json!({ "inputTokens": 1, "outputTokens": 1, "cacheDetails": [{ "ttl": "1h", "inputTokens": 0 }] });
+    let content = json!([
+        { "reasoningContent": { "reasoningText": { "text": "a", "signature": "b" } } },
+        { "text": "a" },
+        { "toolUse": { "toolUseId": "c", "name": "f", "input": { "a": "a" } } },
+    ]);
+    let events = json!([
+        { "event": "messageStart", "role": "assistant" },
+        { "event": "contentBlockDelta", "delta": { "text": "a" } },
+        { "event": "contentBlockStart", "start": { "toolUse": { "toolUseId": "c", "name": "f" } } },
+        { "event": "contentBlockDelta", "delta": { "toolUse": { "input": "{}" } } },
+        { "event": "messageStop", "stopReason": "tool_use" },
+        { "event": "metadata", "usage": usage },
+    ]);
+    (json!({ "output": { "message": { "content": content } }, "stopReason": "tool_use", "usage": usage }), events)
 }
 
 fn schema() -> Value {

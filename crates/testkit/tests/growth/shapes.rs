@@ -1,17 +1,20 @@
 //! Puts a generic shape into one field of a sample.
 
+use std::collections::HashSet;
 use std::fmt;
+use std::mem::discriminant;
 
 use serde_json::Value;
 
-use crate::samples::{Encoding, Sample, Side};
+use crate::samples::{Encoding, SERVICES, Sample, Side};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Shape {
-    /// The field's own first element, or the field itself, many times.
+    /// The field's own first element, or the field itself, many times. Each has its own `index`, if it has one.
     Repeated,
     Numbers,
     Strings,
+    EmptyObjects,
     /// Added to the field's own, if it is an object.
     ManyFields,
     DeepNesting,
@@ -36,10 +39,11 @@ pub(crate) struct Input {
 }
 
 impl Shape {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Repeated,
         Self::Numbers,
         Self::Strings,
+        Self::EmptyObjects,
         Self::ManyFields,
         Self::DeepNesting,
         Self::LongString,
@@ -47,14 +51,25 @@ impl Shape {
         Self::JsonInString,
     ];
 
+    /// Whether it can take a path that no other shape takes. A reader of one string or number rejects, skips or copies all lists alike.
+    fn suits(self, own: &Value) -> bool {
+        match self {
+            Self::Numbers | Self::LongString => true,
+            Self::Strings => !own.is_number() && !own.is_boolean(),
+            Self::Repeated | Self::EmptyObjects | Self::ManyFields | Self::DeepNesting => own.is_array() || own.is_object(),
+            Self::RepetitiveText | Self::JsonInString => own.is_string(),
+        }
+    }
+
     /// About how long one element is.
-    pub(crate) fn element_bytes(self) -> usize {
+    fn element_bytes(self, own: &Value) -> usize {
         match self {
             Self::Numbers => 2,
+            Self::EmptyObjects => 3,
             Self::Strings | Self::JsonInString => 4,
             Self::LongString | Self::RepetitiveText => 5,
             Self::ManyFields => 11,
-            Self::Repeated => 40,
+            Self::Repeated => own.get(0).unwrap_or(own).to_string().len() + 1,
             Self::DeepNesting => 2 * DEPTH + 1,
         }
     }
@@ -63,9 +78,14 @@ impl Shape {
     fn write(self, own: &Value, n: usize) -> String {
         let list = |element: &str| format!("[{}]", vec![element; n].join(","));
         match self {
-            Self::Repeated => list(&own.get(0).unwrap_or(own).to_string()),
+            Self::Repeated => {
+                let element = own.get(0).unwrap_or(own).to_string();
+                let numbered = (0..n).map(|index| element.replacen("\"index\":0", &format!("\"index\":{index}"), 1));
+                format!("[{}]", numbered.collect::<Vec<_>>().join(","))
+            }
             Self::Numbers => list("0"),
             Self::Strings => list("\"a\""),
+            Self::EmptyObjects => list("{}"),
             Self::ManyFields => {
                 let own = own.as_object().into_iter().flatten().map(|(name, value)| format!("{name:?}:{value}"));
                 format!("{{{}}}", own.chain((0..n).map(|index| format!("\"f{index:05}\":0"))).collect::<Vec<_>>().join(","))
@@ -86,14 +106,38 @@ impl<'a> Case<'a> {
     pub(crate) fn all_of(sample: &'a Sample) -> Vec<Self> {
         let mut fields = Vec::new();
         pointers(&sample.document, "", &mut fields);
-        fields.iter().flat_map(|field| Shape::ALL.map(|shape| Self { sample, field: field.clone(), shape: Some(shape) })).collect()
+        // Events of one type take the same path, and so do the elements of a list.
+        let mut seen = HashSet::new();
+        fields.retain(|field| {
+            let steps = field.match_indices('/').map(|(end, _)| &field[..end]).chain([field.as_str()]);
+            let types: Vec<_> = steps.map(|step| sample.document.pointer(step).map(|value| (&value["type"], &value["role"]))).collect();
+            seen.insert((field.replace(|c: char| c.is_ascii_digit(), ""), types, sample.document.pointer(field).map(discriminant)))
+        });
+        let cases = fields.iter().flat_map(|field| Shape::ALL.map(|shape| Self { sample, field: field.clone(), shape: Some(shape) }));
+        cases.filter(|case| case.shape.is_some_and(|shape| shape.suits(case.own()))).collect()
     }
 
-    /// Whether the field becomes a tree, within a limit of values that `docs/request-limits.md` promises.
-    pub(crate) fn builds_tree(&self) -> bool {
-        let is_media = ["/images/", "/audio/", "/moderations"].iter().any(|route| self.sample.path.contains(route));
-        let is_schema = ["/parameters", "/input_schema"].iter().any(|name| self.field.contains(name));
-        self.sample.side == Side::Client && self.sample.encoding == Encoding::Json && (is_media || is_schema)
+    /// Bytes above the bound that `docs/request-limits.md` allows for an input of this size, under "Exceptions".
+    pub(crate) fn allowance(&self, size: usize) -> usize {
+        let repeats = |name| matches!(self.shape, Some(Shape::Repeated)) && self.field.ends_with(name);
+        let elements = size / Shape::Repeated.element_bytes(self.own());
+        // The shortest value has 2 bytes with its comma.
+        match self.sample.side {
+            Side::Client if self.field.contains("/functionDeclarations/0/parameters") => 400 * (size / 2).min(100_000),
+            Side::Client if SERVICES.contains(&self.sample.key) => 150 * (size / 2),
+            Side::Client if repeats("/parts") || repeats("/content") => 700 * elements,
+            Side::Upstream(_) if self.sample.encoding == Encoding::Events && repeats("/candidates") => (7 << 10) * elements,
+            Side::Client | Side::Upstream(_) => 0,
+        }
+    }
+
+    /// The input whose shape has about this size.
+    pub(crate) fn sized(&self, bytes: usize) -> Input {
+        self.input(bytes / self.shape.map_or(1, |shape| shape.element_bytes(self.own())))
+    }
+
+    fn own(&self) -> &Value {
+        self.sample.document.pointer(&self.field).unwrap()
     }
 
     pub(crate) fn input(&self, n: usize) -> Input {
@@ -111,6 +155,7 @@ impl<'a> Case<'a> {
                 };
                 document.as_array().unwrap().iter().map(event).collect()
             }
+            Encoding::Frames => document.as_array().unwrap().iter().map(|event| json(event) + "\n").collect(),
             Encoding::Form => {
                 let part = |(name, text)| format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n");
                 texts().map(part).chain(["--b--\r\n".to_owned()]).collect()

@@ -2,7 +2,7 @@
 
 /// The members of `provider` that an aggregator upstream must honour too: data policy, price, quality. `None` when there are none.
 pub(crate) fn provider_constraints(provider: &str) -> Option<Vec<u8>> {
-    let mut preferences: serde_json::Map<String, serde_json::Value> = tidegate_json::from_str(provider).unwrap_or_default();
+    let mut preferences = super::limits::options_tree(provider.as_bytes());
     preferences.retain(|name, _| !PROVIDER_NAMES.contains(&name.as_str()));
     (!preferences.is_empty()).then(|| serde_json::Value::Object(preferences).to_string().into_bytes())
 }

@@ -15,8 +15,14 @@ pub(crate) const MAX_OPTIONS: usize = 64 << 10;
 /// Values and field names in a JSON Schema that is rewritten. The parsed tree takes up to 400 bytes for each.
 pub(crate) const MAX_SCHEMA_VALUES: usize = 100_000;
 
-/// Values and field names in a response of Converse, which is converted as a tree. A model cannot write so many.
-pub(crate) const MAX_CONVERSE_VALUES: usize = 250_000;
+/// Parts of one message, or tools that a provider runs, that the scan of a request keeps. A request with more is translated, which takes less
+/// memory for each.
+pub(crate) const MAX_SCANNED: usize = 1_024;
+
+/// An object of options as a tree; empty if it is none. [`MAX_OPTIONS`] has limited its size, so nothing is lost to a memory budget.
+pub(crate) fn options_tree(json: &[u8]) -> serde_json::Map<String, serde_json::Value> {
+    if let Ok(serde_json::Value::Object(options)) = tidegate_json::tree(json, MAX_OPTIONS) { options } else { serde_json::Map::new() }
+}
 
 /// Size of the definitions that are inlined into a schema, as a multiple of the size of the schema. Each definition is inlined once, so only
 /// definitions that contain each other can exceed it.

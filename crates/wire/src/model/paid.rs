@@ -89,6 +89,9 @@ impl PaidOptions {
 }
 
 impl ServerTool {
+    /// The most that a request may have. A longer list may be incomplete, and must be rejected.
+    pub const MAX: usize = 256;
+
     /// The tool of this type; `None` if the client runs it.
     pub(crate) fn of(kind: &str) -> Option<Self> {
         // Vendors append a date to the type of each version.

@@ -203,7 +203,7 @@ impl Called {
         let arguments = decode(&self.arguments);
         // Many hosts write nothing if a tool has no parameters, and every client reads that as an empty object.
         let arguments = if arguments.trim_ascii().is_empty() { "{}" } else { &*arguments };
-        let Ok(arguments) = tidegate_json::from_str::<Value>(arguments) else { return ToolVerdict::InvalidJson };
+        let Ok(arguments) = tidegate_json::tree(arguments.as_bytes(), MOST_BYTES) else { return ToolVerdict::InvalidJson };
         let name = decode(&self.name);
         let mut functions = tools.iter().enumerate().map(|(at, tool)| tool.function(at).ok());
         let named = functions.clone().flatten().find(|function| function.name.decode() == name);

@@ -119,6 +119,8 @@ struct Entry {
     info: TextInfo,
     /// The index of its first text.
     first: usize,
+    /// `span` is several strings of a list, with the commas between them.
+    is_run: bool,
 }
 
 impl Texts {
@@ -193,14 +195,14 @@ impl Texts {
 
     /// Adds the texts of the value at `span`.
     fn push(&mut self, span: Span, within: Option<u32>, info: TextInfo) {
-        let entry = Entry { span, within, info, first: self.count };
+        let entry = Entry { span, within, info, first: self.count, is_run: false };
         let count = self.leaves(&entry).count();
         self.count += count;
         self.entries.extend((count > 0).then_some(entry));
     }
 
     fn leaves(&self, entry: &Entry) -> Leaves<'_> {
-        Leaves::of(self.json(entry), entry.span, entry.info.form)
+        Leaves::of(self.json(entry), entry)
     }
 
     fn json(&self, entry: &Entry) -> &[u8] {

@@ -1,8 +1,9 @@
-//! Checks that work grows linearly with the size of requests and responses, and that the limits of `docs/request-limits.md` hold.
+//! Checks the limits of `docs/request-limits.md`, and that work is linear for inputs whose parts refer to each other. The growth test of `testkit`
+//! generates the shapes that need only one field.
 //!
 //! Each input shape is generated with `n` and with `10 n` elements and goes through every client API and provider dialect. Work is counted, never
 //! timed: bytes allocated, and instructions under valgrind. Only the instruction count finds a quadratic loop that does not allocate. To cover a
-//! new list in an API, add a shape to `requests.rs` or `responses.rs`. `--no-capture` prints the highest growth factors.
+//! new relation, add a shape to `requests.rs` or `responses.rs`. `--no-capture` prints the highest growth factors.
 
 #![expect(clippy::disallowed_methods, reason = "cases reach the process under valgrind through files and the environment")]
 #![expect(clippy::unwrap_used, reason = "a case that cannot run has failed")]

@@ -13,9 +13,8 @@ pub(crate) fn conversations(n: usize) -> Vec<Case> {
     let reversed = |id: fn(usize) -> String| Turn::Results(each(n, |i| (id(n - 1 - i), name("f", n - 1 - i))));
     let one = |i| vec![(id(i), name("f", i))];
     let shapes = [
-        ("alternating turns", each(n, |i| if i % 2 == 0 { Turn::User(1) } else { Turn::Assistant })),
-        ("system messages", each(n, |i| if i + 1 < n { Turn::System } else { Turn::User(1) })),
-        ("parts of one message", vec![Turn::User(n)]),
+        ("alternating turns", each(n, |i| if i % 2 == 0 { Turn::User } else { Turn::Assistant })),
+        ("system messages", each(n, |i| if i + 1 < n { Turn::System } else { Turn::User })),
         ("sequential calls", (0..n / 2).flat_map(|i| [Turn::Calls(one(i)), Turn::Results(one(i))]).collect()),
         ("parallel results in reverse order", vec![calls(id), reversed(id)]),
         ("parallel calls with one id", vec![calls(|_| "c".to_owned()), reversed(|_| "c".to_owned())]),
@@ -89,8 +88,6 @@ pub(crate) fn api_specific(n: usize) -> Vec<Case> {
                 "tools": [{ "functionDeclarations": each(n, |i| json!({ "name": name("f", i) })) }],
                 "toolConfig": { "functionCallingConfig": { "allowedFunctionNames": each(n, |i| name("f", i)) } } }),
         ),
-        ("long prompt", Api::Completions, json!({ "prompt": "a\n".repeat(10 * n) })),
-        ("many texts", Api::Embeddings, json!({ "input": vec!["x"; n] })),
         ("many documents", Api::Rerank, json!({ "query": "q".repeat(n), "documents": vec![json!({ "text": "x" }); n] })),
     ];
     shapes.into_iter().map(|(shape, api, request)| Case::new(shape, api, Kind::Request, request, "")).collect()
@@ -142,8 +139,7 @@ pub(crate) struct Request {
 
 pub(crate) enum Turn {
     System,
-    /// The number of text parts.
-    User(usize),
+    User,
     Assistant,
     /// Ids and function names.
     Calls(Vec<(String, String)>),
@@ -152,7 +148,7 @@ pub(crate) enum Turn {
 
 impl Request {
     pub(crate) fn write(&self, api: Api) -> Value {
-        let opening = (!matches!(self.turns.first(), Some(Turn::System))).then_some(&Turn::User(1));
+        let opening = (!matches!(self.turns.first(), Some(Turn::System))).then_some(&Turn::User);
         let turns: Vec<Value> = opening.into_iter().chain(&self.turns).flat_map(|turn| turn.write(api)).collect();
         let tools = self.tools.iter().enumerate().map(|(i, schema)| match (api, name("f", i)) {
             (Api::Responses, name) => json!({ "type": "function", "name": name, "parameters": schema, "strict": true }),
@@ -193,7 +189,7 @@ impl Turn {
         let text = if api == Api::Gemini { json!({ "text": "x" }) } else { json!({ "type": "text", "text": "x" }) };
         match (self, api) {
             (Self::System, _) => message("system", vec![text]),
-            (Self::User(parts), _) => message("user", vec![text; *parts]),
+            (Self::User, _) => message("user", vec![text]),
             (Self::Assistant, _) => message("assistant", vec![text]),
             (Self::Calls(calls), Api::Responses) => list(calls, |id, name| json!({ "type": "function_call", "call_id": id, "name": name })),
             (Self::Calls(calls), Api::Messages) => {

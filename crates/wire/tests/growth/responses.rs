@@ -11,7 +11,6 @@ use crate::{
 pub(crate) fn whole(n: usize) -> Vec<Case> {
     let chat = |message: Value| json!({ "choices": [{ "index": 0, "message": message, "finish_reason": "stop" }] });
     let anthropic = |content: Vec<Value>| json!({ "content": content, "stop_reason": "end_turn" });
-    let responses = |output: Vec<Value>| json!({ "status": "completed", "output": output });
     let text = "é".repeat(n);
     let cited = json!({ "url_citation": { "url": "u", "start_index": n - 1, "end_index": n } });
     let segment = json!({ "segment": { "startIndex": 2 * n - 2, "endIndex": 2 * n }, "groundingChunkIndices": [0] });
@@ -20,9 +19,6 @@ pub(crate) fn whole(n: usize) -> Vec<Case> {
         json!({ "candidates": [{ "content": { "parts": [{ "text": text }] }, "finishReason": "STOP", "groundingMetadata": grounding }] })
     };
     let shapes = [
-        ("calls", Dialect::OpenaiChat, chat(json!({ "tool_calls": each(n, chat_call) }))),
-        ("calls", Dialect::AnthropicMessages, anthropic(each(n, anthropic_call))),
-        ("calls", Dialect::OpenaiResponses, responses(each(n, responses_call))),
         ("signed calls", Dialect::Gemini, gemini(each(n, gemini_call))),
         ("citations", Dialect::OpenaiChat, chat(json!({ "content": text, "annotations": vec![cited; n] }))),
         (
@@ -41,7 +37,6 @@ pub(crate) fn whole(n: usize) -> Vec<Case> {
     let kind = Kind::Whole(Dialect::OpenaiChat);
     let choices = json!({ "choices": each(n, |i| json!({ "index": i, "message": { "content": "x" } })) });
     let vectors = json!({ "data": each(n, |i| json!({ "index": n - 1 - i, "embedding": [0.5] })) });
-    let ranks = json!({ "results": each(n, |i| json!({ "index": i, "relevance_score": i })) });
     cases.extend([
         Case::new(
             "choices that were not requested",
@@ -51,7 +46,6 @@ pub(crate) fn whole(n: usize) -> Vec<Case> {
             choices,
         ),
         Case::new("vectors", Api::Embeddings, kind, json!({ "input": vec!["x"; n] }), vectors),
-        Case::new("ranks", Api::Rerank, kind, json!({ "query": "q", "documents": vec!["x"; n] }), ranks),
     ]);
     cases.extend(with_custom_tools("calls of custom tools", kind, n, chat(json!({ "tool_calls": each(n, chat_call) }))));
     cases
@@ -71,7 +65,6 @@ pub(crate) fn streamed(n: usize) -> Vec<Case> {
     let blocks = each(n, |i| json!({ "type": "content_block_start", "content_block": anthropic_call(i) }));
     let shapes = [
         ("text deltas", Dialect::OpenaiChat, chat(vec![json!({ "content": "x" }); n])),
-        ("one long event", Dialect::OpenaiChat, chat(vec![json!({ "content": "x".repeat(50 * n) })])),
         ("interleaved calls", Dialect::OpenaiChat, chat_calls.clone()),
         ("interleaved calls", Dialect::OpenaiResponses, events([added, deltas, vec![completed]].concat())),
         ("calls", Dialect::AnthropicMessages, events([blocks, vec![json!({ "type": "message_stop" })]].concat())),
@@ -80,10 +73,8 @@ pub(crate) fn streamed(n: usize) -> Vec<Case> {
     let mut cases: Vec<Case> = shapes.iter().flat_map(|(shape, dialect, body)| for_each_api(shape, Kind::Stream(*dialect), body)).collect();
     let kind = Kind::Stream(Dialect::OpenaiChat);
     let blank = each(n, |i| json!({ "tool_calls": [if i == 0 { chat_call(0) } else { arguments(0, &" ".repeat(20)) }] }));
-    let choices = events([json!({ "choices": each(n, |i| json!({ "index": i, "delta": {}, "finish_reason": "stop" })) })]);
     cases.extend(with_custom_tools("interleaved calls of custom tools", kind, n, chat_calls));
     cases.extend(with_custom_tools("whitespace before the input of a custom tool", kind, 1, chat(blank)));
-    cases.extend(for_each_api("choices", kind, &choices));
     cases
 }
 

@@ -4,6 +4,7 @@
 
 mod apis;
 mod completions;
+mod converse;
 mod golden_openai_chat;
 mod golden_translated;
 mod hidden_reasoning;

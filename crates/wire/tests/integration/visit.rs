@@ -121,6 +121,16 @@ fn check(document: &str, mut texts: Texts) {
 }
 
 #[test]
+fn other_strings_of_one_list_are_replaced_one_by_one() {
+    let response = r#"{"x":["a" , "b","c",1,"d"],"y":"e"}"#;
+    let mut texts = Api::Chat.stream_texts(format!("data: {response}\n\n").into()).unwrap().with_other_strings();
+    assert_eq!(texts.iter().map(|text| text.text).collect::<Vec<_>>(), ["a", "b", "c", "d", "e"]);
+    texts.replace(1, "B").unwrap();
+    texts.replace(3, "D").unwrap();
+    assert_eq!(texts.finish(), format!("data: {}\n\n", response.replace('b', "B").replace('d', "D")));
+}
+
+#[test]
 fn every_text_of_a_request_is_listed_and_edited() {
     for (api, request) in requests() {
         // A long document has an outline.

@@ -71,6 +71,7 @@ async fn by_server(worker: &Worker, state: &RoutingState, caller: &Caller, model
     let request = serde_json::to_vec(&request).ok()?;
     let (origin, now) = (&target.provider.origin, worker.shared.clock.unix_seconds());
     let inquiry = Inquiry::of(&worker.pool, &target.provider, &state.config.providers, now)?;
-    let response = inquiry.json(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
-    response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?["input_tokens"].as_u64()
+    let response = inquiry.body(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
+    let response = response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?;
+    tidegate_json::from_slice::<BTreeMap<String, &RawValue>>(&response).ok()?.get("input_tokens")?.get().parse().ok()
 }

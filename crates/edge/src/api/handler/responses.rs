@@ -1,7 +1,8 @@
 //! Reads and deletes stored responses.
 
-use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use serde_json::json;
+use tidegate_json::Json;
+use tidegate_json::scan::Checked;
 use tidegate_wire::RequestError;
 
 use super::{Reading, value_answer};
@@ -43,35 +44,70 @@ pub(super) async fn answer(asked: Stored, reading: &Reading<'_>) -> Result<Reply
     }
 }
 
-fn input_items(input: &[Box<RawValue>], reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let bad = |name, reason| EdgeError::BadParameter { name, reason };
-    let mut items: Vec<Value> = input.iter().enumerate().map(|(index, item)| listed(item.get(), index)).collect();
-    match reading.query.get("order").as_deref() {
-        None | Some("desc") => items.reverse(),
-        Some("asc") => {}
+/// A page of `input`, which is a JSON list. Only the items of the page are copied.
+fn input_items(input: &str, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+    let (bad, items) = (|name, reason| EdgeError::BadParameter { name, reason }, || Checked::alone(input).items().enumerate());
+    let is_ascending = match reading.query.get("order").as_deref() {
+        None | Some("desc") => false,
+        Some("asc") => true,
         Some(_) => return Err(bad("order", "it must be `asc` or `desc`")),
-    }
+    };
     let limit = reading.query.get("limit").map_or(Some(20), |limit| limit.parse().ok()).filter(|limit| (1..=100).contains(limit));
     let limit: usize = limit.ok_or(bad("limit", "it must be 1 to 100"))?;
-    let after =
-        reading.query.get("after").map(|id| items.iter().position(|item| item["id"] == id).ok_or(bad("after", "no item has this ID")));
-    let rest = &items[after.transpose()?.map_or(0, |at| at + 1)..];
-    let (page, id) = (&rest[..rest.len().min(limit)], |item: Option<&Value>| item.map_or(json!(""), |item| item["id"].clone()));
-    let list =
-        json!({ "object": "list", "data": page, "first_id": id(page.first()), "last_id": id(page.last()), "has_more": rest.len() > limit });
-    Ok(value_answer(&list))
+    let after = reading.query.get("after").map(|after| {
+        let mut found = items().filter(|(index, item)| Checked::alone(&id(*item, *index)).text().is_some_and(|id| id == after));
+        if is_ascending { found.next() } else { found.last() }.map(|(index, _)| index).ok_or(bad("after", "no item has this ID"))
+    });
+    let rest = match (after.transpose()?, is_ascending) {
+        (None, _) => 0..items().count(),
+        (Some(after), true) => after + 1..items().count(),
+        (Some(after), false) => 0..after,
+    };
+    let length = rest.len().min(limit);
+    let mut page: Vec<_> = items().skip(if is_ascending { rest.start } else { rest.end - length }).take(length).collect();
+    if !is_ascending {
+        page.reverse();
+    }
+
+    let mut out = Vec::with_capacity(page.iter().map(|(_, item)| item.len() + 128).sum());
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.string_at("object", "list");
+    json.array_at("data");
+    page.iter().for_each(|(index, item)| write_listed(*item, *index, &mut json));
+    json.close_array();
+    for (name, item) in [("first_id", page.first()), ("last_id", page.last())] {
+        json.copy(name, &item.map_or_else(|| "\"\"".to_owned(), |(index, item)| id(*item, *index)));
+    }
+    json.key("has_more");
+    json.boolean(rest.len() > limit);
+    json.close_object();
+    Ok(Reply::json(out))
+}
+
+/// An item's ID as JSON. One without gets its position.
+fn id(item: Checked<'_>, index: usize) -> String {
+    let [id] = item.pick(["id"]);
+    if id == "null" { format!("\"item_{index}\"") } else { id.get().to_owned() }
 }
 
 /// An item in its full form: with a type, an ID, and its content as a list.
-fn listed(item: &str, index: usize) -> Value {
-    // The item was accepted within this limit, and must be listed whole.
-    let tree = tidegate_json::tree(item.as_bytes(), tidegate_wire::ReadLimits::default().max_values);
-    let mut item = if let Ok(Value::Object(item)) = tree { item } else { serde_json::Map::new() };
-    item.entry("type").or_insert("message".into());
-    item.entry("id").or_insert(format!("item_{index}").into());
-    let kind = if item.get("role").is_some_and(|role| role == "assistant") { "output_text" } else { "input_text" };
-    if let Some(content) = item.get_mut("content").filter(|content| content.is_string()) {
-        *content = json!([{ "type": kind, "text": content }]);
-    }
-    item.into()
+fn write_listed(item: Checked<'_>, index: usize, json: &mut Json<'_, Vec<u8>>) {
+    let [kind, role] = item.pick(["type", "role"]);
+    json.open_object();
+    json.copy("type", if kind == "null" { "\"message\"" } else { kind.get() });
+    json.copy("id", &id(item, index));
+    let _ = item.each_field(|name, value| match &*name {
+        "type" | "id" => {}
+        "content" if value.starts_with('"') => {
+            json.array_at("content");
+            json.open_object();
+            json.string_at("type", if role.text().is_some_and(|role| role == "assistant") { "output_text" } else { "input_text" });
+            json.copy("text", &value);
+            json.close_object();
+            json.close_array();
+        }
+        _ => json.copy(&name, &value),
+    });
+    json.close_object();
 }

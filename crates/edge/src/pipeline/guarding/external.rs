@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Direction, Passage};
+use tidegate_json::Json;
+use tidegate_json::scan::Checked;
 use tidegate_wire::Texts;
 
 use super::Guard;
@@ -54,16 +57,16 @@ async fn generic(
     direction: Direction,
 ) -> Result<Vec<Option<String>>, String> {
     #[derive(Deserialize)]
-    struct Verdict {
+    struct Verdict<'a> {
         action: String,
         blocked_reason: Option<String>,
-        texts: Option<Vec<String>>,
+        #[serde(borrow)]
+        texts: Option<&'a RawValue>,
     }
 
     let (account, origin) = (guard.caller.account(), &inquiry.provider.origin);
     let body = json!({
         "input_type": direction.as_str(),
-        "texts": passages.iter().map(|passage| &passage.text).collect::<Vec<_>>(),
         "model": &*guard.model,
         "litellm_call_id": &*guard.id,
         "litellm_trace_id": &*guard.id,
@@ -74,13 +77,22 @@ async fn generic(
         },
         "additional_provider_specific_params": check.parameters,
     });
+    // The texts are appended as text: a tree would take 100 bytes for each.
+    let mut body = body.to_string().into_bytes();
+    body.pop();
+    let mut json = Json::continuing(&mut body);
+    json.array_at("texts");
+    passages.iter().for_each(|passage| json.string(&passage.text));
+    json.close_array();
+    json.close_object();
     let path = format!("{}{GENERIC_PATH}", origin.base_path.trim_end_matches(GENERIC_PATH));
-    let verdict = inquiry.json(origin, &path, Some(body.to_string().into())).await?;
-    let verdict: Verdict = serde_json::from_value(verdict).map_err(|_| "its response has no `action`")?;
-    let edits: Vec<Option<String>> = match (&*verdict.action, verdict.texts) {
+    let verdict = inquiry.body(origin, &path, Some(body.into())).await?;
+    let verdict: Verdict<'_> = tidegate_json::from_slice(&verdict).map_err(|_| "its response has no `action`")?;
+    let edits: Vec<Option<String>> = match (&*verdict.action, verdict.texts.map(|texts| Checked::alone(texts.get()))) {
         ("NONE" | "GUARDRAIL_INTERVENED", None) => return Ok(Vec::new()),
-        ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.len() == passages.len() => {
-            texts.into_iter().zip(passages).map(|(text, passage)| (text != passage.text).then_some(text)).collect()
+        ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.items().count() == passages.len() => {
+            let edit = |(text, passage): (Checked<'_>, &Passage)| text.text().map(|text| (text != passage.text).then(|| text.into_owned()));
+            texts.items().zip(passages).map(edit).collect::<Option<_>>().ok_or("its `texts` are not strings")?
         }
         ("BLOCKED", _) => {
             let action = if config.action == Action::Report { Action::Report } else { Action::Block };
@@ -128,8 +140,8 @@ async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Re
     let (mut body, origin) = (check.parameters.clone(), &inquiry.provider.origin);
     body.entry("language").or_insert("en".into());
     body.insert("text".to_owned(), text.into());
-    let found = inquiry.json(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;
-    let found: Vec<Entity> = serde_json::from_value(found).map_err(|_| "its response is not a list of entities")?;
+    let found = inquiry.body(origin, &format!("{}/analyze", origin.base_path), Some(Value::Object(body).to_string().into())).await?;
+    let found: Vec<Entity> = tidegate_json::from_slice(&found).map_err(|_| "its response is not a list of entities")?;
     // Presidio counts code points.
     let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
     let span =

@@ -161,7 +161,7 @@ impl Filtering {
                 guard.ask_services(&mut texts, Direction::Response).await?;
                 chunk = texts.finish();
             }
-            let mut ready = BytesMut::new();
+            let mut ready = BytesMut::with_capacity(self.events.waiting_bytes() + chunk.len());
             guarded = guard.filter(&mut self.events, Some(&chunk), &mut ready);
             if is_last {
                 guarded = guarded.and_then(|()| guard.filter(&mut self.events, None, &mut ready));

@@ -55,7 +55,10 @@ impl Untranslatable {
 
     /// Notes the tool of this type, if the provider runs it.
     pub(crate) fn server_tool(&mut self, kind: &str, json: &str) {
-        if let Some(tool) = ServerTool::read(kind, json) {
+        if let Some(tool) = ServerTool::read(kind, json)
+            // One more than the limit is enough to reject the request.
+            && self.paid().tools.len() <= ServerTool::MAX
+        {
             self.paid().tools.push(tool);
         }
     }

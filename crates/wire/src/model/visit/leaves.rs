@@ -2,7 +2,7 @@
 
 use tidegate_json::scan::{Cursor, Span};
 
-use super::TextForm;
+use super::{Entry, TextForm};
 
 /// The texts of a value in a document that was checked.
 pub(super) struct Leaves<'a> {
@@ -16,8 +16,8 @@ pub(super) struct Leaves<'a> {
 }
 
 impl<'a> Leaves<'a> {
-    pub(super) fn of(json: &'a [u8], value: Span, form: TextForm) -> Self {
-        Self { json, rest: value, form, is_string: value.of(json).starts_with(b"\"") }
+    pub(super) fn of(json: &'a [u8], entry: &Entry) -> Self {
+        Self { json, rest: entry.span, form: entry.info.form, is_string: !entry.is_run && entry.span.of(json).starts_with(b"\"") }
     }
 }
 

@@ -13,11 +13,17 @@ impl Texts {
         listed.sort_unstable_by_key(|span| span.start);
         let (mut listed, document, roots) = (listed.into_iter().peekable(), self.document.clone(), self.roots.clone());
         let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true };
+        let known = self.entries.len();
         let mut add = |span: Span| {
             // Strings are found in the order of the document.
             while listed.next_if(|value| value.end <= span.start).is_some() {}
-            if listed.peek().is_none_or(|value| value.start > span.start) {
-                self.push(span, None, info);
+            if listed.peek().is_some_and(|value| value.start <= span.start) {
+                return;
+            }
+            // Neighbors in a list share an entry, which is 12 times the size of a short string.
+            match self.entries[known..].last_mut().filter(|last| document[last.span.end..span.start].trim_ascii() == b",") {
+                Some(last) => (last.span.end, last.is_run, self.count) = (span.end, true, self.count + 1),
+                None => self.push(span, None, info),
             }
         };
         for root in roots {

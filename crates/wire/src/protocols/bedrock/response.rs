@@ -2,36 +2,56 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use tidegate_json::{Json, scan::Checked};
 
 use crate::model::{
+    call::Body,
     failure::{Failure, FailureKind},
-    limits::MAX_CONVERSE_VALUES,
 };
 
-pub(crate) fn to_message(body: &[u8]) -> Result<Bytes, Failure> {
-    let response: Value = tidegate_json::tree(body, MAX_CONVERSE_VALUES).unwrap_or_default();
-    let malformed = || Failure::seen(FailureKind::Malformed, "the provider's response is not one of Converse");
-    let content: Vec<Value> = response["output"]["message"]["content"].as_array().ok_or_else(malformed)?.iter().filter_map(block).collect();
-    let (stop_reason, usage) = (stop_reason(&response)?, usage(&response));
-    let message = json!({ "type": "message", "role": "assistant", "content": content, "stop_reason": stop_reason, "stop_sequence": null, "usage": usage });
-    Ok(message.to_string().into())
+pub(crate) fn to_message(body: &Bytes) -> Result<Bytes, Failure> {
+    let malformed = |_| Failure::seen(FailureKind::Malformed, "the provider's response is not one of Converse");
+    let body = Body::check(body.clone()).map_err(malformed)?;
+    let [output, reason, counts] = body.checked().pick(["output", "stopReason", "usage"]);
+    let mut out = Vec::with_capacity(body.len() + 512);
+    let mut json = Json::new(&mut out);
+    json.open_object();
+    json.string_at("type", "message");
+    json.string_at("role", "assistant");
+    json.array_at("content");
+    output.pick(["message"])[0].pick(["content"])[0].elements().map_err(malformed)?.for_each(|block| write_block(block, &mut json));
+    json.close_array();
+    json.string_at("stop_reason", stop_reason(reason)?);
+    json.copy("stop_sequence", "null");
+    json.copy("usage", &usage(counts).to_string());
+    json.close_object();
+    Ok(out.into())
 }
 
-fn block(block: &Value) -> Option<Value> {
-    let (kind, value) = block.as_object()?.iter().next()?;
-    Some(match (kind.as_str(), &value["reasoningText"]) {
-        ("text", _) => json!({ "type": "text", "text": value }),
-        ("toolUse", _) => json!({ "type": "tool_use", "id": value["toolUseId"], "name": value["name"], "input": value["input"] }),
-        ("reasoningContent", Value::Null) => json!({ "type": "redacted_thinking", "data": value.get("redactedContent")? }),
-        ("reasoningContent", reasoning) => {
-            json!({ "type": "thinking", "thinking": reasoning["text"], "signature": reasoning["signature"].as_str().unwrap_or_default() })
-        }
-        _ => return None,
-    })
+fn write_block(block: Checked<'_>, json: &mut Json<'_, Vec<u8>>) {
+    let mut write = |kind: &str, fields: &[(&str, &str)]| {
+        json.open_object();
+        json.string_at("type", kind);
+        fields.iter().for_each(|(name, value)| json.copy(name, value));
+        json.close_object();
+    };
+    let [text, call, reasoning] = block.pick(["text", "toolUse", "reasoningContent"]);
+    let [reasoning, redacted] = reasoning.pick(["reasoningText", "redactedContent"]);
+    if text != "null" {
+        write("text", &[("text", &text)]);
+    } else if call != "null" {
+        let [id, name, input] = call.pick(["toolUseId", "name", "input"]);
+        write("tool_use", &[("id", &id), ("name", &name), ("input", &input)]);
+    } else if reasoning != "null" {
+        let [text, signature] = reasoning.pick(["text", "signature"]);
+        write("thinking", &[("thinking", &text), ("signature", if signature.starts_with('"') { signature.get() } else { "\"\"" })]);
+    } else if redacted != "null" {
+        write("redacted_thinking", &[("data", &redacted)]);
+    }
 }
 
-pub(super) fn stop_reason(response: &Value) -> Result<&'static str, Failure> {
-    Ok(match response["stopReason"].as_str().unwrap_or_default() {
+pub(super) fn stop_reason(reason: Checked<'_>) -> Result<&'static str, Failure> {
+    Ok(match &*reason.text().unwrap_or_default() {
         "tool_use" => "tool_use",
         "max_tokens" => "max_tokens",
         "stop_sequence" => "stop_sequence",
@@ -45,17 +65,17 @@ pub(super) fn stop_reason(response: &Value) -> Result<&'static str, Failure> {
 }
 
 /// In both APIs, the input tokens do not include cached ones.
-pub(super) fn usage(response: &Value) -> Value {
-    let usage = &response["usage"];
-    let Some(input) = usage["inputTokens"].as_u64() else { return Value::Null };
-    let count = |name: &str| usage[name].as_u64().unwrap_or_default();
-    let for_an_hour = usage["cacheDetails"].as_array().into_iter().flatten().find(|detail| detail["ttl"] == "1h");
-    let (written, for_an_hour) =
-        (count("cacheWriteInputTokens"), for_an_hour.and_then(|detail| detail["inputTokens"].as_u64()).unwrap_or(0));
+pub(super) fn usage(usage: Checked<'_>) -> Value {
+    let [input, output, read, written, details] =
+        usage.pick(["inputTokens", "outputTokens", "cacheReadInputTokens", "cacheWriteInputTokens", "cacheDetails"]);
+    let Ok(input) = input.parse::<u64>() else { return Value::Null };
+    let count = |number: Checked<'_>| number.parse::<u64>().unwrap_or_default();
+    let for_an_hour = details.items().map(|detail| detail.pick(["ttl", "inputTokens"])).find(|[ttl, _]| *ttl == "\"1h\"");
+    let (written, for_an_hour) = (count(written), for_an_hour.map_or(0, |[_, tokens]| count(tokens)));
     json!({
         "input_tokens": input,
-        "output_tokens": count("outputTokens"),
-        "cache_read_input_tokens": count("cacheReadInputTokens"),
+        "output_tokens": count(output),
+        "cache_read_input_tokens": count(read),
         "cache_creation_input_tokens": written,
         "cache_creation": { "ephemeral_5m_input_tokens": written.saturating_sub(for_an_hour), "ephemeral_1h_input_tokens": for_an_hour },
     })

@@ -3,7 +3,10 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::BytesMut;
 use serde_json::{Value, json};
-use tidegate_json::on_one_line;
+use tidegate_json::{
+    on_one_line,
+    scan::{self, Checked},
+};
 
 use super::{
     frames::{Frame, Frames},
@@ -33,47 +36,49 @@ impl EventConverter {
     /// Appends the events that the chunk completes. After an error, `out` has those before it.
     pub(crate) fn push(&mut self, chunk: &[u8], out: &mut BytesMut) -> Result<(), Failure> {
         self.frames.push(chunk, |Frame { event, error, payload }| {
-            let payload = tidegate_json::tree(payload, crate::model::limits::MAX_CONVERSE_VALUES).unwrap_or_default();
+            let payload = Checked::alone(scan::check(payload).map_or("null", |value| value.text(payload)));
             match event {
-                _ if !error.is_empty() => {
-                    Err(failure::reported_in_body(json!({ "type": error, "message": payload["message"] }).to_string().as_bytes()))
-                }
+                _ if !error.is_empty() => Err(failure::reported_in_body(
+                    json!({ "type": error, "message": payload.pick(["message"])[0].text() }).to_string().as_bytes(),
+                )),
                 "chunk" => {
-                    let data = payload["bytes"].as_str().and_then(|bytes| STANDARD.decode(bytes).ok());
+                    let data = payload.pick(["bytes"])[0].text().and_then(|bytes| STANDARD.decode(&*bytes).ok());
                     let data =
                         data.ok_or_else(|| Failure::seen(FailureKind::Malformed, "a chunk of the provider's stream is not base64"))?;
                     // The event has its name in `type`.
                     [b"data: ".as_slice(), &on_one_line(&data), b"\n\n"].into_iter().for_each(|part| out.extend_from_slice(part));
                     Ok(())
                 }
-                _ => self.converse.push(event, &payload, out),
+                _ => self.converse.push(event, payload, out),
             }
         })
     }
 }
 
 impl Converse {
-    fn push(&mut self, event: &str, payload: &Value, out: &mut BytesMut) -> Result<(), Failure> {
+    fn push(&mut self, event: &str, payload: Checked<'_>, out: &mut BytesMut) -> Result<(), Failure> {
         match event {
             "messageStart" => {
                 let usage = json!({ "input_tokens": 0, "output_tokens": 0 });
                 let message = json!({ "type": "message", "role": "assistant", "content": [], "stop_reason": null, "usage": usage });
                 write(out, json!({ "type": "message_start", "message": message }));
             }
-            "contentBlockStart" if let call @ Value::Object(_) = &payload["start"]["toolUse"] => {
-                self.start(json!({ "type": "tool_use", "id": call["toolUseId"], "name": call["name"], "input": {} }), out);
+            "contentBlockStart"
+                if let [call] = payload.pick(["start"])[0].pick(["toolUse"])
+                    && call.starts_with('{') =>
+            {
+                let [id, name] = call.pick(["toolUseId", "name"]).map(Checked::text);
+                self.start(json!({ "type": "tool_use", "id": id, "name": name, "input": {} }), out);
             }
-            "contentBlockDelta" => self.delta(&payload["delta"], out),
+            "contentBlockDelta" => self.delta(payload.pick(["delta"])[0], out),
             "contentBlockStop" => self.stop(out),
             "messageStop" => {
                 self.stop(out);
-                self.stop_reason = Some(stop_reason(payload)?);
+                self.stop_reason = Some(stop_reason(payload.pick(["stopReason"])[0])?);
             }
             "metadata" if let Some(reason) = self.stop_reason => {
-                write(
-                    out,
-                    json!({ "type": "message_delta", "delta": { "stop_reason": reason, "stop_sequence": null }, "usage": usage(payload) }),
-                );
+                let usage = usage(payload.pick(["usage"])[0]);
+                write(out, json!({ "type": "message_delta", "delta": { "stop_reason": reason, "stop_sequence": null }, "usage": usage }));
                 write(out, json!({ "type": "message_stop" }));
             }
             _ => {}
@@ -81,17 +86,19 @@ impl Converse {
         Ok(())
     }
 
-    fn delta(&mut self, delta: &Value, out: &mut BytesMut) {
-        let (reasoning, thinking) = (&delta["reasoningContent"], || Some(json!({ "type": "thinking", "thinking": "", "signature": "" })));
-        let (block, delta) = if let Some(text) = delta["text"].as_str().filter(|text| !text.is_empty()) {
+    fn delta(&mut self, delta: Checked<'_>, out: &mut BytesMut) {
+        let [text, call, reasoning] = delta.pick(["text", "toolUse", "reasoningContent"]);
+        let [reasoning, signature, redacted] = reasoning.pick(["text", "signature", "redactedContent"]).map(Checked::text);
+        let thinking = || Some(json!({ "type": "thinking", "thinking": "", "signature": "" }));
+        let (block, delta) = if let Some(text) = text.text().filter(|text| !text.is_empty()) {
             (Some(json!({ "type": "text", "text": "" })), json!({ "type": "text_delta", "text": text }))
-        } else if let Some(input) = delta["toolUse"]["input"].as_str() {
+        } else if let Some(input) = call.pick(["input"])[0].text() {
             (None, json!({ "type": "input_json_delta", "partial_json": input }))
-        } else if let Some(text) = reasoning["text"].as_str() {
+        } else if let Some(text) = reasoning {
             (thinking(), json!({ "type": "thinking_delta", "thinking": text }))
-        } else if let Some(signature) = reasoning["signature"].as_str() {
+        } else if let Some(signature) = signature {
             (thinking(), json!({ "type": "signature_delta", "signature": signature }))
-        } else if let Some(data) = reasoning["redactedContent"].as_str() {
+        } else if let Some(data) = redacted {
             return self.start(json!({ "type": "redacted_thinking", "data": data }), out);
         } else {
             return;

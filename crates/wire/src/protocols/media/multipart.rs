@@ -88,7 +88,7 @@ pub(super) fn nested(fields: &Map<String, Value>, field: &str) -> Result<Option<
         value
             .as_str()
             .filter(|text| text.len() <= MAX_JSON)
-            .and_then(|text| tidegate_json::from_str(text).ok())
+            .and_then(|text| tidegate_json::tree(text.as_bytes(), MAX_JSON).ok())
             .unwrap_or_else(|| value.clone())
     };
     let parts = || fields.iter().filter(|(name, _)| base_name(name) == field);

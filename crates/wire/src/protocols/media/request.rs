@@ -1,7 +1,10 @@
 //! Reads and checks a client's request.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use serde_json::{Map, Value};
+use tidegate_json::{Json, scan::Checked};
 
 use super::{
     duration,
@@ -23,6 +26,7 @@ pub struct MediaCall {
     /// `fields` as JSON.
     pub(crate) json: Bytes,
     pub(super) kind: Media,
+    /// The lists and objects of a JSON body are empty here, because a tree takes 100 times their size. They are read from `json`.
     pub(super) fields: Map<String, Value>,
     /// Empty unless the request is a form.
     pub(super) files: Vec<File>,
@@ -58,16 +62,28 @@ impl MediaCall {
     fn of_json(kind: Media, json: Bytes, files: Vec<File>, limits: &ReadLimits) -> Result<Self, RequestError> {
         // This applies the limits, and rejects a field that is given twice.
         Source::read(json.clone(), &ReadLimits { max_values: limits.max_values.min(MAX_VALUES), ..*limits })?;
-        let tree = tidegate_json::tree(&json, MAX_VALUES)
-            .map_err(|error| RequestError::of(ErrorType::InvalidRequest, format!("the request body is not valid JSON: {error}")))?;
-        let mut fields = if let Value::Object(fields) = tree { fields } else { Map::new() };
-        fields.retain(|_, value| !value.is_null());
-        let reader = Reader { kind, fields: &fields, files: &files };
+        let (root, mut fields, mut problem) = (root(&json), Map::new(), None);
+        let _ = root.each_field(|name, value| {
+            let outer = match value.as_bytes().first() {
+                Some(b'[') if files.is_empty() => "[]",
+                Some(b'{') => "{}",
+                _ => value.get(),
+            };
+            match tidegate_json::from_str(outer) {
+                Ok(Value::Null) => {}
+                Ok(value) => _ = fields.insert(name.into_owned(), value),
+                Err(error) => problem = Some(format!("the request body is not valid JSON: {error}")),
+            }
+        });
+        if let Some(problem) = problem {
+            return Err(RequestError::of(ErrorType::InvalidRequest, problem));
+        }
+        let reader = Reader { kind, root, fields: &fields, files: &files };
         let (work, size) = reader.measure()?;
         let inputs = Inputs { image: work.input_images > 0, ..Inputs::default() };
         let paid = PaidOptions { media: Some(work.clone()), tools: reader.svg_author()?.into_iter().collect(), ..PaidOptions::default() };
         let stream = reader.stream(&work)?;
-        let source = Source::read(reader.settings()?.to_string().into(), limits)?;
+        let source = Source::read(reader.settings()?.into(), limits)?;
         let facts = RequestFacts::without_conversation(source, Api::Media(kind), &[], size, limits)?.of_media(stream, inputs, paid);
         Ok(Self { facts, json, kind, fields, files, work })
     }
@@ -95,8 +111,14 @@ impl MediaCall {
     }
 }
 
+/// The object in a body that was accepted.
+pub(super) fn root(json: &[u8]) -> Checked<'_> {
+    Checked::alone(str::from_utf8(json).unwrap_or_default())
+}
+
 struct Reader<'a> {
     kind: Media,
+    root: Checked<'a>,
     fields: &'a Map<String, Value>,
     files: &'a [File],
 }
@@ -111,7 +133,7 @@ impl Reader<'_> {
                 let images = self.value("n")?.map_or(Some(1), |n| n.as_u64()).filter(|n| (1..=MAX_IMAGES).contains(n));
                 work.images =
                     images.ok_or_else(|| RequestError::invalid("n", format!("`n` must be a whole number from 1 to {MAX_IMAGES}")))?;
-                let linked = self.fields.get("images").and_then(Value::as_array).map_or(0, Vec::len);
+                let linked = self.root.pick(["images"])[0].items().count();
                 work.input_images = (self.files.iter().filter(|file| file.field.starts_with("image")).count() + linked) as u64;
                 if self.kind == Media::ImageEdit && work.input_images == 0 {
                     return Err(RequestError::invalid("image", "an image is required: upload it as `image`, or list it in `images`"));
@@ -131,11 +153,12 @@ impl Reader<'_> {
             Media::Moderation => {
                 let invalid =
                     || RequestError::invalid("input", "`input` must be a text, or a list of texts or of `text` and `image_url` parts");
-                let input = self.fields.get("input").ok_or_else(invalid)?;
-                for item in input.as_array().map_or(std::slice::from_ref(input), Vec::as_slice) {
-                    match item.as_str().or(item["text"].as_str()) {
-                        Some(text) => count(text),
-                        None if item["type"] == "image_url" => work.input_images += 1,
+                let [input] = self.root.pick(["input"]);
+                for item in input.items().chain((!input.starts_with('[')).then_some(input)) {
+                    let [kind, text] = item.pick(["type", "text"]).map(Checked::text);
+                    match item.text().or(text) {
+                        Some(text) => count(&text),
+                        None if kind.is_some_and(|kind| kind == "image_url") => work.input_images += 1,
                         None => return Err(invalid()),
                     }
                 }
@@ -162,26 +185,40 @@ impl Reader<'_> {
 
     /// OpenAI writes an SVG with a second model, which the key's policy and the reservation must know.
     fn svg_author(&self) -> Result<Option<ServerTool>, RequestError> {
-        let model = self.value("svg")?.and_then(|svg| svg["model"].as_str().map(|model| model.chars().take(MAX_OPTION).collect()));
+        let svg = self.json("svg")?.unwrap_or_default();
+        let model = Checked::alone(&svg).pick(["model"])[0].text().map(|model| model.chars().take(MAX_OPTION).collect());
         let is_used = model.is_some() || self.text("output_format")? == Some("svg");
         Ok(is_used.then(|| ServerTool { name: "svg".to_owned(), cost: ToolCost::Model, model, max_uses: None }))
     }
 
     /// The fields that the gateway reads, and those that nobody knows, as a chat request would have them.
-    fn settings(&self) -> Result<Value, RequestError> {
-        let mut settings = Map::new();
+    fn settings(&self) -> Result<Vec<u8>, RequestError> {
+        let (mut settings, mut seen) = (Vec::new(), HashSet::new());
+        let mut json = Json::new(&mut settings);
+        json.open_object();
         for name in self.fields.keys().map(|name| if self.files.is_empty() { name.as_str() } else { base_name(name) }) {
             let value = match name {
-                _ if settings.contains_key(name) => None,
-                "model" | "user" | "session_id" | "preset" => Some(self.text(name)?.ok_or_else(|| not_a_string(name))?.into()),
-                _ if OF_GATEWAY.contains(&name) => self.value(name)?,
+                _ if !seen.insert(name) => None,
+                "model" | "user" | "session_id" | "preset" => {
+                    Some(Value::from(self.text(name)?.ok_or_else(|| not_a_string(name))?).to_string())
+                }
+                _ if OF_GATEWAY.contains(&name) => self.json(name)?,
                 _ if own_fields(self.kind).contains(&name) || Field::from_name(name.as_bytes()).is_some() => None,
                 // Only the name of an unknown field is needed.
-                _ => Some(true.into()),
+                _ => Some("true".to_owned()),
             };
-            settings.extend(value.map(|value| (name.to_owned(), value)));
+            value.iter().for_each(|value| json.copy(name, value));
         }
-        Ok(Value::Object(settings))
+        json.close_object();
+        Ok(settings)
+    }
+
+    /// A field that may be a list or an object, as JSON.
+    fn json(&self, name: &str) -> Result<Option<String>, RequestError> {
+        if self.files.is_empty() && self.fields.contains_key(name) {
+            return Ok(Some(self.root.pick([name])[0].get().to_owned()));
+        }
+        Ok(self.value(name)?.map(|value| value.to_string()))
     }
 
     fn value(&self, name: &str) -> Result<Option<Value>, RequestError> {
@@ -254,7 +291,7 @@ pub(super) fn own_fields(kind: Media) -> &'static [&'static str] {
 pub(super) const OF_GATEWAY: [&str; 6] = ["model", "models", "provider", "user", "session_id", "preset"];
 /// Plain text, and then subtitles.
 const PLAIN_FORMATS: [&str; 3] = ["text", "srt", "vtt"];
-/// JSON values and field names. They are all parsed into a tree.
+/// JSON values and field names.
 const MAX_VALUES: usize = 100_000;
 /// OpenAI's limit.
 const MAX_IMAGES: u64 = 10;

@@ -1,13 +1,16 @@
 //! Writes the request for a provider of OpenAI's API.
 
+use std::collections::HashMap;
+
 use http::{HeaderValue, header::CONTENT_TYPE};
 use serde_json::{Map, Value};
 use smallvec::{SmallVec, smallvec};
+use tidegate_json::Json;
 
 use super::{
     MediaCall, gemini,
     multipart::{self, base_name},
-    request::{OF_GATEWAY, own_fields},
+    request::{OF_GATEWAY, own_fields, root},
 };
 use crate::model::{
     aggregator::provider_constraints,
@@ -16,6 +19,7 @@ use crate::model::{
     dialect::Dialect,
     error::RequestError,
     field::{Field, Treatment},
+    limits::options_tree,
     media::Media,
     target::{Target, UpstreamRequest},
 };
@@ -45,13 +49,29 @@ impl MediaCall {
         let (mut fields, dropped) = self.forwarded(target)?;
         self.ask_for_usage(target, options, &mut fields);
         let (body, headers) = if self.files.is_empty() {
-            (smallvec![Value::Object(fields).to_string().into()], SmallVec::new())
+            (smallvec![self.to_json(&fields).into()], SmallVec::new())
         } else {
             let boundary = format!("{:032x}", options.nonce);
             let content_type = HeaderValue::try_from(format!("multipart/form-data; boundary={boundary}")).ok();
             (multipart::write(&fields, &self.files, &boundary), content_type.map(|value| (CONTENT_TYPE, value)).into_iter().collect())
         };
         Ok(UpstreamRequest { path: path(self.kind, target), body, headers, dropped, changed: SmallVec::new(), answer_fits: true })
+    }
+
+    /// Writes `fields`, with the client's lists and objects as it sent them.
+    fn to_json(&self, fields: &Map<String, Value>) -> Vec<u8> {
+        let (mut sent, mut out) = (HashMap::new(), Vec::with_capacity(self.json.len() + 256));
+        let _ = root(&self.json).each_field(|name, value| _ = sent.insert(name, value));
+        let mut json = Json::new(&mut out);
+        json.open_object();
+        for (name, value) in fields {
+            match sent.get(name.as_str()).filter(|_| (value.is_array() || value.is_object()) && !OF_GATEWAY.contains(&name.as_str())) {
+                Some(sent) => json.copy(name, sent),
+                None => json.copy(name, &value.to_string()),
+            }
+        }
+        json.close_object();
+        out
     }
 
     fn forwarded(&self, target: &Target<'_>) -> Result<(Map<String, Value>, Dropped), RequestError> {
@@ -70,7 +90,7 @@ impl MediaCall {
             if !self.files.is_empty() {
                 return Err(RequestError::invalid("provider", "these rules cannot be passed to an aggregator with an upload"));
             }
-            fields.insert("provider".to_owned(), tidegate_json::from_slice(&constraints).unwrap_or_default());
+            fields.insert("provider".to_owned(), options_tree(&constraints).into());
         }
         Ok((fields, dropped))
     }

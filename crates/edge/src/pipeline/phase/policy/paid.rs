@@ -59,4 +59,4 @@ fn denied(param: &str, message: String) -> EdgeError {
 }
 
 /// Each one is looked up among the endpoints. Real requests have a few.
-const MAX_SERVER_TOOLS: usize = 256;
+const MAX_SERVER_TOOLS: usize = tidegate_wire::ServerTool::MAX;

@@ -389,7 +389,7 @@ fn blocks<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Block<'a>>, Request
             .ok()
             .or_else(|| Some(Block::of_type(block.read::<Typed<'a>>().ok().filter(|block| !KNOWN_TYPES.contains(&&*block.kind))?.kind)))
     };
-    let blocks = raw.read().ok().or_else(|| raw.elements().ok()?.map(read).collect());
+    let blocks = raw.read().ok().or_else(|| raw.list(read));
     blocks.ok_or_else(|| path.invalid("must be a text or a list of blocks"))
 }
 

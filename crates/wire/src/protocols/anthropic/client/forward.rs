@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use tidegate_json::{
     Edits, Json, quoted,
-    scan::{Kind, ScanError, Span},
+    scan::{Checked, Kind, ScanError, Span},
     sse::Event,
 };
 
@@ -137,7 +137,7 @@ pub(crate) fn encode(
 }
 
 fn budget(thinking: &[u8]) -> u64 {
-    tidegate_json::from_slice::<serde_json::Value>(thinking).ok().and_then(|thinking| thinking["budget_tokens"].as_u64()).unwrap_or(0)
+    Checked::alone(str::from_utf8(thinking).unwrap_or_default()).pick(["budget_tokens"])[0].parse().unwrap_or(0)
 }
 
 /// The whole answer of an upstream that speaks this API. `facts` are already known from it.

@@ -21,10 +21,18 @@ use crate::{
 /// One part of a content.
 #[derive(Default)]
 struct Part<'a> {
+    /// Its position in the content.
+    index: usize,
     text: Option<JsonStr<'a>>,
     thought: bool,
     signature: Option<JsonStr<'a>>,
     data: Data<'a>,
+}
+
+impl Part<'_> {
+    fn is_empty(&self) -> bool {
+        self.text.is_none() && self.signature.is_none() && matches!(self.data, Data::Nothing)
+    }
 }
 
 /// What a part holds instead of text.
@@ -57,15 +65,26 @@ struct Reasoning<'a> {
 }
 
 /// Writes the messages into the array that is open in `json`.
-pub(super) fn write(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<History, RequestError> {
+pub(super) fn write(
+    raw: Checked<'_>,
+    max_messages: usize,
+    json: &mut Json<'_>,
+    lost: &mut Untranslatable,
+) -> Result<History, RequestError> {
     let top = At::Top("contents");
     let mut contents = elements(raw, &top)?.peekable();
     if contents.peek().is_none() {
         return Err(top.invalid("must not be empty"));
     }
     let mut messages = Messages { json, lost, turn: Turn::default(), calls: OpenCalls::default(), history: History::default() };
+    let mut of_user = 0;
     for (index, content) in contents.enumerate() {
         messages.content(content, index, &At::Element(&top, index))?;
+        // Each is at least one message, of 10 times the size of `{}`. So the limit cannot wait until all are written.
+        of_user += usize::from(!messages.turn.has_begun);
+        if of_user > max_messages {
+            return Err(super::request::in_own_words(RequestError::invalid("messages", format!("more than {max_messages} messages"))));
+        }
     }
     messages.end_turn();
     Ok(messages.history)
@@ -121,7 +140,11 @@ impl<'a> Messages<'_, '_, 'a> {
                 }
                 "parts" => {
                     for (index, part) in elements(value, &at)?.enumerate() {
-                        parts.push(read_part(part, &At::Element(&at, index), self.lost)?);
+                        let part = Part { index, ..read_part(part, &At::Element(&at, index), self.lost)? };
+                        // Empty parts in a row mean what one means.
+                        if !(part.is_empty() && parts.last().is_some_and(Part::is_empty)) {
+                            parts.push(part);
+                        }
                     }
                 }
                 _ => self.lost.note("contents"),
@@ -140,9 +163,9 @@ impl<'a> Messages<'_, '_, 'a> {
     fn user(&mut self, parts: &[Part<'a>], at: &At<'_>) -> Result<(), RequestError> {
         self.end_turn();
         let is_result = |part: &Part<'_>| matches!(part.data, Data::Response(_));
-        for (index, part) in parts.iter().enumerate() {
+        for part in parts {
             if let Data::Response(response) = part.data {
-                self.result(response, &At::JsonField(&At::Element(at, index), "functionResponse"))?;
+                self.result(response, &At::JsonField(&At::Element(at, part.index), "functionResponse"))?;
             }
         }
         if parts.iter().all(is_result) && !parts.is_empty() {
@@ -154,8 +177,8 @@ impl<'a> Messages<'_, '_, 'a> {
             [Part { text: Some(text), data: Data::Nothing, .. }] => self.json.literal_at("content", *text),
             _ => {
                 self.json.array_at("content");
-                for (index, part) in parts.iter().enumerate().filter(|(_, part)| !is_result(part)) {
-                    let at = At::Element(at, index);
+                for part in parts.iter().filter(|part| !is_result(part)) {
+                    let at = At::Element(at, part.index);
                     match part.data {
                         Data::Nothing => part.text.into_iter().for_each(|text| media::write_text(text, self.json)),
                         Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json)?,
@@ -212,7 +235,8 @@ impl<'a> Messages<'_, '_, 'a> {
 
     fn model(&mut self, parts: &[Part<'a>], index: usize, at: &At<'_>) -> Result<(), RequestError> {
         self.turn.has_begun = true;
-        for (number, part) in parts.iter().enumerate() {
+        for part in parts {
+            let number = part.index;
             let text = part.text.filter(|text| !text.is_empty());
             if part.thought {
                 self.turn.thinking.extend(text)

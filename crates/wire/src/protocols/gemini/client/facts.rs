@@ -22,7 +22,7 @@ use crate::{
             Untranslatable, digits, escaped_len, require,
         },
         facts::OWN_CALL_ID,
-        limits::MAX_SCHEMA_VALUES,
+        limits::{MAX_SCANNED, MAX_SCHEMA_VALUES},
     },
     protocols::gemini::provider::{FOREIGN_CALL, REASONING_FORMAT},
 };
@@ -220,6 +220,7 @@ impl<'a> Reader<'a> {
             _ => self.unknown(scanner, name, &mut other),
         })?;
         require(!part.signature.string().is_some_and(|signature| signature.starts_with(signature::ENCODED_MARK.as_bytes())))?;
+        require(self.parts.len() + self.nested.len() < MAX_SCANNED)?;
         match level {
             Level::Content => self.parts.push(part),
             Level::Nested => self.nested.push(part),
@@ -377,6 +378,7 @@ impl<'a> Reader<'a> {
             }
             let mut value = Slot::default();
             scanner.any(&mut value)?;
+            require(others.len() + self.other_tools.len() < MAX_SCANNED)?;
             if let Some(value) = value.json() {
                 others.push(format!("\"{name}\":{}", std::str::from_utf8(value).ok()?));
             }

@@ -1,8 +1,7 @@
 //! The parts that whole answers and streams have in common.
 
 use bytes::BytesMut;
-use serde::Deserialize;
-use tidegate_json::{Json, JsonStr};
+use tidegate_json::{Json, JsonStr, scan::Checked};
 
 use crate::model::{
     content::{Annotation, Fragment, Media, Source, write_input},
@@ -115,37 +114,29 @@ pub(super) fn grounding(annotations: &[Annotation<'_>], text: &str, json: &mut J
 
 /// Writes `logprobsResult`, from the form of chat completions.
 pub(super) fn logprobs(chat: &BytesMut, json: &mut Json<'_>) {
-    #[derive(Deserialize)]
-    struct Logprobs<'a> {
-        #[serde(borrow, default)]
-        content: Option<Vec<Token<'a>>>,
-    }
-    #[derive(Deserialize)]
-    struct Token<'a> {
-        #[serde(borrow)]
-        token: JsonStr<'a>,
-        logprob: f64,
-        #[serde(borrow, default)]
-        top_logprobs: Vec<Token<'a>>,
-    }
-    fn write(token: &Token<'_>, json: &mut Json<'_>) {
+    fn write(token: Checked<'_>, json: &mut Json<'_>) {
+        let [token, logprob] = token.pick(["token", "logprob"]);
+        let (Some(token), Ok(logprob)) = (JsonStr::of(token.get()), logprob.parse()) else { return };
         json.open_object();
-        json.literal_at("token", token.token);
+        json.literal_at("token", token);
         json.key("logProbability");
-        json.float(token.logprob);
+        json.float(logprob);
         json.close_object();
     }
 
-    let Ok(Logprobs { content: Some(tokens) }) = tidegate_json::from_slice(chat) else { return };
+    let [tokens] = Checked::alone(str::from_utf8(chat).unwrap_or_default()).pick(["content"]);
+    if !tokens.starts_with('[') || !tokens.items().all(|token| token.pick(["token"])[0].starts_with('"')) {
+        return;
+    }
     json.object_at("logprobsResult");
     json.array_at("chosenCandidates");
-    tokens.iter().for_each(|token| write(token, json));
+    tokens.items().for_each(|token| write(token, json));
     json.close_array();
     json.array_at("topCandidates");
-    for token in &tokens {
+    for token in tokens.items() {
         json.open_object();
         json.array_at("candidates");
-        token.top_logprobs.iter().for_each(|token| write(token, json));
+        token.pick(["top_logprobs"])[0].items().for_each(|token| write(token, json));
         json.close_array();
         json.close_object();
     }

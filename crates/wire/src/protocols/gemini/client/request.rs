@@ -44,7 +44,7 @@ pub(super) fn write<'a>(
     for (name, _, value) in fields {
         writer.member(&name, value)?;
     }
-    let history = writer.write(path)?;
+    let history = writer.write(path, limits)?;
     writer.json.close_object();
     let Writer { lost, shows_thoughts, .. } = writer;
     let mut translation = Translation::read(Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
@@ -131,7 +131,7 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    fn write(&mut self, path: &InPath) -> Result<History, RequestError> {
+    fn write(&mut self, path: &InPath, limits: &ReadLimits) -> Result<History, RequestError> {
         let Given { model, contents, system, tools, tool_config, config } = self.given;
         let in_body = model.map(|model| string(model, &At::Top("model"))).transpose()?.map(|model| model.decode());
         let model = if path.model.is_empty() { in_body.as_deref().unwrap_or_default() } else { &path.model };
@@ -152,7 +152,7 @@ impl<'a> Writer<'_, 'a> {
         if let Some(system) = system {
             content::write_system(system, &mut self.json, &mut self.lost)?;
         }
-        let history = content::write(contents, &mut self.json, &mut self.lost)?;
+        let history = content::write(contents, limits.max_messages, &mut self.json, &mut self.lost)?;
         self.json.close_array();
         Ok(history)
     }
@@ -303,7 +303,7 @@ impl<'a> Writer<'_, 'a> {
 }
 
 /// Names the members in an error as the caller wrote them, and not as chat completions name them.
-fn in_own_words(mut error: RequestError) -> RequestError {
+pub(super) fn in_own_words(mut error: RequestError) -> RequestError {
     let param = error.param.clone().unwrap_or_default();
     if let Some((chat, own)) = FIELD_NAMES.iter().find(|(chat, _)| *chat == param) {
         error.message = error.message.replace(&format!("`{chat}`"), &format!("`{own}`"));

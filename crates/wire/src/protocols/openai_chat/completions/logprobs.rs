@@ -3,15 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::json;
+use tidegate_json::{Json, scan::Checked};
 
-/// The probabilities as chat completions write them.
-#[derive(Deserialize)]
-struct Logprobs {
-    #[serde(default)]
-    content: Option<Vec<Token>>,
-}
-
+/// The probabilities of one token, as chat completions write them.
 #[derive(Deserialize)]
 struct Token {
     token: String,
@@ -28,27 +22,35 @@ struct Alternative {
 
 /// The probabilities in the old shape. `offset` is where the text of these tokens begins, in characters; it is moved to the end of that text.
 pub(super) fn in_lists(chat: &[u8], offset: &mut usize) -> Option<String> {
-    let tokens = tidegate_json::from_slice::<Logprobs>(chat).ok()?.content?;
-    let mut offsets = Vec::with_capacity(tokens.len());
-    for token in &tokens {
-        offsets.push(*offset);
-        *offset += token.token.chars().count();
+    let (mut lists, mut end): ([Vec<u8>; 4], _) = (Default::default(), *offset);
+    let [mut texts, mut logprobs, mut tops, mut offsets] = lists.each_mut().map(Json::new);
+    for token in Checked::alone(str::from_utf8(chat).ok()?).pick(["content"])[0].elements().ok()? {
+        let token: Token = tidegate_json::from_str(&token).ok()?;
+        texts.string(&token.token);
+        logprobs.float(token.logprob);
+        let top: BTreeMap<_, _> = token.top_logprobs.into_iter().map(|other| (other.token, other.logprob)).collect();
+        tops.raw(&serde_json::to_string(&top).ok()?);
+        offsets.integer(end);
+        end += token.token.chars().count();
     }
-    let top = |token: &Token| -> BTreeMap<String, f64> {
-        token.top_logprobs.iter().map(|alternative| (alternative.token.clone(), alternative.logprob)).collect()
-    };
-    let lists = json!({
-        "tokens": tokens.iter().map(|token| &token.token).collect::<Vec<_>>(),
-        "token_logprobs": tokens.iter().map(|token| token.logprob).collect::<Vec<_>>(),
-        "top_logprobs": tokens.iter().map(top).collect::<Vec<_>>(),
-        "text_offset": offsets,
-    });
-    Some(lists.to_string())
+    *offset = end;
+    let [texts, logprobs, tops, offsets] = lists.each_ref().map(|list| String::from_utf8_lossy(list));
+    Some(format!(r#"{{"tokens":[{texts}],"token_logprobs":[{logprobs}],"top_logprobs":[{tops}],"text_offset":[{offsets}]}}"#))
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn a_long_response_keeps_all_of_its_tokens() {
+        let token = r#"{"token":"a","logprob":0,"top_logprobs":[{"token":"a","logprob":0}]}"#;
+        let mut offset = 0;
+        assert!(in_lists(format!(r#"{{"content":[{}]}}"#, vec![token; 33_000].join(",")).as_bytes(), &mut offset).is_some());
+        assert_eq!(offset, 33_000);
+    }
 
     #[test]
     fn lists_go_on_where_the_last_ones_ended() {

@@ -195,7 +195,7 @@ impl Writer<'_> {
             return FieldAction::Remove;
         }
         let raw = member.value.of(self.call.body());
-        let mut options: serde_json::Map<String, serde_json::Value> = tidegate_json::from_slice(raw).unwrap_or_default();
+        let mut options = crate::model::limits::options_tree(raw);
         if options.get("include_usage") == Some(&serde_json::Value::Bool(true)) {
             return FieldAction::Keep;
         }

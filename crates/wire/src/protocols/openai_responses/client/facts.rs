@@ -15,7 +15,7 @@ use super::{
 use crate::{
     model::{
         call::{Author, FunctionSize, Modality, PromptCounter, Proof, QUOTES, ReadLimits, Scanned, Scanner, Slot, escaped_len, require},
-        limits::MAX_REPEATED_NAME,
+        limits::{MAX_REPEATED_NAME, MAX_SCANNED},
         seal,
     },
     protocols::openai_responses::provider::REASONING_FORMAT,
@@ -215,7 +215,10 @@ impl<'a> Reader<'a> {
     fn read_content(&mut self, scanner: &mut Scanner<'a>, content: &mut Content<'a>) -> Option<()> {
         let first = self.parts.len();
         scanner.descend(&mut content.value, Kind::Array, |scanner| {
-            scanner.array(|scanner| Part::read(scanner).map(|part| self.parts.push(part)))
+            scanner.array(|scanner| {
+                require(self.parts.len() - first < MAX_SCANNED)?;
+                Part::read(scanner).map(|part| self.parts.push(part))
+            })
         })?;
         content.parts = first..self.parts.len();
         Some(())
@@ -415,8 +418,12 @@ impl<'a> Tool<'a> {
                 (b"description", _) => scanner.string(&mut tool.description),
                 (b"parameters", _) => scanner.any(&mut tool.parameters),
                 (b"strict", _) => scanner.boolean(&mut tool.strict),
-                (b"tools", Some(inner)) => scanner
-                    .record(&mut tool.tools, |scanner| scanner.array(|scanner| Self::read(scanner, None).map(|tool| inner.push(tool)))),
+                (b"tools", Some(inner)) => scanner.record(&mut tool.tools, |scanner| {
+                    scanner.array(|scanner| {
+                        require(inner.len() < MAX_SCANNED)?;
+                        Self::read(scanner, None).map(|tool| inner.push(tool))
+                    })
+                }),
                 (b"tools" | b"format" | b"search_context_size" | b"user_location" | b"external_web_access", _) => {
                     tool.is_special = true;
                     scanner.skip()

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use tidegate_json::{
     Edits, Json, quoted,
-    scan::{Kind, ScanError, Span},
+    scan::{Checked, Kind, ScanError, Span},
     sse::Event,
 };
 
@@ -177,14 +177,19 @@ impl Writer<'_> {
     }
 
     fn include(&mut self, span: Span, raw: &str) {
-        let mut wanted: Vec<String> = tidegate_json::from_str(raw).unwrap_or_default();
-        let had = wanted.iter().any(|one| one == SEALED);
-        if had == self.able {
+        let wanted = || Checked::alone(raw).items();
+        let is_sealed = |one: &Checked<'_>| one.text().is_some_and(|one| one == SEALED);
+        if wanted().any(|one| is_sealed(&one)) == self.able {
             return;
         }
-        wanted.retain(|one| one != SEALED);
-        wanted.extend(self.able.then(|| SEALED.to_owned()));
-        self.edits.replace(span, serde_json::Value::from(wanted).to_string());
+        let mut list = b"[".to_vec();
+        let mut json = Json::new(&mut list);
+        wanted().filter(|one| !is_sealed(one)).for_each(|one| json.raw(&one));
+        if self.able {
+            json.string(SEALED);
+        }
+        json.close_array();
+        self.edits.replace(span, list);
     }
 
     /// Replaces the effort by the nearest one that this model knows.

@@ -421,7 +421,7 @@ impl Call<'_> {
 fn parts<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Part<'a>>, RequestError> {
     let read =
         |part: Checked<'a>| part.read().ok().or_else(|| Some(Part { kind: Some(other_type(part, &KNOWN_PARTS)?), ..Part::default() }));
-    let parts = raw.read().ok().or_else(|| raw.elements().ok()?.map(read).collect());
+    let parts = raw.read().ok().or_else(|| raw.list(read));
     parts.ok_or_else(|| path.invalid("must be a text or a list of parts"))
 }
 
