@@ -46,7 +46,8 @@ pub(crate) async fn token(
 /// Calls the region's STS, with a signature if there are `keys`.
 async fn sts(fields: &[(&str, &str)], keys: Option<&AwsKeys>, region: &str, now: u64) -> Result<(AwsKeys, u64), String> {
     let url = sts_url(region, |name| variable(name).ok());
-    let session = variable("AWS_ROLE_SESSION_NAME").unwrap_or_else(|_| "tidegate".to_owned());
+    // As in the SDKs, the variable names only the session of a web identity, which is the call without keys.
+    let session = variable("AWS_ROLE_SESSION_NAME").ok().filter(|_| keys.is_none()).unwrap_or_else(|| "tidegate".to_owned());
     let uri: Uri = url.parse().map_err(|_| format!("`{url}` is not the address of STS"))?;
     let body = issuer::form(&[fields, &[("Version", "2011-06-15"), ("RoleSessionName", &session)]].concat());
     let mut headers = vec![(CONTENT_TYPE, HeaderValue::from_static(FORM))];
@@ -109,5 +110,7 @@ mod tests {
             let variable = |name: &str| set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
             assert_eq!(sts_url("us-east-1", variable), expected);
         }
+        let fips = |name: &str| (name == "AWS_USE_FIPS_ENDPOINT").then(|| "true".to_owned());
+        assert_eq!(sts_url("us-gov-west-1", fips), "https://sts.us-gov-west-1.amazonaws.com");
     }
 }
