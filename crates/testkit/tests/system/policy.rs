@@ -5,6 +5,7 @@ mod cache;
 mod classes;
 mod guardrails;
 mod stored;
+mod transcripts;
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -151,6 +151,9 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, task: Task, facts: &Facts, upstre
     let mut usage: Map<String, Value> = upstream.and_then(|usage| tidegate_json::from_slice(usage.bytes()).ok()).unwrap_or_default();
     usage.retain(|name, _| !["cost", "cost_details", "is_byok"].contains(&name.as_str()));
     let seconds = facts.extras.iter().flat_map(|extras| &extras.metered).find(|metered| metered.unit == Metered::INPUT_SECONDS);
+    if task == Task::Transcribe && !usage.is_empty() && !usage.get("type").is_some_and(Value::is_string) {
+        add_transcript_type(&mut usage, seconds.map(|seconds| seconds.quantity), facts.usage.unwrap_or_default());
+    }
     let mut fields = Json::continuing(out);
     let object = fields.key("usage");
     object.push(b'{');
@@ -179,6 +182,23 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, task: Task, facts: &Facts, upstre
     object.push(b'}');
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
         fields.copy(closing.metadata_field, metadata);
+    }
+}
+
+/// OpenAI's SDKs choose the class of a transcript's usage by its `type`, and require the counts of that class.
+fn add_transcript_type(usage: &mut Map<String, Value>, seconds: Option<u64>, tokens: Usage) {
+    let (kind, counts): (_, &[_]) = match seconds {
+        Some(seconds) => ("duration", &[("seconds", seconds)]),
+        None => (
+            "tokens",
+            &[("input_tokens", tokens.prompt_tokens), ("output_tokens", tokens.completion_tokens), ("total_tokens", tokens.total_tokens())],
+        ),
+    };
+    usage.insert("type".to_owned(), kind.into());
+    for (name, count) in counts {
+        if !usage.get(*name).is_some_and(Value::is_number) {
+            usage.insert((*name).to_owned(), (*count).into());
+        }
     }
 }
 
