@@ -176,3 +176,51 @@ fn own_pattern(regex: &str) -> Result<String, PatternError> {
 const PLACEHOLDER: &str = "TG_[A-Z]{1,24}_[0-9A-F]{12}";
 
 const MAX_PROGRAM_BYTES: usize = 8 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Builtin;
+
+    /// A search to the end of the text after each candidate, without a limit.
+    fn plain_hits(set: &RuleSet, text: &str) -> Vec<(Range<usize>, Option<String>)> {
+        let (mut hits, mut from) = (Vec::new(), 0);
+        while let Some(found) = set.regex.search(&Input::new(text).range(from..)) {
+            let rule = set.rules.get(found.pattern().as_usize());
+            let builtin = rule.and_then(|rule| if let Detector::Builtin(builtin) = &rule.detector { Some(builtin) } else { None });
+            let range = builtin.map_or(Some(found.range()), |builtin| builtin.confirm(text, found.range()));
+            let is_numeric = builtin.is_some_and(|builtin| builtin.is_numeric());
+            from = range.as_ref().map_or(if is_numeric { found.start() + 1 } else { found.end() }, |range| range.end);
+            hits.extend(range.map(|range| (range, rule.map(|rule| rule.detector.name().to_string()))));
+        }
+        hits
+    }
+
+    #[test]
+    fn large_ordinary_texts_have_the_hits_of_a_plain_search() {
+        let own = Detector::Pattern { name: "ticket".into(), regex: r"\bÜ-\d+\b".to_owned() };
+        let detectors = Builtin::ALL.map(Detector::Builtin).into_iter().chain([own]);
+        let rules: Vec<Rule> = detectors.map(|detector| Rule { guardrail: "all".into(), detector, action: Action::Mask }).collect();
+        let scanner = Scanner::new(&rules).expect("the patterns are valid");
+        let set = scanner.enforcing.as_ref().expect("the rules mask");
+        // `#` becomes a digit, so most numbers fail their checksum.
+        for line in [
+            "####,user###@example.com,415-555-01##,4111 1111 1111 1111,DE89 3704 0044 0532 0130 00,Ü-##\n",
+            "order 4############### of #### #### #### ####, DE## #### #### #### #### ##, +## ## ######, lib@#.#.#\n",
+            "# ",
+            "4### ",
+            "20##-##-##T##:##:## ########-####-####-####-############ 10.#.##.### größe=5###############\n",
+        ] {
+            let mut rng = fastrand::Rng::with_seed(1);
+            let lines = line.repeat(100_000 / line.len());
+            let text = format!(
+                "a@example.com {} z@example.com.",
+                lines.chars().map(|c| if c == '#' { rng.digit(10) } else { c }).collect::<String>()
+            );
+            let stop = AtomicBool::new(false);
+            let hits: Vec<_> =
+                set.hits(&text, 0, &stop).map(|hit| (hit.range, hit.rule.map(|rule| rule.detector.name().to_string()))).collect();
+            assert!(hits.len() >= 2 && hits == plain_hits(set, &text), "{line}");
+        }
+    }
+}
