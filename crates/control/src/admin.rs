@@ -21,6 +21,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod validation;
 mod views;
 
 use std::sync::{Arc, OnceLock};
@@ -31,7 +32,7 @@ use axum::response::Response;
 use secrecy::SecretString;
 use tidegate_admin::{AdminError, InProcess, Limits};
 use tidegate_proto::Problem;
-use tidegate_proto::v1::{Applied, Command, Note, Resource, command};
+use tidegate_proto::v1::{Applied, Command, Note, command};
 use tidegate_runtime::mesh::Accept;
 use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::{Clock, Tasks};
@@ -40,6 +41,7 @@ use tokio::time::timeout;
 pub use history::audit_entry;
 pub use routes::openapi_document;
 pub use tidegate_admin::{Access, Certificate, Role, Token};
+pub use validation::Proposal;
 
 use request::{Consistency, WriteContext};
 
@@ -56,7 +58,7 @@ use crate::usage::MeshUsage;
 const MIN_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Says whether a set of declared resources can be used, and everything that is wrong with it. This crate does not know what is in them.
-pub type Validate = Arc<dyn Fn(&[Resource]) -> Result<(), Vec<Problem>> + Send + Sync>;
+pub type Validate = Arc<dyn Fn(&Proposal) -> Result<(), Vec<Problem>> + Send + Sync>;
 
 /// Says whether the policy of a key can be used.
 pub type ValidatePolicy = Arc<dyn Fn(&[u8]) -> Result<(), Vec<Problem>> + Send + Sync>;

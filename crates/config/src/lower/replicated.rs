@@ -3,11 +3,13 @@
 //! The body of a declared resource is the JSON of its section's entry, so the resources of a set together make a file. This file is put together here
 //! and goes through the same steps as any other. The place of a problem is then a resource and a key path inside it.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use secrecy::SecretString;
+use tidegate_control::admin::Proposal;
 use tidegate_control::shares::Declared as SharedLimits;
 use tidegate_edge::config::{EndpointConfig, KeyPolicy, MeshConfig, ProviderConfig};
+use tidegate_edge::control_link::check_revision;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Scope;
@@ -89,18 +91,31 @@ pub fn compile_resources<'r>(
     Ok(mesh)
 }
 
-/// Compiles a set of resources as an edge does, for a control node. That cannot open a sealed secret, so it is enough that the set has it.
+/// Checks a set of resources as edges do, for a control node. That cannot open a sealed secret, so it is enough that the set has it. The content
+/// of a secret is checked when the change brings it.
 ///
 /// # Errors
 /// Everything that is wrong with it.
-pub fn check_resources(resources: &[Resource]) -> Result<(), Vec<Problem>> {
-    let ids = resources.iter().filter_map(|resource| resource.id.as_ref());
-    let sealed: HashSet<&str> = ids.filter(|id| id.kind == Kind::Credential.as_str()).map(|id| id.name.as_str()).collect();
+pub fn check_resources(Proposal { resources, secrets, serving, regions }: &Proposal) -> Result<(), Vec<Problem>> {
+    let of_kind = |kind: Kind| resources.iter().filter(move |resource| resource.id.as_ref().is_some_and(|id| id.kind == kind.as_str()));
+    let sealed: HashSet<&str> = of_kind(Kind::Credential).filter_map(|resource| Some(resource.id.as_ref()?.name.as_str())).collect();
     let open = |provider: &str, credential: &str| {
         let name = format!("{provider}/{credential}");
-        if sealed.contains(&*name) { Ok(placeholder()) } else { Err(format!("there is no sealed credential `{name}`")) }
+        let stored = || sealed.contains(&*name).then(placeholder);
+        secrets.get(&name).cloned().or_else(stored).ok_or_else(|| format!("there is no sealed credential `{name}`"))
     };
-    compile_resources(resources.iter(), CompileOptions { revision: 1, region: None, open: Some(&open), pepper: None }).map(drop)
+    // Regions differ only in their overrides. The empty name stands for those that have none of their own.
+    let overrides = of_kind(Kind::Override).filter_map(|resource| <Override as prost::Message>::decode(resource.body.clone()).ok());
+    let named: HashSet<String> = overrides.map(|forced| forced.region).collect();
+    let mut distinct: BTreeSet<&str> = regions.iter().map(|region| if named.contains(region) { region.as_str() } else { "" }).collect();
+    if distinct.is_empty() {
+        distinct.insert("");
+    }
+    distinct.into_iter().map(Some).try_for_each(|region| {
+        let config = compile_resources(resources.iter(), CompileOptions { revision: 1, region, open: Some(&open), pepper: None })?;
+        let before = || compile_resources(serving.as_ref()?.iter(), CompileOptions { revision: 1, region, open: None, pepper: None }).ok();
+        check_revision(resources, config, before).map_err(|problem| vec![problem])
+    })
 }
 
 /// Compiles the policy of a key: `body` is the JSON that its resource holds; an empty one is the default policy.

@@ -83,13 +83,13 @@ fn secrets_stay_out_of_resources() {
 #[test]
 fn a_control_node_rejects_a_provider_whose_sealed_secret_is_missing() {
     let declared = take_apart(MESH);
-    let mut set = resources(&declared);
+    let mut set = tidegate_control::admin::Proposal { resources: resources(&declared), ..Default::default() };
     for secret in &declared.secrets {
         let problems = check_resources(&set).unwrap_err();
         let name = format!("{}/{}", secret.provider, secret.credential);
         assert!(problems.iter().any(|problem| problem.message.contains(&name)), "{problems:?}");
         let id = tidegate_proto::v1::ResourceId { kind: Kind::Credential.to_string(), name };
-        set.push(Resource { id: Some(id), ..Resource::default() });
+        set.resources.push(Resource { id: Some(id), ..Resource::default() });
     }
     assert!(!declared.secrets.is_empty());
     check_resources(&set).unwrap();

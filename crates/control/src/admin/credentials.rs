@@ -12,6 +12,7 @@ use tidegate_proto::v1::{PutCredential, RefusalCode, RewrapCredentials, Rewrappe
 use tidegate_runtime::sealing::Binding;
 
 use super::request::{Consistency, Write};
+use super::validation::{Configured, Secrets};
 use super::views::{ResourceView, Written, hex, unhex};
 use super::{Admin, AdminParts};
 use crate::proposer::SubmitError;
@@ -48,19 +49,25 @@ pub(super) struct NewCredential {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct CredentialWritten {
     #[serde(flatten)]
-    written: Written,
+    configured: Configured,
     version: u32,
 }
 
 pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>) -> Result<Json<CredentialWritten>> {
     context.needs_reason()?;
+    let edges = admin.connected().await;
+    let secrets = Secrets::from([(format!("{}/{}", body.provider, body.credential), body.secret.clone())]);
     let mut refusal = None;
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
+        admin.validate_secrets((&state, &edges), &secrets).await?;
         let sealed = seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)?;
         let version = sealed.version;
         match admin.write(&context, command::Body::PutCredential(PutCredential { credential: Some(sealed) })).await {
-            Ok(applied) => return Ok(Json(CredentialWritten { written: (&applied).into(), version })),
+            Ok(applied) => {
+                let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };
+                return Ok(Json(CredentialWritten { configured, version }));
+            }
             Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict => refusal = Some(refused),
             Err(error) => return Err(error.into()),
         }
@@ -150,6 +157,11 @@ pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential
     let status = parts.proposer.agreement().status();
     let name = format!("{provider}/{credential}");
     let present = state.get(Kind::Credential, &name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
+    // A provider may name the secret only later, when nobody here can read it. Only the key file of a service account has several lines.
+    let text = secret.expose_secret();
+    if http::HeaderValue::try_from(text).is_err() && !text.trim_start().starts_with('{') {
+        return Err(AdminError::bad_request(format!("the secret `{name}` has a control character: check for a line break at its end")));
+    }
     let version = present.map_or(0, |present| present.version).saturating_add(1);
     let place = Binding { cluster: &status.cluster_id, credential: &name, version };
     let sealed = kek

@@ -1,7 +1,6 @@
 //! Declared things: what there is, what a change would do, and the change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
@@ -10,16 +9,16 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_admin::{AdminError, Json, Path, Permission, Query, Result, Role};
-use tidegate_proto::v1::{Change, RefusalCode, Resource, SealedCredential, command};
+use tidegate_proto::v1::{Change, RefusalCode, SealedCredential, command};
 use tidegate_proto::{Kind, Problem};
 
+use super::Admin;
 use super::credentials::{fingerprint, seal};
 use super::request::{Consistency, Write, WriteContext};
+use super::validation::{RejectingEdge, Secrets};
 use super::views::{ChangeView, IdView, ResourceView, Written};
-use super::{Admin, Validate};
 use crate::proposer::SubmitError;
 use crate::state::{Id, ResourceSet, State};
-use crate::upgrade::ResourceChange;
 
 /// Kinds that a change may name.
 pub(super) const DECLARED: [Kind; 11] = [
@@ -168,12 +167,6 @@ pub(super) struct ChangeResponse {
 }
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct RejectingEdge {
-    edge: String,
-    reason: String,
-}
-
-#[derive(Serialize, JsonSchema)]
 struct CredentialName {
     provider: String,
     credential: String,
@@ -193,6 +186,7 @@ pub(super) async fn apply(admin: Admin, Write(context, request): Write<ChangeReq
 
 async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Result<Json<ChangeResponse>> {
     let wanted = wanted(&request)?;
+    let edges = admin.connected().await;
     let mut refusal = None;
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
@@ -202,9 +196,10 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
         }
         let plan = planned(&state, &wanted, &request)?;
         let secrets = plan.secrets.iter().map(|position| &request.secrets[*position]);
-        let secrets: Vec<Id> = secrets.map(|new| Id::new(Kind::Credential, &format!("{}/{}", new.provider, new.credential))).collect();
-        admin.validate_with(&state, &plan.changes, &secrets, plan.immediate).await?;
-        let rejecting_edges = admin.rejecting_edges().await;
+        let secrets: Secrets =
+            secrets.filter_map(|new| Some((format!("{}/{}", new.provider, new.credential), new.secret.clone()?))).collect();
+        admin.validate((&state, &edges), &plan.changes, &secrets, plan.immediate).await?;
+        let rejecting_edges = edges.rejecting.clone();
         let described = |written| ChangeResponse { written, rejecting_edges, ..described(&state, &plan, &request) };
         if request.dry_run {
             return Ok(Json(described(None)));
@@ -226,50 +221,6 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
 }
 
 impl Admin {
-    /// Checks by the rules whether the state with these changes can be used: by the edges that get it first and, when all get it at once, by the
-    /// others too. Their settings must also be within the feature level.
-    pub(super) async fn validate(&self, state: &Arc<State>, changes: &BTreeMap<Id, Option<Bytes>>, immediate: bool) -> Result<()> {
-        self.validate_with(state, changes, &[], immediate).await
-    }
-
-    /// The connected edges that reject the configuration which they were sent last.
-    pub(super) async fn rejecting_edges(&self) -> Vec<RejectingEdge> {
-        let edges = self.parts.edges.everywhere().await.edges.into_iter();
-        edges.filter_map(|edge| Some(RejectingEdge { reason: edge.refused?.reason, edge: edge.edge })).collect()
-    }
-
-    /// `secrets` are the credentials that the change adds.
-    async fn validate_with(
-        &self,
-        state: &Arc<State>,
-        changes: &BTreeMap<Id, Option<Bytes>>,
-        secrets: &[Id],
-        immediate: bool,
-    ) -> Result<()> {
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let mut sets = vec![with(state.newest(), changes)];
-        if immediate && state.newest().digest() != state.settled().digest() {
-            sets.push(with(state.settled(), changes));
-        }
-        for set in &mut sets {
-            set.extend(secrets.iter().map(|id| Resource { id: Some(id.into()), body: Bytes::new(), revision: 0 }));
-        }
-        let validate = Validate::clone(&self.parts.validate);
-        // A large mesh takes a while to compile.
-        let checked = tokio::task::spawn_blocking(move || sets.iter().try_for_each(|set| validate(set))).await;
-        match checked {
-            Ok(Ok(())) => self.upgrades().check_settings(resource_changes(state, changes)).await.map_err(AdminError::invalid),
-            Ok(Err(problems)) => Err(AdminError::invalid(problems)),
-            Err(error) => {
-                tracing::error!(%error, "the rules failed on a set of resources");
-                let message = "the rules failed on this set of resources; nothing was changed. Please report this";
-                Err(AdminError::new(http::StatusCode::INTERNAL_SERVER_ERROR, "internal", message))
-            }
-        }
-    }
-
     fn change(&self, state: &State, plan: &Plan, request: &ChangeRequest) -> Result<Change> {
         let mut change = state.change_to(plan.changes.clone(), plan.immediate);
         for position in &plan.secrets {
@@ -278,23 +229,6 @@ impl Admin {
         }
         Ok(change)
     }
-}
-
-/// The resources that the changes create or update, before and after.
-fn resource_changes<'a>(state: &'a State, changes: &'a BTreeMap<Id, Option<Bytes>>) -> Vec<ResourceChange<'a>> {
-    let change = |(id, after): (&'a Id, &'a Option<Bytes>)| {
-        let before = state.newest().get(id).map_or(&[][..], |resource| &resource.body);
-        Some(ResourceChange { kind: id.kind()?, name: Some(id.name()), before, after: after.as_ref()? })
-    };
-    changes.iter().filter_map(change).collect()
-}
-
-/// Declared resources of a set with changes, as the rules take them: without keys, which are many and have rules of their own.
-pub(super) fn with(set: &ResourceSet, changes: &BTreeMap<Id, Option<Bytes>>) -> Vec<Resource> {
-    let kept = set.iter().filter(|(id, _)| id.kind() != Some(Kind::Key) && !changes.contains_key(id));
-    let mut resources: Vec<Resource> = kept.map(|(_, resource)| resource.as_ref().clone()).collect();
-    resources.extend(changes.iter().filter_map(|(id, body)| Some(Resource { id: Some(id.into()), body: body.clone()?, revision: 0 })));
-    resources
 }
 
 fn wanted(request: &ChangeRequest) -> Result<BTreeMap<Id, Option<Bytes>>> {

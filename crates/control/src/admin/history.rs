@@ -12,8 +12,9 @@ use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, 
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::declared::{PlanView, RejectingEdge, changes, parse_kind, with_keys};
+use super::declared::{PlanView, changes, parse_kind, with_keys};
 use super::request::{Consistency, Write};
+use super::validation::{RejectingEdge, Secrets};
 use super::views::{ChangeAction, ChangeView, IdView, Spec, Written, hex, unhex};
 use crate::state::{Id, State};
 
@@ -248,6 +249,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         context.principal.may(Permission::Needs(Role::Operator))?;
         context.needs_reason()?;
     }
+    let edges = admin.connected().await;
     let state = admin.read(context.consistency).await?;
     let Some(mut wanted) = state.history().back_to(request.to) else {
         let message = format!("history reaches back to revision {} only", state.history().floor());
@@ -266,7 +268,7 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         kept: with_keys(&stay),
     };
     let mut completed = false;
-    if let Err(problems) = admin.validate(&state, &wanted, !request.staged).await {
+    if let Err(problems) = admin.validate((&state, &edges), &wanted, &Secrets::new(), !request.staged).await {
         // The revision may need changes that a rollout has not brought to every edge yet: these are then added.
         let unsettled = state.unsettled();
         if request.staged || unsettled.is_empty() {
@@ -275,10 +277,10 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         for (id, newest) in unsettled {
             wanted.entry(id).or_insert(newest);
         }
-        admin.validate(&state, &wanted, true).await?;
+        admin.validate((&state, &edges), &wanted, &Secrets::new(), true).await?;
         completed = true;
     }
-    let rejecting_edges = admin.rejecting_edges().await;
+    let rejecting_edges = edges.rejecting;
     if request.dry_run {
         return Ok(Json(RollbackResponse { plan, rejecting_edges, written: None }));
     }

@@ -1,14 +1,17 @@
 //! What operators force: drain, pin, disable.
 
+use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Json, Query, Result};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, ResourceId, command};
 
 use super::Admin;
 use super::request::{Consistency, ReasonOnly, Write};
-use super::views::{ResourceView, Written};
-use crate::state::{State, override_name, overrides};
+use super::validation::{Configured, Secrets};
+use super::views::ResourceView;
+use crate::state::{Id, State, override_name, overrides};
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct OverrideList {
@@ -56,7 +59,7 @@ pub(super) enum Action {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct OverrideWritten {
     #[serde(flatten)]
-    written: Written,
+    configured: Configured,
     /// Pass this to remove the override.
     name: String,
 }
@@ -72,6 +75,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
         Action::Disable => OverrideAction::Disable,
     };
     let started_at = began(&admin, &target, &body.region, action).unwrap_or(now);
+    let id = Id::new(Kind::Override, &override_name(&target, &body.region));
     let value = Override {
         target: Some(target),
         action: action.into(),
@@ -81,8 +85,15 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
         started_at,
         ..Override::default()
     };
+    let edges = admin.connected().await;
+    // Only this action removes endpoints, and so can make edges reject their configuration.
+    if action == OverrideAction::Disable {
+        let (state, changes) = (admin.read(context.consistency).await?, [(id, Some(value.encode_to_vec().into()))].into());
+        admin.check(edges.proposal(state.newest(), &changes, &Secrets::new())).await?;
+    }
     let applied = admin.write(&context, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
-    Ok(Json(OverrideWritten { written: (&applied).into(), name: applied.name }))
+    let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };
+    Ok(Json(OverrideWritten { configured, name: applied.name }))
 }
 
 /// When the same override began, if it is in force already and the new one only changes its end or its reason.
@@ -103,12 +114,12 @@ pub(super) async fn lift(
     admin: Admin,
     Query(query): Query<LiftQuery>,
     Write(context, ReasonOnly): Write<ReasonOnly>,
-) -> Result<Json<Written>> {
+) -> Result<Json<Configured>> {
     context.needs_reason()?;
     let Some(name) = query.name else {
         return Err(AdminError::bad_request("say which: `?name=provider/groq` or `?name=provider/groq@eu`"));
     };
-    let lift = LiftOverride { name };
+    let (lift, edges) = (LiftOverride { name }, admin.connected().await);
     let applied = admin.write(&context, command::Body::LiftOverride(lift)).await?;
-    Ok(Json((&applied).into()))
+    Ok(Json(Configured { written: (&applied).into(), rejecting_edges: edges.rejecting }))
 }

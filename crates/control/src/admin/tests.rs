@@ -37,7 +37,7 @@ struct Api {
 }
 
 /// What the rules of these tests say: a model whose spec is `"bad"` cannot be used, nor an endpoint without its provider.
-fn no_bad_models(resources: &[Resource]) -> Result<(), Vec<Problem>> {
+fn no_bad_models(Proposal { resources, .. }: &Proposal) -> Result<(), Vec<Problem>> {
     let is_there = |name: &Value| resources.iter().filter_map(|resource| resource.id.as_ref()).any(|id| *name == *id.name);
     let bad = resources.iter().filter(|resource| {
         let spec: Value = serde_json::from_slice(&resource.body).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! `tidegate apply` and related commands: what is declared now, what was declared before, and how it changes.
 
+pub(super) mod rejections;
 mod shipped;
 mod values;
 
@@ -152,6 +153,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
         if args.plane.json {
             output.line(&plan);
         }
+        rejections::warn(&plan, output);
         return Ok(ExitCode::SUCCESS);
     }
     if !args.yes && !confirmed(output)? {
@@ -222,6 +224,7 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
         if args.plane.json {
             output.line(&plan);
         }
+        rejections::warn(&plan, output);
         return Ok(ExitCode::SUCCESS);
     }
     if !args.yes && !confirmed(output)? {
@@ -353,35 +356,14 @@ fn headline(revision: &Value) -> String {
     format!("{}  {time}  {}  {changes} change{plural}  {}", revision["revision"], text("actor"), text("reason"))
 }
 
-/// Fails if an edge that rejected its configuration before the change still does.
 fn finish(done: &Value, client: &AdminClient, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     if plane.json {
         output.line(done);
     } else {
         output.line(format_args!("revision {}", done["revision"]));
     }
-    if done["rejecting_edges"].as_array().is_none_or(Vec::is_empty) {
-        return Ok(ExitCode::SUCCESS);
-    }
-    // The change may be the repair, which takes a moment to arrive.
-    let mut rejecting = Vec::new();
-    for _ in 0..REPAIR_POLLS {
-        std::thread::sleep(REPAIR_POLL_EVERY);
-        let edges = client.get("/edges")?;
-        let line = |edge: &Value| Some(format!("edge {}: {}", edge["name"].as_str()?, edge["refused"]["reason"].as_str()?));
-        rejecting = edges["edges"].as_array().into_iter().flatten().filter_map(line).collect();
-        if rejecting.is_empty() {
-            return Ok(ExitCode::SUCCESS);
-        }
-    }
-    bail!(
-        "the revision is stored, but not in force on edges that reject their configuration (see `tidegate edges`):\n{}",
-        rejecting.join("\n")
-    )
+    rejections::check(done, client, output).map(|()| ExitCode::SUCCESS)
 }
-
-const REPAIR_POLLS: usize = 20;
-const REPAIR_POLL_EVERY: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Asks, on a terminal only.
 pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {

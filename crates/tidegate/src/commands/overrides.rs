@@ -132,6 +132,7 @@ impl OverrideRequest {
             });
             client.send_json(Method::PUT, "/overrides", &body)?
         };
+        super::apply::rejections::check(&answer, &client, output)?;
         if self.plane.json {
             output.line(&answer);
             return Ok(ExitCode::SUCCESS);

@@ -1,5 +1,7 @@
 //! A cluster as processes, told what to do by the command line alone: three nodes, declarations, keys, drains, a backup.
 
+mod rejections;
+
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -15,6 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct Node {
     process: Child,
     raft: SocketAddr,
+    sync: SocketAddr,
     admin: SocketAddr,
 }
 
@@ -34,8 +37,8 @@ impl Node {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let (mut raft, mut admin) = (None, None);
-        while raft.is_none() || admin.is_none() {
+        let (mut raft, mut sync, mut admin) = (None, None, None);
+        while raft.is_none() || sync.is_none() || admin.is_none() {
             let line = lines.next().expect("the node ended before it said where it listens").unwrap();
             let Ok(line) = serde_json::from_str::<Value>(&line) else { continue };
             let text = line.to_string();
@@ -44,13 +47,14 @@ impl Node {
                 match () {
                     () if text.contains("\"raft\"") => raft = Some(address),
                     () if text.contains("\"admin\"") => admin = Some(address),
+                    () if text.contains("\"sync\"") => sync = Some(address),
                     () => {}
                 }
             }
         }
         // Somebody has to read on, or the node would wait for space in the pipe.
         std::thread::spawn(move || lines.for_each(drop));
-        Node { process, raft: raft.unwrap(), admin: admin.unwrap() }
+        Node { process, raft: raft.unwrap(), sync: sync.unwrap(), admin: admin.unwrap() }
     }
 
     fn run(&self, arguments: &[&str]) -> Output {

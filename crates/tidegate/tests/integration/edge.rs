@@ -1,5 +1,6 @@
 //! `tidegate edge` as a process: it serves, takes a good change over, refuses a bad one, and stops when asked.
 
+mod bounds;
 mod matrix;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -15,14 +16,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const KEY_VARIABLE: &str = "EDGE_TEST_KEY";
 
 /// A running edge, killed when the test ends early.
-struct Edge {
+pub(crate) struct Edge {
     process: Child,
     operations: SocketAddr,
     listener: SocketAddr,
 }
 
 impl Edge {
-    fn start(config: &Path) -> Edge {
+    pub(crate) fn start(config: &Path) -> Edge {
         let mut process = Command::new(env!("CARGO_BIN_EXE_tidegate"))
             .args(["edge", "--log-format", "json", "--config"])
             .arg(config)

@@ -2,19 +2,21 @@
 //!
 //! Sizes are looked at first, then the set is compiled, then a hundred made-up requests are routed with it. Whatever goes wrong on the way, a
 //! panic included, is a refusal with a reason, and the edge goes on with what it has.
+//!
+//! The control plane runs the same checks before it stores a change, through [`check_revision`]. A new check belongs in `admit`, which both call.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use tidegate_ledger::{PriceTable, Rate};
-use tidegate_proto::v1::{Nack, ResourceId};
-use tidegate_proto::{Kind, ResourceMap};
-use tidegate_routing::{Health, Intent, ModelIndex, Next, Plan, Timestamp};
+use tidegate_proto::v1::{Nack, Resource, ResourceId};
+use tidegate_proto::{Kind, Problem, ResourceMap};
+use tidegate_routing::{Health, Intent, ModelIndex, Next, Plan, Snapshot, Timestamp};
 
 use super::Compile;
-use crate::active_config::state::RoutingState;
-use crate::config::MeshConfig;
+use crate::active_config::state::{RoutingState, routing_snapshot};
+use crate::config::{Defaults, MeshConfig};
 use crate::metrics::Metrics;
 use crate::pipeline::model_name::ModelName;
 
@@ -90,28 +92,57 @@ pub(super) fn try_out(
 ) -> Result<RoutingState, Refusal> {
     let Candidate { cluster_id, index, mesh } = *candidate;
     let tried = catch_unwind(AssertUnwindSafe(|| {
-        within_limits(mesh)?;
-        let mut config = compile(cluster_id, mesh).map_err(|problems| {
-            let more = problems.len().saturating_sub(1);
-            match problems.into_iter().next() {
-                Some(mut first) => {
-                    let resource = first.resource.take();
-                    Refusal { stage: Stage::Compile, resource, reason: first.to_string(), more }
-                }
-                None => Refusal::new(Stage::Compile, "it does not compile, and the compiler does not say why"),
-            }
-        })?;
+        let serving = || previous.targets().iter().map(|target| (target.name.to_string(), is_free(&target.prices))).collect();
+        let mut config = admit(mesh.iter(), || compile(cluster_id, mesh), serving)?;
         config.revision = index;
-        usable(&config)?;
-        still_a_mesh(previous, &config)?;
         let state = RoutingState::build(config, Some(previous), metrics).map_err(|problems| Refusal {
             more: problems.len().saturating_sub(1),
             ..Refusal::new(Stage::Compile, problems.first().map(ToString::to_string).unwrap_or_default())
         })?;
-        dry_run(&state)?;
+        dry_run(&state.snapshot, state.models().len(), &state.config.defaults)?;
         Ok(state)
     }));
     tried.unwrap_or_else(|panic| Err(Refusal::new(Stage::Panic, format!("compiling it panicked: {}", said(panic.as_ref())))))
+}
+
+/// Runs an edge's checks of a revision without an edge. `serving` gives the configuration that edges have now, if there are any.
+///
+/// # Errors
+/// Why an edge would reject the revision.
+pub fn check_revision(resources: &[Resource], config: MeshConfig, serving: impl FnOnce() -> Option<MeshConfig>) -> Result<(), Problem> {
+    let serving = || serving().into_iter().flat_map(|config| config.endpoints).map(|one| (one.name, is_free(&one.prices))).collect();
+    let checked = admit(resources.iter(), || Ok(config), serving).and_then(|config| {
+        let snapshot = routing_snapshot(&config).ok_or_else(|| Refusal::new(Stage::Compile, "its endpoints cannot be routed to"))?;
+        dry_run(&snapshot, config.models.len(), &config.defaults)
+    });
+    checked.map_err(|Refusal { resource, reason, .. }| Problem {
+        resource,
+        path: String::new(),
+        message: format!("edges would reject this configuration: {reason}"),
+        help: Vec::new(),
+    })
+}
+
+/// The checks that need no running edge. `serving` lists the endpoints in use, and whether each is free.
+fn admit<'a>(
+    resources: impl Iterator<Item = &'a Resource>,
+    compile: impl FnOnce() -> Result<MeshConfig, Vec<Problem>>,
+    serving: impl FnOnce() -> Vec<(String, bool)>,
+) -> Result<MeshConfig, Refusal> {
+    within_limits(resources)?;
+    let config = compile().map_err(|problems| {
+        let more = problems.len().saturating_sub(1);
+        match problems.into_iter().next() {
+            Some(mut first) => {
+                let resource = first.resource.take();
+                Refusal { stage: Stage::Compile, resource, reason: first.to_string(), more }
+            }
+            None => Refusal::new(Stage::Compile, "it does not compile, and the compiler does not say why"),
+        }
+    })?;
+    usable(&config)?;
+    still_a_mesh(serving, &config)?;
+    Ok(config)
 }
 
 /// What a panic said. It speaks of the configuration, not of callers or secrets, and is cut short.
@@ -120,9 +151,12 @@ fn said(panic: &(dyn std::any::Any + Send)) -> String {
     text.unwrap_or("no message").chars().take(PANIC_SHOWN).collect()
 }
 
-fn within_limits(mesh: &ResourceMap) -> Result<(), Refusal> {
-    let mut total = 0;
-    for resource in mesh.iter() {
+fn within_limits<'a>(resources: impl Iterator<Item = &'a Resource>) -> Result<(), Refusal> {
+    let (mut total, mut counts) = (0, [0; MOST.len()]);
+    for resource in resources {
+        if let Some(position) = MOST.iter().position(|(kind, _)| resource.id.as_ref().is_some_and(|id| id.kind == kind.as_str())) {
+            counts[position] += 1;
+        }
         total += resource.body.len();
         if resource.body.len() > LARGEST_BODY {
             return Err(Refusal {
@@ -134,8 +168,7 @@ fn within_limits(mesh: &ResourceMap) -> Result<(), Refusal> {
     if total > LARGEST_SET {
         return Err(Refusal::new(Stage::Limits, format!("all resources together have {total} bytes; at most {LARGEST_SET} are taken")));
     }
-    for (kind, most) in MOST {
-        let count = mesh.of_kind(kind).count();
+    for ((kind, most), count) in MOST.into_iter().zip(counts) {
         if count > most {
             return Err(Refusal::new(Stage::Limits, format!("{count} resources of kind `{kind}`; at most {most} are taken")));
         }
@@ -170,14 +203,18 @@ fn usable(config: &MeshConfig) -> Result<(), Refusal> {
 /// Refuses what looks like a mistake: blank fields and emptied lists compile well, but no operator removes all endpoints, or makes most of them
 /// free, in one step while edges serve. Organisations and workspaces are not checked: the control plane keeps those that keys belong to, and only
 /// it knows which of them somebody wants to remove.
-fn still_a_mesh(before: &RoutingState, after: &MeshConfig) -> Result<(), Refusal> {
-    if !before.targets().is_empty() && after.endpoints.is_empty() && after.providers.iter().all(|provider| provider.server.is_none()) {
-        return Err(Refusal::new(Stage::Limits, "it leaves no endpoint at all, while this edge serves with some"));
-    }
-    let is_free = |prices: &PriceTable| prices.prompt == Rate::ZERO && prices.completion == Rate::ZERO;
+fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfig) -> Result<(), Refusal> {
+    let is_empty = after.endpoints.is_empty() && after.providers.iter().all(|provider| provider.server.is_none());
     let free: HashSet<&str> = after.endpoints.iter().filter(|one| is_free(&one.prices)).map(|one| one.name.as_str()).collect();
-    let priced = || before.targets().iter().filter(|target| !is_free(&target.prices));
-    let (now_free, priced) = (priced().filter(|target| free.contains(&*target.name)).count(), priced().count());
+    if !is_empty && free.len() < FREE_AT_ONCE {
+        return Ok(());
+    }
+    let before = serving();
+    if is_empty && !before.is_empty() {
+        return Err(Refusal::new(Stage::Limits, "it leaves no endpoint at all, while edges serve with some"));
+    }
+    let priced = || before.iter().filter(|(_, is_free)| !is_free);
+    let (now_free, priced) = (priced().filter(|(name, _)| free.contains(name.as_str())).count(), priced().count());
     if now_free >= FREE_AT_ONCE && now_free * 2 > priced {
         let reason = format!("{now_free} of {priced} endpoints that had a price would cost nothing");
         return Err(Refusal::new(Stage::Limits, reason));
@@ -185,25 +222,29 @@ fn still_a_mesh(before: &RoutingState, after: &MeshConfig) -> Result<(), Refusal
     Ok(())
 }
 
+fn is_free(prices: &PriceTable) -> bool {
+    prices.prompt == Rate::ZERO && prices.completion == Rate::ZERO
+}
+
 /// Routes made-up requests, one model after the other, with health as it is at a start.
-fn dry_run(state: &RoutingState) -> Result<(), Refusal> {
-    let models = u32::try_from(state.models().len()).unwrap_or(u32::MAX);
+fn dry_run(snapshot: &Snapshot, models: usize, defaults: &Defaults) -> Result<(), Refusal> {
+    let models = u32::try_from(models).unwrap_or(u32::MAX);
     if models == 0 {
         return Ok(());
     }
-    let health = Health::new(&state.snapshot, None);
+    let health = Health::new(snapshot, None);
     let (mut routed, mut routable) = (0_u32, 0_u32);
     let mut refused = None;
     for number in 0..SYNTHETIC {
         let model = ModelIndex::new(number % models);
-        if state.snapshot.endpoints_of(model).iter().all(|endpoint| state.endpoint(*endpoint).drained) {
+        if snapshot.endpoints_of(model).iter().all(|endpoint| snapshot.endpoint(*endpoint).drained) {
             continue;
         }
         routable += 1;
         let mut intent = Intent::new(model, Timestamp(0) + A_MINUTE, u64::from(number));
-        intent.mode = state.config.defaults.mode;
-        match Plan::new(&state.snapshot, intent) {
-            Ok(mut plan) => match plan.next(&state.snapshot, &health, Timestamp(0)) {
+        intent.mode = defaults.mode;
+        match Plan::new(snapshot, intent) {
+            Ok(mut plan) => match plan.next(snapshot, &health, Timestamp(0)) {
                 Next::Attempt(_) => routed += 1,
                 Next::Exhausted(why) => refused = refused.or_else(|| Some(format!("{:?}", why.reason))),
             },

@@ -43,6 +43,8 @@ impl Source<'_> {
             return Ok(());
         }
         apply::show(&plan, apply::LONGEST, output);
+        // Not a failure: the upgrade that runs this may also replace the edges, and so remove the cause.
+        apply::rejections::warn(&plan, output);
         let mut revision = plan["base_revision"].clone();
         if !apply::nothing(&plan) {
             revision = control.send_json(Method::POST, "/apply", &body)?["revision"].take();

@@ -1,0 +1,151 @@
+//! Checks a change before it is stored, so that no edge has to reject it.
+//!
+//! What only an edge can know, such as whether its key opens a secret, is not checked. Responses name the edges that reject their configuration.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use http::StatusCode;
+use schemars::JsonSchema;
+use secrecy::SecretString;
+use serde::Serialize;
+use tidegate_admin::{AdminError, Result};
+use tidegate_proto::v1::Resource;
+use tidegate_proto::{Kind, Problem};
+
+use super::views::Written;
+use super::{Admin, Validate};
+use crate::state::{Id, ResourceSet, State};
+use crate::upgrade::ResourceChange;
+
+/// A configuration that edges would get.
+#[derive(Debug, Clone, Default)]
+pub struct Proposal {
+    /// All resources but keys.
+    pub resources: Vec<Resource>,
+    /// The secrets that the change is about to seal, by `provider/credential`.
+    pub secrets: Secrets,
+    /// The resources that edges have now; `None` if no edge is connected.
+    pub serving: Option<Vec<Resource>>,
+    /// The regions of the connected edges.
+    pub regions: BTreeSet<String>,
+}
+
+pub(super) type Secrets = BTreeMap<String, SecretString>;
+/// New bodies; `None` removes a resource.
+type Changes = BTreeMap<Id, Option<Bytes>>;
+
+/// What a change needs to know of the connected edges.
+pub(super) struct Connected {
+    regions: BTreeSet<String>,
+    pub(super) rejecting: Vec<RejectingEdge>,
+}
+
+#[derive(Clone, Serialize, JsonSchema)]
+pub(super) struct RejectingEdge {
+    edge: String,
+    reason: String,
+}
+
+/// A change of the configuration that was stored.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Configured {
+    #[serde(flatten)]
+    pub(super) written: Written,
+    /// Edges that rejected their configuration before this change. It takes effect there only if it removes the cause.
+    pub(super) rejecting_edges: Vec<RejectingEdge>,
+}
+
+impl Connected {
+    pub(super) fn proposal(&self, set: &ResourceSet, changes: &Changes, secrets: &Secrets) -> Proposal {
+        let serving = (!self.regions.is_empty()).then(|| with(set, &Changes::new()));
+        Proposal { resources: with(set, changes), secrets: secrets.clone(), serving, regions: self.regions.clone() }
+    }
+}
+
+impl Admin {
+    pub(super) async fn connected(&self) -> Connected {
+        let edges = self.parts.edges.everywhere().await.edges;
+        let regions = edges.iter().map(|edge| edge.region.clone()).collect();
+        let rejecting = edges.into_iter().filter_map(|edge| Some(RejectingEdge { reason: edge.refused?.reason, edge: edge.edge }));
+        Connected { regions, rejecting: rejecting.collect() }
+    }
+
+    /// Checks whether the state with these changes can be used: by the edges that get it first and, when all get it at once, by the others too.
+    /// Their settings must also be within the feature level.
+    pub(super) async fn validate(
+        &self,
+        (state, edges): (&State, &Connected),
+        changes: &Changes,
+        secrets: &Secrets,
+        immediate: bool,
+    ) -> Result<()> {
+        if changes.is_empty() {
+            return self.validate_secrets((state, edges), secrets).await;
+        }
+        let is_rolling_out = state.newest().digest() != state.settled().digest();
+        self.check(edges.proposal(state.newest(), changes, secrets)).await?;
+        if is_rolling_out && immediate {
+            self.check(edges.proposal(state.settled(), changes, secrets)).await?;
+        } else if is_rolling_out {
+            // Secrets are never staged.
+            self.validate_secrets_in(state.settled(), edges, secrets).await?;
+        }
+        self.upgrades().check_settings(resource_changes(state, changes)).await.map_err(AdminError::invalid)
+    }
+
+    /// Rejects only the problems that these secrets cause, so that several missing ones can be put one by one.
+    pub(super) async fn validate_secrets(&self, (state, edges): (&State, &Connected), secrets: &Secrets) -> Result<()> {
+        self.validate_secrets_in(state.newest(), edges, secrets).await?;
+        if state.newest().digest() != state.settled().digest() {
+            self.validate_secrets_in(state.settled(), edges, secrets).await?;
+        }
+        Ok(())
+    }
+
+    async fn validate_secrets_in(&self, set: &ResourceSet, edges: &Connected, secrets: &Secrets) -> Result<()> {
+        if secrets.is_empty() {
+            return Ok(());
+        }
+        let present: Changes = secrets.keys().map(|name| (Id::new(Kind::Credential, name), Some(Bytes::new()))).collect();
+        let mut problems = self.problems(edges.proposal(set, &present, secrets)).await?;
+        if !problems.is_empty() {
+            let known = self.problems(edges.proposal(set, &present, &Secrets::new())).await?;
+            let known: BTreeSet<String> = known.iter().map(ToString::to_string).collect();
+            problems.retain(|problem| !known.contains(&problem.to_string()));
+        }
+        if problems.is_empty() { Ok(()) } else { Err(AdminError::invalid(problems)) }
+    }
+
+    pub(super) async fn check(&self, proposal: Proposal) -> Result<()> {
+        let problems = self.problems(proposal).await?;
+        if problems.is_empty() { Ok(()) } else { Err(AdminError::invalid(problems)) }
+    }
+
+    async fn problems(&self, proposal: Proposal) -> Result<Vec<Problem>> {
+        let validate = Validate::clone(&self.parts.validate);
+        // A large mesh takes a while to compile.
+        tokio::task::spawn_blocking(move || validate(&proposal).err().unwrap_or_default()).await.map_err(|error| {
+            tracing::error!(%error, "the rules failed on a set of resources");
+            let message = "the rules failed on this set of resources; nothing was changed. Please report this";
+            AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
+        })
+    }
+}
+
+/// The resources that the changes create or update, before and after.
+fn resource_changes<'a>(state: &'a State, changes: &'a Changes) -> Vec<ResourceChange<'a>> {
+    let change = |(id, after): (&'a Id, &'a Option<Bytes>)| {
+        let before = state.newest().get(id).map_or(&[][..], |resource| &resource.body);
+        Some(ResourceChange { kind: id.kind()?, name: Some(id.name()), before, after: after.as_ref()? })
+    };
+    changes.iter().filter_map(change).collect()
+}
+
+/// The resources of a set with changes, as the rules take them: without keys, which are many and have rules of their own.
+fn with(set: &ResourceSet, changes: &Changes) -> Vec<Resource> {
+    let kept = set.iter().filter(|(id, _)| id.kind() != Some(Kind::Key) && !changes.contains_key(id));
+    let mut resources: Vec<Resource> = kept.map(|(_, resource)| resource.as_ref().clone()).collect();
+    resources.extend(changes.iter().filter_map(|(id, body)| Some(Resource { id: Some(id.into()), body: body.clone()?, revision: 0 })));
+    resources
+}
