@@ -43,6 +43,7 @@ use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::hints::Hints;
+use crate::net::offload::offload_if_large;
 use crate::net::reply::{Content, Reply};
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::access_line;
@@ -133,7 +134,7 @@ async fn serve(
             if !client.header("content-type").is_some_and(|kind| kind.to_ascii_lowercase().starts_with("application/json")) {
                 return Err(Failure::invalid(INVALID_REQUEST, "Send the message with `Content-Type: application/json`.").with_status(415));
             }
-            Some(Message::read(&bytes)?)
+            Some(offload_if_large(bytes.len(), move || Message::read(&bytes)).await?)
         }
         _ => None,
     };

@@ -33,7 +33,7 @@ use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
-use crate::storage::{Kind, Name, Owner, Storage};
+use crate::storage::{Evictions, Kind, Name, Owner, Storage};
 
 /// One per edge process.
 pub(crate) struct Shared {
@@ -127,10 +127,11 @@ impl Shared {
 
     /// Puts a value into the storage, and counts what it evicts.
     pub(crate) async fn store(&self, name: &Name, owner: Owner, value: bytes::Bytes, ttl: std::time::Duration) -> Result<(), String> {
-        self.storage.put(name, owner, value, ttl, |kind| self.count_eviction(kind)).await
+        self.storage.put(name, owner, value, ttl, self.evictions()).await
     }
 
-    pub(crate) fn count_eviction(&self, kind: Kind) {
-        self.metrics.policy("storage", kind.as_str(), "evicted");
+    pub(crate) fn evictions(&self) -> Evictions<impl Fn(Kind)> {
+        let count = move |kind: Kind| self.metrics.policy("storage", kind.as_str(), "evicted");
+        Evictions { in_redis: self.may_store(tidegate_proto::FeatureLevel::V4), count }
     }
 }

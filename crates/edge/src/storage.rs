@@ -4,6 +4,7 @@
 //! 24-byte nonce, and XChaCha20-Poly1305 of a zstd frame. A counter is a plain integer.
 
 mod memory;
+mod shares;
 
 use std::collections::HashMap;
 use std::io;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use secrecy::ExposeSecret;
 use tidegate_quota::RedisLink;
@@ -24,7 +26,7 @@ use memory::Memory;
 /// The name of a value.
 pub(crate) type Name = [u8; 32];
 
-/// Whose share of the memory a value takes.
+/// Whose share of the store a value takes.
 #[derive(Clone, Copy)]
 pub(crate) struct Owner {
     name: Name,
@@ -54,6 +56,14 @@ impl Kind {
             Self::McpTools => "mcp_tools",
         }
     }
+}
+
+/// How a write makes room.
+pub(crate) struct Evictions<F> {
+    /// Whether the feature level allows the index of shares in Redis.
+    pub(crate) in_redis: bool,
+    /// Called for each value that is evicted.
+    pub(crate) count: F,
 }
 
 pub(crate) struct Storage {
@@ -117,51 +127,85 @@ impl Storage {
         let now = Instant::now();
         match &self.place {
             Place::Memory(values) => Ok(values.lock().get(name, now, Some(now + ttl)).is_some()),
-            Place::Redis(redis) => Ok(run(&redis.0, redis::cmd("EXPIRE").arg(key(name)).arg(ttl.as_secs())).await? == redis::Value::Int(1)),
+            Place::Redis(redis) => tokio::join!(expire(&redis.0, name, ttl), shares::renew(&redis.0, name, ttl)).0,
         }
     }
 
-    /// Calls `evicted` for each value that has to make room.
-    pub(crate) async fn put(&self, name: &Name, owner: Owner, value: Bytes, ttl: Duration, evicted: impl Fn(Kind)) -> Result<(), String> {
+    pub(crate) async fn put(
+        &self,
+        name: &Name,
+        owner: Owner,
+        value: Bytes,
+        ttl: Duration,
+        evictions: Evictions<impl Fn(Kind)>,
+    ) -> Result<(), String> {
         let (link, cipher) = match &self.place {
             Place::Memory(values) => {
                 let (mut values, now) = (values.lock(), Instant::now());
-                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evicted);
+                values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
             Place::Redis(redis) => &**redis,
         };
         let (nonce, compressed) = (random::<24>()?, zstd::encode_all(&*value, 1).map_err(|error| error.to_string())?);
         let sealed = cipher.encrypt(&XNonce::from(nonce), Payload { msg: &compressed, aad: name }).map_err(|error| error.to_string())?;
-        run(link, redis::cmd("SET").arg(key(name)).arg([&[FORMAT][..], &nonce, &sealed].concat()).arg("EX").arg(ttl.as_secs()))
-            .await
-            .map(drop)
+        let stored = [&[FORMAT][..], &nonce, &sealed].concat();
+        make_room(link, shares::Entry { name, owner, bytes: stored.len(), ttl }, evictions).await?;
+        run(link, redis::cmd("SET").arg(key(name)).arg(stored).arg("EX").arg(ttl.as_secs())).await.map(drop)
     }
 
     /// Adds to a counter, which starts at 0, and returns the sum.
-    pub(crate) async fn add(&self, name: &Name, owner: Owner, amount: i64, ttl: Duration, evicted: impl Fn(Kind)) -> Result<i64, String> {
+    pub(crate) async fn add(
+        &self,
+        name: &Name,
+        owner: Owner,
+        amount: i64,
+        ttl: Duration,
+        evictions: Evictions<impl Fn(Kind)>,
+    ) -> Result<i64, String> {
         let link = match &self.place {
             Place::Memory(values) => {
                 let (mut values, now) = (values.lock(), Instant::now());
                 let sum = amount + values.get(name, now, None).and_then(|value| value.first_chunk().copied()).map_or(0, i64::from_le_bytes);
-                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evicted);
+                values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return Ok(sum);
             }
             Place::Redis(redis) => &redis.0,
         };
+        make_room(link, shares::Entry { name, owner, bytes: 0, ttl }, evictions).await?;
         let redis::Value::Int(sum) = run(link, redis::cmd("INCRBY").arg(key(name)).arg(amount)).await? else {
             return Err("a counter in Redis is damaged".to_owned());
         };
-        self.renew(name, ttl).await.map(|_| sum)
+        expire(link, name, ttl).await.map(|_| sum)
     }
 
     /// False if there was no such value.
     pub(crate) async fn delete(&self, name: &Name) -> Result<bool, String> {
         match &self.place {
             Place::Memory(values) => Ok(values.lock().delete(name)),
-            Place::Redis(redis) => Ok(run(&redis.0, redis::cmd("DEL").arg(key(name))).await? == redis::Value::Int(1)),
+            Place::Redis(redis) => tokio::join!(delete(&redis.0, name), shares::forget(&redis.0, name)).0,
         }
     }
+}
+
+/// Enters a value into its owner's share of Redis, and deletes the values that it displaces.
+async fn make_room(link: &RedisLink, entry: shares::Entry<'_>, evictions: Evictions<impl Fn(Kind)>) -> Result<(), String> {
+    if !evictions.in_redis {
+        return Ok(());
+    }
+    let evicted = shares::add(link, &entry).await?;
+    // One command each, because the keys are in different slots of a cluster.
+    let deleted = try_join_all(evicted.iter().map(|(name, _)| delete(link, name))).await?;
+    evicted.iter().zip(deleted).filter(|(_, existed)| *existed).for_each(|((_, kind), _)| (evictions.count)(*kind));
+    if evicted.iter().any(|(name, _)| name == entry.name) { Err("its share of `storage.redis` is full".to_owned()) } else { Ok(()) }
+}
+
+async fn expire(link: &RedisLink, name: &Name, ttl: Duration) -> Result<bool, String> {
+    Ok(run(link, redis::cmd("EXPIRE").arg(key(name)).arg(ttl.as_secs())).await? == redis::Value::Int(1))
+}
+
+async fn delete(link: &RedisLink, name: &Name) -> Result<bool, String> {
+    Ok(run(link, redis::cmd("DEL").arg(key(name))).await? == redis::Value::Int(1))
 }
 
 async fn run(link: &RedisLink, command: &redis::Cmd) -> Result<redis::Value, String> {

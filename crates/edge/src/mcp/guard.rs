@@ -6,6 +6,7 @@ use tidegate_wire::Api;
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
+use crate::net::offload::offload_if_large;
 use crate::pipeline::guarding::Guard;
 use tidegate_wire::mcp::message::{HEADER_MISMATCH, INVALID_REQUEST, Message, Object, PARAM, decode_header, encode_header};
 
@@ -59,7 +60,9 @@ async fn check(guard: &mut Guard, document: &Object, direction: Direction) -> Re
         Direction::Request => Failure::invalid(INVALID_REQUEST, "The message is nested too deeply for guardrails to check it."),
         Direction::Response => Guard::unreadable().into(),
     };
-    let mut texts = Api::Mcp.response_texts(document.to_json().into()).map_err(|_| unreadable())?.with_other_strings();
+    let json = document.to_json();
+    let texts = offload_if_large(json.len(), move || Api::Mcp.response_texts(json.into()).map(|texts| texts.with_other_strings()));
+    let mut texts = texts.await.map_err(|_| unreadable())?;
     Box::pin(guard.check(&mut texts, direction)).await?;
-    Object::read(&texts.finish()).ok_or_else(unreadable)
+    offload_if_large(texts.document_len(), move || Object::read(&texts.finish())).await.ok_or_else(unreadable)
 }

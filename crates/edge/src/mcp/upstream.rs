@@ -9,6 +9,7 @@ use tidegate_routing::AttemptEnd;
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use crate::active_config::inquiry::{Inquiry, NotSent};
+use crate::net::offload::{LARGE_DOCUMENT, offload_if_large};
 use crate::net::upstream::{ResponseBody, SendError};
 use tidegate_wire::mcp::events::{Event, Parser};
 use tidegate_wire::mcp::message::{CALL, METHOD, Message, NAME, Object, SESSION, encode_header};
@@ -103,7 +104,8 @@ pub(super) async fn send(
             return Err(too_large(server, limit));
         }
     }
-    let message = Object::read(&bytes).filter(|message| message.is_response() && message.has("jsonrpc"));
+    let message =
+        offload_if_large(bytes.len(), move || Object::read(&bytes)).await.filter(|message| message.is_response() && message.has("jsonrpc"));
     Ok(Response { status, session, body: message.map_or(Body::Other, Body::Message) })
 }
 
@@ -111,10 +113,16 @@ impl Events {
     /// The next event with its message, if it has one; `None` at the end. Dropping the future loses nothing.
     pub(super) async fn next(&mut self) -> Result<Option<(Event, Option<Object>)>> {
         loop {
+            // A large event stays in the queue while it is read, so that a dropped future does not lose it.
+            let large = self.parser.ready.front().filter(|event| event.data.len() >= LARGE_DOCUMENT).map(|event| event.data.clone());
+            let read = match large {
+                Some(data) => Some(offload_if_large(data.len(), move || Object::read(&data)).await),
+                None => None,
+            };
             if let Some(mut event) = self.parser.ready.pop_front() {
                 let data = std::mem::take(&mut event.data);
-                let message = (!data.is_empty()).then(|| Object::read(&data).ok_or_else(|| not_mcp(&self.server, StatusCode::OK)));
-                return Ok(Some((event, message.transpose()?)));
+                let message = (!data.is_empty()).then(|| read.unwrap_or_else(|| Object::read(&data)));
+                return Ok(Some((event, message.map(|message| message.ok_or_else(|| not_mcp(&self.server, StatusCode::OK))).transpose()?)));
             }
             let Some(chunk) = self.body.data().await else { return Ok(None) };
             self.parser.push(&chunk.map_err(|_| broke_off(&self.server))?);

@@ -9,11 +9,13 @@ use tokio::sync::Semaphore;
 
 /// Runs `work` on a blocking thread. Dropping the future sets the flag that `work` gets; work that has not begun never does.
 ///
-/// A caller runs short work itself: the change of thread costs more than it does.
-pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce(Arc<AtomicBool>) -> T + Send + 'static) -> T {
-    /// One for each core: more would only take time from the workers, and hold more memory.
-    static THREADS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
-    let permit = THREADS.acquire().await;
+/// A caller runs short work itself: the change of thread costs more than it does. `bytes` is the size of the input.
+pub(crate) async fn offload<T: Send + 'static>(bytes: usize, work: impl FnOnce(Arc<AtomicBool>) -> T + Send + 'static) -> T {
+    /// One thread for each core: more would only take time from the workers, and hold more memory. Large inputs have a queue of their own, so that
+    /// an ordinary prompt never waits for them.
+    static QUEUES: LazyLock<[Semaphore; 2]> =
+        LazyLock::new(|| std::array::from_fn(|_| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))));
+    let permit = QUEUES[usize::from(bytes >= LARGE_DOCUMENT)].acquire().await;
     let waiting = Waiting(Arc::default());
     let is_abandoned = Arc::clone(&waiting.0);
     let running = tokio::task::spawn_blocking(move || {
@@ -27,6 +29,14 @@ pub(crate) async fn offload<T: Send + 'static>(work: impl FnOnce(Arc<AtomicBool>
         Err(Err(_)) => std::future::pending().await,
     }
 }
+
+/// Runs one pass over a document of this size: at once, or through [`offload`] if the document is large.
+pub(crate) async fn offload_if_large<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> T {
+    if bytes < LARGE_DOCUMENT { work() } else { Box::pin(offload(bytes, |_| work())).await }
+}
+
+/// From this many bytes on, a document of small values takes milliseconds to parse or translate.
+pub(crate) const LARGE_DOCUMENT: usize = 2 << 20;
 
 struct Waiting(Arc<AtomicBool>);
 
@@ -45,7 +55,7 @@ mod tests {
     #[tokio::test]
     async fn the_worker_goes_on_and_abandoned_work_is_told_to_stop() {
         let ((begin, has_begun), (stop, has_stopped)) = (oneshot::channel(), oneshot::channel());
-        let work = offload(move |is_abandoned| {
+        let work = offload(0, move |is_abandoned| {
             begin.send(()).unwrap();
             let was_told = (0..10_000).any(|_| {
                 std::thread::park_timeout(std::time::Duration::from_millis(1));

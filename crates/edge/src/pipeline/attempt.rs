@@ -26,12 +26,13 @@ use tidegate_wire::{
 };
 use tokio::time::Instant;
 
-use crate::active_config::state::Target;
+use crate::active_config::state::{RoutingState, Target};
 use crate::context::RequestContext;
 use crate::error::FailedAttempts;
 use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::health::tool_calls::is_sampled;
 use crate::net::deadline::before;
+use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
 use crate::pipeline::generation::Generation;
@@ -110,7 +111,7 @@ pub(crate) type Failed = (AttemptPlan, Box<AttemptFailure>);
 /// Makes the attempt that `generation` has just taken up, and a second one elsewhere (a hedge) if the caller wants that.
 pub(crate) async fn run(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     attempt: AttemptPlan,
     failures: &mut FailedAttempts,
 ) -> Result<UpstreamResponse, Failed> {
@@ -123,7 +124,7 @@ pub(crate) async fn run(
         let outcome = Box::pin(resend::send(generation, ask, attempt, Adaptation::default())).await;
         settle(generation, attempt, outcome)
     } else {
-        let prepared = prepare(generation, ask, attempt, Adaptation::default()).map_err(|failed| (attempt, failed))?;
+        let prepared = prepare(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
         let worker = Arc::clone(&generation.worker);
         let mut exchange = pin!(exchange(&worker, ask, &prepared));
         match generation.hedge_after(&attempt) {
@@ -198,24 +199,26 @@ pub(crate) fn is_final(target: &Target, failed: &AttemptFailure) -> bool {
 }
 
 /// Encodes the attempt that `generation` has just taken up, and notes that it is on its way.
-pub(crate) fn prepare(
+pub(crate) async fn prepare(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     attempt: AttemptPlan,
     adaptation: Adaptation,
 ) -> Result<Prepared, Box<AttemptFailure>> {
+    let (bytes, shared) = (ask.call.as_sent().len(), &generation.worker.shared);
+    let encoded = if bytes < LARGE_DOCUMENT {
+        encode_attempt(shared, &generation.context.state, ask, (&attempt, adaptation))
+    } else {
+        let (shared, state, ask) = (Arc::clone(shared), Arc::clone(&generation.context.state), Arc::clone(ask));
+        Box::pin(offload(bytes, move |_| encode_attempt(&shared, &state, &ask, (&attempt, adaptation)))).await
+    };
+    let (mut encoded, form) = encoded.map_err(not_encodable)?;
     let state = &*generation.context.state;
-    let target = state.target(attempt.endpoint);
-    let dialect = target.dialect_for(&ask.call);
-    let shared = &generation.worker.shared;
-    let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
-    let quirks = corrected.as_ref().unwrap_or(&target.quirks);
-    let mut encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint), adaptation).map_err(not_encodable)?;
+    let (target, dialect) = (state.target(attempt.endpoint), form.dialect);
     if (adaptation.adds_version || target.provider.needs_version.load(Ordering::Relaxed)) && !encoded.path.starts_with("//") {
         encoded.path.insert_str(0, resend::version(dialect));
     }
     let changes = encoded.changes();
-    let form = ResponseForm { dialect, fits: encoded.answer_fits, cloud_api: quirks.cloud_api };
     let outgoing = Outgoing {
         method: Method::POST,
         uri: uri_of(target, &encoded.path, state.credential_query(attempt.credential)).map_err(not_encodable)?,
@@ -231,7 +234,7 @@ pub(crate) fn prepare(
 }
 
 /// Sends, and reads up to the first token (a stream) or the end (a whole answer).
-pub(crate) async fn exchange(worker: &Worker, ask: &AttemptInput, prepared: &Prepared) -> Result<Found, Box<AttemptFailure>> {
+pub(crate) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared: &Prepared) -> Result<Found, Box<AttemptFailure>> {
     let Worker { shared, pool, .. } = worker;
     let Prepared { outgoing, attempt, .. } = prepared;
     let target = prepared.target();
@@ -338,7 +341,7 @@ async fn open_stream(
 
 async fn read_whole(
     shared: &Shared,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     body: ResponseBody,
     prepared: &Prepared,
     rate: Option<RateHint>,
@@ -357,7 +360,13 @@ async fn read_whole(
     };
     let at = Timestamp(shared.clock.micros());
     next_stage().await;
-    let completion = read_completion(prepared.form, bytes, Some(&ask.call), &prepared.stamp).map_err(|failure| {
+    let completion = if bytes.len() < LARGE_DOCUMENT {
+        read_completion(prepared.form, bytes, Some(&ask.call), &prepared.stamp)
+    } else {
+        let (form, ask, stamp) = (prepared.form, Arc::clone(ask), prepared.stamp.clone());
+        Box::pin(offload(bytes.len(), move |_| read_completion(form, bytes, Some(&ask.call), &stamp))).await
+    };
+    let completion = completion.map_err(|failure| {
         let end = end_of(&failure);
         with_details(failure, end, rate)
     })?;
@@ -395,6 +404,22 @@ fn with_details(failure: Failure, end: AttemptEnd, rate: Option<RateHint>) -> Bo
 fn not_encodable(error: RequestError) -> Box<AttemptFailure> {
     let failure = Failure { status: Some(error.status), error_type: error.error_type, ..seen(FailureKind::InvalidRequest, error.message) };
     Box::new(AttemptFailure { param: error.param, ..*with_details(failure, AttemptEnd::Rejected(error.status), None) })
+}
+
+/// The request in the dialect of the attempt's endpoint, and the form of its response.
+fn encode_attempt(
+    shared: &Shared,
+    state: &RoutingState,
+    ask: &AttemptInput,
+    (attempt, adaptation): (&AttemptPlan, Adaptation),
+) -> Result<(UpstreamRequest, ResponseForm), RequestError> {
+    let target = state.target(attempt.endpoint);
+    let dialect = target.dialect_for(&ask.call);
+    let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
+    let quirks = corrected.as_ref().unwrap_or(&target.quirks);
+    let encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint), adaptation)?;
+    let form = ResponseForm { dialect, fits: encoded.answer_fits, cloud_api: quirks.cloud_api };
+    Ok((encoded, form))
 }
 
 fn encode_for(

@@ -62,7 +62,7 @@ impl Guard {
             return self.redactor.edit_all(scanner(&self.guardrails), texts);
         }
         let (guardrails, mut redactor, mut taken) = (Arc::clone(&self.guardrails), self.redactor.clone(), std::mem::take(texts));
-        (self.redactor, *texts) = offload(move |is_abandoned| {
+        (self.redactor, *texts) = offload(taken.document_len(), move |is_abandoned| {
             redactor.edit_all_until(scanner(&guardrails), &mut taken, &is_abandoned);
             (redactor, taken)
         })
@@ -105,13 +105,22 @@ impl Guard {
     }
 
     /// Edits events of a stream, and appends those that are ready to `out`. `None` is the stream's end.
-    pub(crate) fn filter(&mut self, filter: &mut StreamFilter, chunk: Option<&Bytes>, out: &mut BytesMut) -> Result<(), EdgeError> {
-        let (scanner, redactor) = (&self.guardrails.responses, &mut self.redactor);
-        match chunk {
-            Some(chunk) => filter.push(chunk, scanner, redactor, out).map_err(|_| Self::unreadable())?,
-            None => filter.finish(scanner, redactor, out),
+    pub(crate) async fn filter(&mut self, filter: &mut StreamFilter, chunk: Option<&Bytes>, out: &mut BytesMut) -> Result<(), EdgeError> {
+        let bytes = chunk.map_or(filter.waiting_bytes(), Bytes::len);
+        if bytes < LONG_SCAN {
+            filter_events(filter, chunk, (&self.guardrails.responses, &mut self.redactor), out)?;
+            return self.verdict();
         }
-        self.verdict()
+        // Nothing reads the stand-in: the filter comes back, or the stream is dropped.
+        let mut taken = std::mem::replace(filter, StreamFilter::new(tidegate_wire::Api::Chat, tidegate_wire::Framing::Events));
+        let (guardrails, mut redactor, chunk, mut ready) =
+            (Arc::clone(&self.guardrails), self.redactor.clone(), chunk.cloned(), out.split());
+        let filtered;
+        (filtered, *filter, self.redactor, *out) = Box::pin(offload(bytes, move |_| {
+            (filter_events(&mut taken, chunk.as_ref(), (&guardrails.responses, &mut redactor), &mut ready), taken, redactor, ready)
+        }))
+        .await;
+        filtered.and_then(|()| self.verdict())
     }
 
     /// The error for a response that cannot be checked.
@@ -135,6 +144,19 @@ impl Guard {
         };
         Err(EdgeError::Policy { error_type: ErrorType::ContentPolicyViolation, reason: "guardrail_blocked", message })
     }
+}
+
+fn filter_events(
+    filter: &mut StreamFilter,
+    chunk: Option<&Bytes>,
+    (scanner, redactor): (&Scanner, &mut Redactor),
+    out: &mut BytesMut,
+) -> Result<(), EdgeError> {
+    match chunk {
+        Some(chunk) => filter.push(chunk, scanner, redactor, out).map_err(|_| Guard::unreadable())?,
+        None => filter.finish(scanner, redactor, out),
+    }
+    Ok(())
 }
 
 impl Drop for Guard {

@@ -21,7 +21,7 @@ use crate::pipeline::generation::Generation;
 /// Waits for the `first` attempt, alone for `after`, then beside a second one.
 pub(crate) async fn race<F>(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     first: AttemptPlan,
     mut waiting: F,
     after: Duration,
@@ -42,7 +42,11 @@ where
         true => reserve(generation).await,
         false => Ok(()),
     };
-    let prepared = match held.and_then(|()| prepare(generation, ask, second, Adaptation::default())) {
+    let prepared = match held {
+        Ok(()) => prepare(generation, ask, second, Adaptation::default()).await,
+        Err(failed) => Err(failed),
+    };
+    let prepared = match prepared {
         Ok(prepared) => prepared,
         Err(failed) => {
             note(generation, failures, (second, failed));

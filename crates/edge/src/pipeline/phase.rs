@@ -141,7 +141,7 @@ impl ModelRequest<'_> {
 
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
     #[inline]
-    fn open(mut self, plan: Option<Box<Plan>>) -> (Box<Generation>, Box<AttemptInput>, ResponseHeaders) {
+    fn open(mut self, plan: Option<Box<Plan>>) -> (Box<Generation>, Arc<AttemptInput>, ResponseHeaders) {
         let (shared, call) = (&self.worker.shared, self.call);
         let outcome = self.filter.as_ref().and_then(|filter| filter.outcome());
         let headers =
@@ -176,7 +176,7 @@ impl ModelRequest<'_> {
             hints: self.hints,
         };
         let user = call.user().map(|user| context.caller.hashed_user(user));
-        let input = Box::new(AttemptInput { user, anthropic_beta, call, without_reasoning: AtomicBool::new(false) });
+        let input = Arc::new(AttemptInput { user, anthropic_beta, call, without_reasoning: AtomicBool::new(false) });
         let times = Times::of(self.received, self.complete);
         (Generation::begin(Arc::clone(self.worker), context, plan, times, admission), input, headers)
     }

@@ -8,6 +8,7 @@
 //! loses its beginning. Below feature level 4, a record has the whole conversation.
 
 mod items;
+mod request;
 mod shallow;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -23,10 +24,12 @@ use tidegate_wire::{Api, ErrorType, Framing, RequestError};
 
 use crate::active_config::auth::{Account, Caller};
 use crate::error::EdgeError;
+use crate::net::offload::offload_if_large;
 use crate::net::reply::CHANGED;
 use crate::shared::Shared;
 use crate::storage::{Kind, Name, Owner};
 use items::Items;
+use request::{Listed, Request, parse};
 
 /// The stored responses of one key or person.
 pub(crate) struct Conversations<'a> {
@@ -103,11 +106,9 @@ impl<'a> Conversations<'a> {
     /// The request without anything stored in it, and what to do with its response.
     pub(crate) async fn expand(self, body: Bytes) -> Result<(Bytes, Option<Pending>), EdgeError> {
         // The reader of requests says what is wrong with any other.
-        let Some(mut request) = shallow::fields(&body) else { return Ok((body, None)) };
-        let store = request.remove("store").map(|store| parse::<bool>(store, "store", "a boolean")).transpose()?;
-        let previous = request.remove("previous_response_id");
-        let provider = request.get("provider").and_then(|provider| shallow::fields(provider.get().as_bytes()));
-        let asks_for_zdr = provider.is_some_and(|provider| provider.get("zdr").is_some_and(|zdr| zdr.get() == "true"));
+        let sent = body.clone();
+        let Some(request) = offload_if_large(sent.len(), move || Request::read(&sent)).await? else { return Ok((body, None)) };
+        let Request { store, previous, asks_for_zdr, input: listed, others } = request;
         let unavailable = match () {
             () if self.is_zdr || asks_for_zdr => Some("zero data retention applies"),
             () if self.shared.config.control.is_some() && self.shared.config.storage.redis.is_none() => {
@@ -119,18 +120,13 @@ impl<'a> Conversations<'a> {
             return Err(RequestError::invalid("store", format!("responses are not stored, because {reason}. Send `store: false`")).into());
         }
 
-        let added = match request.remove("input") {
-            Some(text) if text.get().starts_with('"') => {
-                let mut added = Items::default();
-                added.push(&format!(r#"{{"content":{text},"role":"user"}}"#));
-                added
-            }
-            Some(items) => self.resolve(items).await?,
-            None if previous.is_none() => return Ok((body.clone(), None)),
+        let added = match listed {
+            Some(listed) => self.resolve(listed).await?,
+            None if previous.is_none() => return Ok((body, None)),
             None => Items::default(),
         };
         let (mut whole, mut input) = (Items::default(), Input::default());
-        if let Some(id) = previous {
+        if let Some(id) = &previous {
             let id: String = parse(id, "previous_response_id", "a string")?;
             let gone = || missing("previous_response_id", "response", &id, 400);
             let Record { earlier, input: mut items, response } = self.record(&id).await?.ok_or_else(gone)?;
@@ -141,21 +137,15 @@ impl<'a> Conversations<'a> {
             input.earlier.push(id);
         }
         whole.push(added.as_str());
-        let mut expanded = br#"{"input":["#.to_vec();
-        expanded.reserve(whole.as_str().len() + request.iter().map(|(name, value)| name.len() + value.get().len() + 4).sum::<usize>() + 16);
-        expanded.extend_from_slice(whole.as_str().as_bytes());
-        expanded.extend_from_slice(br#"],"store":false"#);
-        for (name, value) in request {
-            [",", &json!(name).to_string(), ":", value.get()].iter().for_each(|part| expanded.extend_from_slice(part.as_bytes()));
-        }
-        expanded.push(b'}');
+        let expanded = [r#"{"input":["#, whole.as_str(), r#"],"store":false"#, &others, "}"].concat();
+        drop(others);
 
         let bytes = whole.as_str().len();
         let input = (store != Some(false) && unavailable.is_none()).then(|| match self.shared.may_store(FeatureLevel::V4) {
             true => Input { added, bytes, ..input },
             false => Input { added: whole, bytes, ..Input::default() },
         });
-        Ok((expanded.into(), Some(Pending { tenant: self.tenant, owner: self.owner, input, previous: previous.map(ToOwned::to_owned) })))
+        Ok((expanded.into(), Some(Pending { tenant: self.tenant, owner: self.owner, input, previous })))
     }
 
     /// The whole conversation before a response, as a JSON list. `None` if a part of it was evicted.
@@ -223,41 +213,11 @@ impl<'a> Conversations<'a> {
     /// Changes the number of responses that directly continue this one, and returns it.
     async fn count_continuations(&self, id: &str, change: i64) -> Result<i64, String> {
         let (shared, name) = (self.shared, self.name("continuations", id));
-        shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, |kind| shared.count_eviction(kind)).await
+        shared.storage.add(&name, self.owner, change, shared.config.storage.responses_ttl, shared.evictions()).await
     }
 
     /// Replaces references by their items.
-    async fn resolve(&self, list: &RawValue) -> Result<Items, EdgeError> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Reference {
-            id: String,
-            #[serde(rename = "type")]
-            kind: Option<String>,
-        }
-
-        // Each reference, with the items between it and the one before.
-        let (mut references, mut run, mut count, mut problem) = (Vec::new(), Items::default(), 0, None);
-        let is_read = shallow::each_item(list, |item| {
-            count += 1;
-            let item = item.get();
-            let reference = item.starts_with('{').then(|| tidegate_json::from_str::<Reference>(item).ok()).flatten();
-            match reference.filter(|one| one.kind.as_ref().is_none_or(|kind| kind == "item_reference")) {
-                Some(Reference { id, .. }) => references.push((std::mem::take(&mut run), id)),
-                None => run.push(item),
-            }
-            if references.len() > MAX_REFERENCES {
-                problem = Some(format!("more than {MAX_REFERENCES} item references. Use `previous_response_id`"));
-            } else if count > MAX_ITEMS {
-                problem = Some(format!("more than {MAX_ITEMS} items"));
-            }
-            problem.is_none()
-        });
-        if !is_read {
-            return Err(
-                RequestError::invalid("input", problem.unwrap_or_else(|| "`input` must be a text or a list of items".to_owned())).into()
-            );
-        }
+    async fn resolve(&self, Listed { references, rest: run }: Listed) -> Result<Items, EdgeError> {
         if references.is_empty() {
             return Ok(run);
         }
@@ -384,10 +344,6 @@ fn damaged() -> EdgeError {
     unavailable("a stored response is damaged".to_owned())
 }
 
-fn parse<T: serde::de::DeserializeOwned>(value: &RawValue, name: &str, expected: &str) -> Result<T, RequestError> {
-    tidegate_json::from_str(value.get()).map_err(|_| RequestError::invalid(name, format!("`{name}` must be {expected}")))
-}
-
 fn head(object: &str) -> Head<'_> {
     tidegate_json::from_str(object).unwrap_or_default()
 }
@@ -398,9 +354,6 @@ fn object(fields: &Fields<'_>) -> String {
     serde_json::to_writer(&mut json, fields).ok().and_then(|()| String::from_utf8(json).ok()).unwrap_or_default()
 }
 
-const MAX_REFERENCES: usize = 4_096;
-/// A request may have no more objects than this.
-const MAX_ITEMS: usize = 250_000;
 /// Other references expand only to what the caller has stored before.
 const MAX_REPEATED_BYTES: usize = 1 << 20;
 /// So many turns are read together: 200 turns take 7 round trips to Redis.

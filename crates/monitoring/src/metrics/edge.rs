@@ -81,7 +81,7 @@ pub(super) const ROUTING: Section = Section {
             "tidegate_edge_policy_events_total",
             &["feature", "name", "result"],
             "What a policy did. `feature` is `cache`, `class`, `limit_fallback`, `alert`, `guardrail_service`, `issuer_keys`, `stored_response`, \
-             `mcp_tool`, `mcp_list`, `mcp_session`, or `storage` for values that were evicted from memory.",
+             `mcp_tool`, `mcp_list`, `mcp_session`, or `storage` for values that were evicted from the store.",
         ),
         counter(
             "tidegate_edge_guardrail_findings_total",

@@ -20,6 +20,7 @@ use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::net::coding::Coding;
+use crate::net::offload::offload_if_large;
 use crate::net::reply::Reply;
 use crate::net::request::ConnectionInfo;
 use crate::net::request::Request;
@@ -39,7 +40,8 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
         Some(coding) => Box::pin(coding.decode(body, limits.body_bytes)).await?,
         None => body,
     };
-    let call = api.read_prompt(body.clone(), &limits.read_limits())?;
+    let (sent, read_limits) = (body.clone(), limits.read_limits());
+    let call = offload_if_large(sent.len(), move || api.read_prompt(sent, &read_limits)).await?;
     let (state, tokens) = (shared.state.load_full(), call.prompt_tokens_estimate());
     let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
     let model = call

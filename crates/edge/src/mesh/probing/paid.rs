@@ -207,7 +207,7 @@ async fn request(
         captured: None,
     };
     let generation = Generation::begin(Arc::clone(worker), context, Some(plan), Times::of(received, received), admission);
-    let ask = Box::new(AttemptInput { call, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
+    let ask = Arc::new(AttemptInput { call, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
     let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
         Ok(committed) => {
             let mut generation = committed.generation;

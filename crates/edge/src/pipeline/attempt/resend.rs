@@ -37,7 +37,7 @@ pub(super) fn may_help(failure: &Failure) -> bool {
 /// Sends the request again for as long as the last failure, `failed` at first, tells how to adapt it.
 pub(super) async fn after(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     (attempt, mut failed): Failed,
 ) -> Result<UpstreamResponse, Failed> {
     let context = Arc::clone(&generation.context);
@@ -86,7 +86,7 @@ pub(super) fn version(dialect: Dialect) -> &'static str {
 /// Sends the request, in batches if it needs them.
 pub(super) async fn send(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     attempt: AttemptPlan,
     adaptation: Adaptation,
 ) -> Result<Found, Box<AttemptFailure>> {
@@ -94,33 +94,35 @@ pub(super) async fn send(
     let size = generation.context.state.target(attempt.endpoint).quirks.max_embedding_batch;
     match size.and_then(|size| ask.call.batches(size)) {
         None => {
-            let prepared = prepare(generation, ask, attempt, adaptation)?;
+            let prepared = prepare(generation, ask, attempt, adaptation).await?;
             overdue::wait(generation, &attempt, pin!(exchange(&worker, ask, &prepared))).await
         }
         Some(calls) => {
-            let batches = prepare_batches(generation, ask, calls, attempt, adaptation)?;
+            let batches = prepare_batches(generation, ask, calls, attempt, adaptation).await?;
             let joined = overdue::wait(generation, &attempt, pin!(embed(&worker, &batches))).await?;
             joined.ok_or_else(|| failed(AttemptEnd::Empty, seen(FailureKind::Empty, "the response was empty")))
         }
     }
 }
 
-fn prepare_batches(
+async fn prepare_batches(
     generation: &mut Generation,
-    ask: &AttemptInput,
+    ask: &Arc<AttemptInput>,
     calls: Vec<Call>,
     attempt: AttemptPlan,
     adaptation: Adaptation,
-) -> Result<Vec<(AttemptInput, Prepared)>, Box<AttemptFailure>> {
-    let batch = |call| {
-        let ask = AttemptInput { call, user: ask.user.clone(), anthropic_beta: None, without_reasoning: AtomicBool::new(false) };
-        prepare(generation, &ask, attempt, adaptation).map(|prepared| (ask, prepared))
-    };
-    calls.into_iter().map(batch).collect()
+) -> Result<Vec<(Arc<AttemptInput>, Prepared)>, Box<AttemptFailure>> {
+    let mut batches = Vec::with_capacity(calls.len());
+    for call in calls {
+        let ask = Arc::new(AttemptInput { call, user: ask.user.clone(), anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
+        let prepared = prepare(generation, &ask, attempt, adaptation).await?;
+        batches.push((ask, prepared));
+    }
+    Ok(batches)
 }
 
 /// Embeds the batches and joins their vectors. One failed batch fails them all.
-async fn embed(worker: &Worker, batches: &[(AttemptInput, Prepared)]) -> Result<Option<Found>, Box<AttemptFailure>> {
+async fn embed(worker: &Worker, batches: &[(Arc<AttemptInput>, Prepared)]) -> Result<Option<Found>, Box<AttemptFailure>> {
     let mut joined: Option<Found> = None;
     for group in batches.chunks(PARALLEL_BATCHES) {
         let exchanges: Vec<_> = group.iter().map(|(ask, prepared)| exchange(worker, ask, prepared)).collect();

@@ -1,5 +1,7 @@
 //! Phase `attempt`: the failover loop. The plan decides where each attempt goes; [`crate::pipeline::attempt`] makes a single one.
 
+use std::sync::Arc;
+
 use tidegate_routing::{Next, Plan};
 use tidegate_wire::Call;
 
@@ -20,7 +22,7 @@ pub(crate) fn start(request: ModelRequest<'_>, plan: Box<Plan>) -> Begun {
 }
 
 /// Makes attempts until a provider responds or the plan is exhausted.
-pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Box<AttemptInput>) -> Result<Committed, (Box<Generation>, EdgeError)> {
+pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptInput>) -> Result<Committed, (Box<Generation>, EdgeError)> {
     let mut failures = FailedAttempts::new();
     loop {
         let plan = match if failures.is_final { None } else { generation.next() } {

@@ -16,6 +16,7 @@ use super::ModelRequest;
 use crate::config::CacheMode;
 use crate::error::EdgeError;
 use crate::hints::CacheHints;
+use crate::net::offload::offload_if_large;
 use crate::pipeline::generation::Completed;
 use crate::storage::{Kind, Name, Owner};
 use crate::worker::Worker;
@@ -68,7 +69,8 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit
         return Ok(None);
     }
 
-    let (worker, name) = (request.worker, name_of(request, &format!("{preferences:?}")));
+    let naming = name_of(request, format!("{preferences:?}"));
+    let (worker, name) = (request.worker, naming.await);
     let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
     let done = loop {
         // The place is taken first: the request before this one stores its response, and only then gives the place up.
@@ -121,7 +123,7 @@ async fn look_up(request: &mut ModelRequest<'_>, name: &Name) -> Result<Option<B
 }
 
 /// Everything that decides who may see a response, and what it is.
-fn name_of(request: &ModelRequest<'_>, preferences: &str) -> Name {
+fn name_of(request: &ModelRequest<'_>, preferences: String) -> impl Future<Output = Name> + use<> {
     let ModelRequest { worker, state, caller, account, arrived, hints, call, models, .. } = request;
     let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()).map(|guardrails| guardrails.fingerprint);
     let mut models: Vec<&str> = models.iter().map(|model| &*state.model(*model).slug).collect();
@@ -129,8 +131,11 @@ fn name_of(request: &ModelRequest<'_>, preferences: &str) -> Name {
     let owner = (caller.counted_as(), &account.organisation, &account.workspace, &caller.policy.own);
     let context = format!("{:?}", (owner, guardrails, models, arrived.api, &arrived.path, &hints.anthropic_beta, hints.metadata_field));
     let preset = request.preset.as_deref().and_then(|slug| state.preset(slug)).map_or("", |preset| &preset.fields);
-    let texts = [&*context, preferences, preset].map(str::as_bytes);
-    worker.shared.storage.derive(&[b"cache", texts[0], texts[1], texts[2], &without_whitespace(call.as_sent())])
+    let (shared, preset, body) = (Arc::clone(&worker.shared), preset.to_owned(), call.as_sent().clone());
+    offload_if_large(body.len(), move || {
+        let texts = [&context, &preferences, &preset].map(String::as_bytes);
+        shared.storage.derive(&[b"cache", texts[0], texts[1], texts[2], &without_whitespace(&body)])
+    })
 }
 
 fn without_whitespace(json: &[u8]) -> Vec<u8> {

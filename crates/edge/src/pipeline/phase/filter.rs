@@ -14,6 +14,7 @@ use super::cache::Fill;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::body::{EdgeBody, Kind};
+use crate::net::offload::offload_if_large;
 use crate::net::reply::{CHANGED, Content, Reply};
 use crate::pipeline::generation::Completed;
 use crate::pipeline::guarding::Guard;
@@ -101,7 +102,9 @@ impl ResponseFilter {
             fill.store(&self.id, false, self.changed.take()).await;
         }
         if let Some(guard) = &mut self.guard {
-            let mut texts = self.api.response_texts(body).map_err(|_| Guard::unreadable())?.with_other_strings();
+            let (api, size) = (self.api, body.len());
+            let texts = offload_if_large(size, move || api.response_texts(body).map(|texts| texts.with_other_strings()));
+            let mut texts = texts.await.map_err(|_| Guard::unreadable())?;
             guard.check(&mut texts, Direction::Response).await?;
             body = texts.finish();
         }
@@ -157,14 +160,16 @@ impl Filtering {
                 return Err(Guard::unreadable());
             }
             if let Some(held) = self.held.take_if(|_| is_last) {
-                let mut texts = api.stream_texts(held.freeze()).map_err(|_| Guard::unreadable())?.with_other_strings();
+                let api = *api;
+                let texts = offload_if_large(held.len(), move || api.stream_texts(held.freeze()).map(|texts| texts.with_other_strings()));
+                let mut texts = texts.await.map_err(|_| Guard::unreadable())?;
                 guard.ask_services(&mut texts, Direction::Response).await?;
                 chunk = texts.finish();
             }
             let mut ready = BytesMut::with_capacity(self.events.waiting_bytes() + chunk.len());
-            guarded = guard.filter(&mut self.events, Some(&chunk), &mut ready);
-            if is_last {
-                guarded = guarded.and_then(|()| guard.filter(&mut self.events, None, &mut ready));
+            guarded = guard.filter(&mut self.events, Some(&chunk), &mut ready).await;
+            if is_last && guarded.is_ok() {
+                guarded = guard.filter(&mut self.events, None, &mut ready).await;
             }
             chunk = ready.freeze();
         }

@@ -13,7 +13,7 @@ use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::hints::Hints;
-use crate::net::offload::offload;
+use crate::net::offload::{LARGE_DOCUMENT, offload, offload_if_large};
 use crate::net::request::{Request, RequestBody};
 use crate::pipeline::admission::{Admitted, read_body, read_files};
 use crate::pipeline::model_name::ModelName;
@@ -61,12 +61,14 @@ pub(crate) async fn run(
     };
     let call = match arrived.api {
         Api::Media(kind) => {
-            let content_type = head.fields.text("content-type").unwrap_or_default();
-            MediaCall::read(kind, content_type, bytes, &limits.read_limits()).map(|call| Call::Media(Box::new(call)))
+            let (content_type, limits) = (head.fields.text("content-type").unwrap_or_default().to_owned(), limits.read_limits());
+            let size = bytes.len();
+            let read = move || MediaCall::read(kind, &content_type, bytes, &limits).map(|call| Call::Media(Box::new(call)));
+            Box::pin(offload_if_large(size, read)).await
         }
-        api if bytes.len() >= LONG_PARSE => {
+        api if bytes.len() >= LARGE_DOCUMENT => {
             let (path, limits) = (arrived.path.clone(), limits.read_limits());
-            Box::pin(offload(move |_| api.read_at(&path, bytes, &limits))).await
+            Box::pin(offload(bytes.len(), move |_| api.read_at(&path, bytes, &limits))).await
         }
         api => api.read_at(&arrived.path, bytes, &limits.read_limits()),
     };
@@ -121,6 +123,3 @@ fn with_preset(call: Call, state: &RoutingState) -> Result<(Call, Option<Arc<str
     let id: Arc<str> = slug.into();
     Ok((call.with_preset(&preset.fields)?, Some(id)))
 }
-
-/// From this many bytes on, a body of small values takes milliseconds to parse.
-const LONG_PARSE: usize = 2 << 20;

@@ -174,3 +174,75 @@ async fn deleting_every_response_leaves_no_text_in_redis() {
     assert_eq!(&longest, b":1\r");
     edge.stop().await;
 }
+
+async fn command<T: redis::FromRedisValue>(redis: &Redis, command: &redis::Cmd) -> T {
+    let client = redis::Client::open(("127.0.0.1", redis.port)).expect("an address");
+    command.query_async(&mut client.get_multiplexed_async_connection().await.expect("Redis listens")).await.expect("Redis responds")
+}
+
+/// The fixture is all that the binary of 0.2.0 wrote to Redis for two turns of `ann`, with its last response.
+#[tokio::test]
+async fn a_conversation_that_0_2_0_stored_opens_and_is_continued() {
+    let (world, redis) = (World::new(), Redis::start().await);
+    let fixture: Value = serde_json::from_str(include_str!("stored-42da86a.json")).expect("JSON");
+    for (key, hex) in fixture["redis"].as_object().expect("keys") {
+        let hex = hex.as_str().expect("a text");
+        let value: Vec<u8> = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex")).collect();
+        command::<()>(&redis, redis::cmd("SET").arg(key).arg(value)).await;
+    }
+    let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
+    let mut previous = fixture["response"]["id"].clone();
+    assert_eq!(edge.key("ann").get(&format!("{RESPONSES}/{}", previous.as_str().expect("an ID"))).await.json(), fixture["response"]);
+    for text in ["Third.", "Fourth."] {
+        world.sims["chat"].push_script(Script::text("Noted."));
+        let request = json!({ "model": "test/chat", "input": text, "previous_response_id": previous });
+        previous = edge.key("ann").post(RESPONSES, &request).await.json()["id"].take();
+    }
+    assert_eq!(super::output(&world.sent("chat")), "I like teal.Noted.And maroon.Noted.Third.Noted.Fourth.");
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn a_workspace_that_fills_redis_evicts_only_its_own_responses() {
+    let (world, redis) = (World::new(), Redis::start().await);
+    command::<()>(&redis, redis::cmd("CONFIG").arg(&["SET", "maxmemory", "6mb", "maxmemory-policy", "allkeys-lru"])).await;
+    let edge = world.edge(storing(json!({ "redis": { "address": format!("127.0.0.1:{}", redis.port) } }))).await;
+    let store = async |key: &str, text: String| {
+        world.sims["gpt"].push_script(Script::text("Noted."));
+        let response = edge.key(key).post(RESPONSES, &json!({ "model": "test/gpt", "input": text })).await.json();
+        assert_eq!(response["store"], true, "{response}");
+        format!("{RESPONSES}/{}", response["id"].as_str().expect("an ID"))
+    };
+    let (other, mut own, mut rng) = (store("eve", "Hi".to_owned()).await, Vec::new(), fastrand::Rng::with_seed(1));
+    for _ in 0..90 {
+        own.push(store("ann", (0..100_000).map(|_| rng.alphanumeric()).collect()).await);
+    }
+    for (key, path, status) in [("eve", &other, 200), ("ann", &own[0], 404), ("ann", &own[60], 200)] {
+        assert_eq!(edge.key(key).get(path).await.status, status, "{key}");
+    }
+    let stats: String = command(&redis, redis::cmd("INFO").arg("stats")).await;
+    assert!(stats.contains("evicted_keys:0\r"), "{stats}");
+    assert!(edge.operations("/metrics").await.lines().any(|line| line.contains("stored_response") && line.contains("evicted")));
+    edge.stop().await;
+}
+
+/// From 2 MiB on, each of these steps runs on another thread.
+#[tokio::test]
+async fn a_large_request_is_expanded_scanned_cached_and_translated_whole() {
+    let world = World::new();
+    let policy = json!({
+        "guardrails": { "pii": { "action": "mask", "detect": ["email"] } },
+        "organisations": { "acme": { "rules": { "guardrails": ["pii"], "cache": "always" } } },
+        "endpoints": [{ "model": "test/claude", "provider": "claude", "prices": { "prompt": 1, "completion": 1 }, "context_length": 9_000_000, "max_output": 90_000 }],
+    });
+    let edge = world.edge(with(storing(json!({})), policy)).await;
+    let (text, reply) = ("word ".repeat(450_000), "long".repeat(20_000));
+    world.sims["claude"].push_script(Script::text(&reply));
+    let request = json!({ "model": "test/claude", "input": [{ "role": "user", "content": format!("{text}ann@example.com") }] });
+    // The second stream comes from the cache, as one chunk.
+    for _ in 0..2 {
+        assert!(super::output(&streamed(&edge.key("ann"), request.clone()).await.to_string()) == reply);
+    }
+    assert!(world.hits("claude") == 1 && world.sent("claude").contains(&format!("{text}TG_EMAIL_")));
+    edge.stop().await;
+}

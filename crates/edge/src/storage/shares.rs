@@ -1,0 +1,71 @@
+//! The owners' shares of a Redis with `maxmemory`. Edges evict by the rule of the store in memory, before Redis evicts by its own.
+//!
+//! `shares.lua` keeps an index beside the values, and names the values to evict. It never touches a value: a cluster has those in other slots.
+
+use std::sync::Once;
+use std::time::Duration;
+
+use redis::{Cmd, Value};
+use tidegate_quota::{RedisLink, StoreError};
+
+use super::{Kind, Name, Owner};
+
+/// A value that is about to be written.
+pub(super) struct Entry<'a> {
+    pub(super) name: &'a Name,
+    pub(super) owner: Owner,
+    pub(super) bytes: usize,
+    pub(super) ttl: Duration,
+}
+
+/// Returns the values to evict. They include the new one if it does not fit into its owner's share.
+pub(super) async fn add(link: &RedisLink, Entry { name, owner, bytes, ttl }: &Entry<'_>) -> Result<Vec<(Name, Kind)>, String> {
+    let mut command = script("add", name);
+    command.arg(ttl.as_secs()).arg(&owner.name[..]).arg(&[owner.kind as u8][..]).arg(bytes + ENTRY_BYTES).arg(&Owner::MCP_TOOLS.name[..]);
+    let evicted = match link.run("storage", &command).await {
+        Ok(Value::Array(evicted)) => evicted,
+        Ok(_) => Vec::new(),
+        Err(error @ StoreError::Timeout { .. }) => return Err(error.to_string()),
+        // A user that may not run scripts can still store values.
+        Err(error) => {
+            static WARNED: Once = Once::new();
+            WARNED
+                .call_once(|| tracing::warn!(%error, "cannot update the shares of `storage.redis`; Redis decides what to evict meanwhile"));
+            Vec::new()
+        }
+    };
+    let parse = |value: &Value| {
+        let Value::BulkString(bytes) = value else { return None };
+        let (kind, name) = bytes.split_first()?;
+        Some((Name::try_from(name).ok()?, KINDS.into_iter().find(|known| *known as u8 == *kind)?))
+    };
+    Ok(evicted.iter().filter_map(parse).collect())
+}
+
+/// After a failure, the index has an earlier expiry than the value, which then no longer counts.
+pub(super) async fn renew(link: &RedisLink, name: &Name, ttl: Duration) {
+    drop(link.run("storage", script("renew", name).arg(ttl.as_secs())).await);
+}
+
+/// After a failure, the value counts until it would have expired or is evicted.
+pub(super) async fn forget(link: &RedisLink, name: &Name) {
+    drop(link.run("storage", &script("forget", name)).await);
+}
+
+fn script(action: &str, name: &Name) -> Cmd {
+    let mut command = redis::cmd("EVAL");
+    command.arg(include_str!("shares.lua")).arg(KEYS.len()).arg(&KEYS[..]).arg(action).arg(&name[..]);
+    command
+}
+
+/// The braces put them into one slot of a cluster.
+const KEYS: [&str; 4] = [
+    "tidegate:stored:{shares}:entries",
+    "tidegate:stored:{shares}:owners",
+    "tidegate:stored:{shares}:order",
+    "tidegate:stored:{shares}:expiry",
+];
+/// The index has the position of a kind in its enum, so new kinds go to the end.
+const KINDS: [Kind; 4] = [Kind::Cache, Kind::Response, Kind::McpSession, Kind::McpTools];
+/// What Redis needs for a key and its entries in the index.
+const ENTRY_BYTES: usize = 768;
