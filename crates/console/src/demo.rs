@@ -141,7 +141,12 @@ impl Demo {
             let from = start_ms % HOUR_MS / 1_000;
             let down = known.1.end.min(from + step / 1_000).saturating_sub(known.1.start.max(from)) as u32;
             if slot.up + slot.down == 0 {
-                *slot = UptimeSlot { up: (step / 1_000) as u32 - down, down, failed: down / 8 };
+                *slot = UptimeSlot {
+                    up: (step / 1_000) as u32 - down,
+                    down,
+                    failed: down / 8,
+                    reason: (down > 0).then_some(tidegate_routing::StateReason::Errors),
+                };
             }
         }
     }

@@ -25,6 +25,7 @@ impl UptimeRecorder {
                 let number = now_ms / resolution.millis();
                 let slot = slots.entry(number).or_default();
                 *(if is_up { &mut slot.up } else { &mut slot.down }) += seconds;
+                slot.reason = row.reason.filter(|_| !is_up).or(slot.reason);
                 while slots.first_key_value().is_some_and(|(oldest, _)| oldest + kept < number) {
                     slots.pop_first();
                 }

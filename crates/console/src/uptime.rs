@@ -7,6 +7,7 @@ use std::ops::AddAssign;
 
 use serde::Serialize;
 use tidegate_admin::read::UptimeSlot;
+use tidegate_routing::StateReason;
 
 use crate::source::Resolution;
 
@@ -83,6 +84,8 @@ pub(crate) struct Outage {
     pub(crate) end_ms: u64,
     pub(crate) down_seconds: u64,
     pub(crate) failed_attempts: u64,
+    /// The first that was recorded.
+    pub(crate) reason: Option<StateReason>,
 }
 
 impl Series {
@@ -95,8 +98,13 @@ impl Series {
             bars.push(Bar { up: up.into(), down: down.into() });
             for (slot, at) in chunk.iter().zip(0..).take(if down > 0 { chunk.len() } else { 0 }).filter(|(slot, _)| slot.down > 0) {
                 let start_ms = bar_ms + at * step;
-                let outage =
-                    Outage { start_ms, end_ms: start_ms + step, down_seconds: slot.down.into(), failed_attempts: slot.failed.into() };
+                let outage = Outage {
+                    start_ms,
+                    end_ms: start_ms + step,
+                    down_seconds: slot.down.into(),
+                    failed_attempts: slot.failed.into(),
+                    reason: slot.reason,
+                };
                 match outages.last_mut().filter(|last| last.end_ms == start_ms) {
                     Some(last) => last.extend(&outage),
                     None => outages.push(outage),
@@ -113,6 +121,7 @@ impl Outage {
         self.end_ms = self.end_ms.max(later.end_ms);
         self.down_seconds += later.down_seconds;
         self.failed_attempts += later.failed_attempts;
+        self.reason = self.reason.or(later.reason);
     }
 }
 
@@ -157,7 +166,11 @@ mod tests {
     const SPAN: Span = Span { resolution: Resolution::Minute, slots_per_bar: 2, bars: 3 };
 
     fn series(down: [u32; 6]) -> Series {
-        Series::of(SPAN, 0, &down.map(|down| UptimeSlot { up: 60 - down, down, failed: down / 10 }))
+        Series::of(
+            SPAN,
+            0,
+            &down.map(|down| UptimeSlot { up: 60 - down, down, failed: down / 10, reason: Some(StateReason::NotResponding) }),
+        )
     }
 
     #[test]
@@ -177,6 +190,7 @@ mod tests {
             start_ms: from * 60_000,
             end_ms: to * 60_000,
             down_seconds,
+            reason: Some(StateReason::NotResponding),
             failed_attempts,
         };
         assert_eq!(found[0], Incident { outage: outage(1, 4, 80, 15), endpoints: vec!["a".into(), "b".into()] });

@@ -25,7 +25,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidegate_proto::v1::{CredentialOut, FieldRefusal, FleetExchange, HealthReport};
-use tidegate_routing::{EndpointId, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Timestamp, VerdictRules};
+use tidegate_routing::{
+    EndpointId, ObservedState, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Timestamp, VerdictRules,
+};
 
 pub use declared::{Declared, DeclaredEndpoint};
 pub use digest::Digested;
@@ -435,7 +437,9 @@ impl Fleet {
             if speaks && state.republish(*id, &mut self.version, &mut self.changed) {
                 continue;
             }
-            if state.is_forgettable(now) {
+            // An endpoint stays down until a request succeeds.
+            let is_down = self.observed.get(id).is_some_and(|times| times.state() == ObservedState::Down);
+            if state.is_forgettable(now) && !is_down {
                 gone.push((*id, state.version()));
             }
         }

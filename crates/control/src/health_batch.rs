@@ -204,6 +204,7 @@ mod tests {
             first_token_p95: 200,
             speed_p50: 200,
             verdict: Verdict::Healthy as i32,
+            reason: 2,
             reporters: 200,
             confidence: 100,
             ours: true,
@@ -215,7 +216,14 @@ mod tests {
     fn an_entry_holds_64_kib_and_the_rest_waits() {
         let (mut batcher, mut agreed) = (HealthBatcher::default(), Health::default());
         assert!(batcher.take(digest(1, (0..6_000).map(|at| cell(at, 500)).collect())));
-        let count = |endpoint| UptimeCount { endpoint: u64::MAX - endpoint, ok: 100_000, failed: 1_000, up_seconds: 50, down_seconds: 10 };
+        let count = |endpoint| UptimeCount {
+            endpoint: u64::MAX - endpoint,
+            ok: 100_000,
+            failed: 1_000,
+            up_seconds: 50,
+            down_seconds: 10,
+            down_reason: 2,
+        };
         let counts = (0..400).map(count).collect();
         let share = UptimeShare { region: "eu".into(), node_id: 1, seq: 2_000_000_000_000, minute: 30_000_000, counts };
         assert!(batcher.take(RegionDigest { shares: vec![share], ..digest(2, Vec::new()) }));

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tidegate_routing::{
     CourseReport, Elsewhere, EndpointId, FailureClass, Histogram, HistogramError, Increment, ObservedState, Opening, RegionEvidence,
-    RegionVerdict, RemoteEvidence, Rule, Timestamp, combine,
+    RegionVerdict, RemoteEvidence, Rule, StateReason, Timestamp, combine,
 };
 
-use crate::v1::{HealthView, OpenBreaker, ReportCell, State, Verdict, VerdictCourse, VerdictRule, ViewCell};
+use crate::v1::{self, HealthView, OpenBreaker, ReportCell, State, Verdict, VerdictCourse, VerdictRule, ViewCell};
 
 impl ReportCell {
     /// One endpoint's increment as an edge reports it.
@@ -222,6 +222,27 @@ pub fn observed_state(message: i32, verdict: i32, samples: u32) -> ObservedState
 #[must_use]
 pub fn state_beside(state: ObservedState, verdict: i32, samples: u32) -> i32 {
     if observed_state(State::Implied as i32, verdict, samples) == state { State::Implied as i32 } else { State::from(state) as i32 }
+}
+
+/// The reason in a message; `None` also for one of a newer build.
+pub fn state_reason(message: i32) -> Option<StateReason> {
+    match v1::StateReason::try_from(message).ok()? {
+        v1::StateReason::None => None,
+        v1::StateReason::Errors => Some(StateReason::Errors),
+        v1::StateReason::NotResponding => Some(StateReason::NotResponding),
+        v1::StateReason::Slow => Some(StateReason::Slow),
+    }
+}
+
+impl From<Option<StateReason>> for v1::StateReason {
+    fn from(reason: Option<StateReason>) -> Self {
+        match reason {
+            None => Self::None,
+            Some(StateReason::Errors) => Self::Errors,
+            Some(StateReason::NotResponding) => Self::NotResponding,
+            Some(StateReason::Slow) => Self::Slow,
+        }
+    }
 }
 
 impl From<ObservedState> for State {

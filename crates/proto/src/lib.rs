@@ -16,7 +16,7 @@ mod shares;
 mod usage;
 
 pub use feature_level::FeatureLevel;
-pub use health::{observed_state, region_verdict, state_beside};
+pub use health::{observed_state, region_verdict, state_beside, state_reason};
 pub use ledger::RecordError;
 pub use overrides::OVERRIDE_METRICS;
 pub use problem::Problem;

@@ -43,7 +43,7 @@ pub use histogram::{Histogram, HistogramError};
 pub use increment::{FailureClass, Increment};
 pub use log8::Log8;
 pub use observed::{
-    Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
+    Backdated, Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
     UptimeHistory, UptimeWindow,
 };
 pub(crate) use outage::{Access, Response};

@@ -72,11 +72,11 @@ pub use endpoint::{DataPolicy, Endpoint, EndpointSpec, Tier};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{
-    BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram, HistogramError,
-    Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality, RecentResponses,
-    RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen, SelfTest,
-    SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow, VerdictRules, combine,
-    elsewhere, judge, judge_windows,
+    Backdated, BreakerState, Course, CourseReport, CredentialView, Elsewhere, EndpointView, FailureClass, Finding, Health, Histogram,
+    HistogramError, Increment, Judge, Log8, News, Observations, ObservedState, Observer, Opening, Percentiles, Probes, Quality,
+    RecentResponses, RegionEvidence, RegionReport, RegionVerdict, RemoteEvidence, RemoteVerdict, Reporter, ResponseCounts, Rule, Seen,
+    SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow, VerdictRules,
+    combine, elsewhere, judge, judge_windows,
 };
 pub use health::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, ReplicaHealth, pool_id};
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};

@@ -90,7 +90,7 @@ pub struct HealthRow {
     /// up, degraded, down, drained or unknown.
     #[schemars(with = "String")]
     pub state: ObservedState,
-    /// errors, not_responding or slow; null if nothing is wrong, and for other regions.
+    /// errors, not_responding or slow; null if nothing is wrong. Other regions give theirs from feature level 4.
     #[schemars(with = "Option<String>")]
     pub reason: Option<StateReason>,
     /// Whether the provider's host answered an edge that asked it for its models, because no caller asked for the endpoint. That says nothing of
@@ -161,4 +161,6 @@ pub struct UptimeSlot {
     pub down: u32,
     /// Attempts that failed by its fault.
     pub failed: u32,
+    /// Why it was down, if that was recorded.
+    pub reason: Option<StateReason>,
 }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use tidegate_proto::v1::{HealthCell, HealthReport, RegionDigest, UptimeCount, UptimeShare};
+use tidegate_proto::v1::{self, HealthCell, HealthReport, RegionDigest, UptimeCount, UptimeShare};
 use tidegate_proto::{observed_state, region_verdict};
-use tidegate_routing::{EndpointId, ObservedState, RegionReport, RegionVerdict, Timestamp, UpTime};
+use tidegate_routing::{Backdated, EndpointId, ObservedState, RegionReport, RegionVerdict, StateReason, Timestamp, UpTime};
 
 use super::Fleet;
 use super::report::uptime_of;
@@ -138,6 +138,8 @@ pub(super) struct Minutes {
     open: BTreeMap<u64, BTreeMap<u64, Minute>>,
     waiting: VecDeque<UptimeShare>,
     last_seq: u64,
+    /// Unix milliseconds of the first evidence of a suspected outage. Its minute stays open for a while, because it may still become downtime.
+    pub(super) suspected_since: Option<u64>,
 }
 
 /// One endpoint in one minute.
@@ -146,12 +148,20 @@ struct Minute {
     ok: u64,
     failed: u64,
     time: UpTime,
+    down_reason: Option<StateReason>,
 }
 
 impl Minute {
     fn reported(&self, endpoint: u64) -> UptimeCount {
         let seconds = |length: Duration| length.as_secs_f64().round() as u64;
-        UptimeCount { endpoint, ok: self.ok, failed: self.failed, up_seconds: seconds(self.time.up), down_seconds: seconds(self.time.down) }
+        UptimeCount {
+            endpoint,
+            ok: self.ok,
+            failed: self.failed,
+            up_seconds: seconds(self.time.up),
+            down_seconds: seconds(self.time.down),
+            down_reason: v1::StateReason::from(self.down_reason) as i32,
+        }
     }
 }
 
@@ -160,6 +170,22 @@ impl Minutes {
     pub(super) fn add_time(&mut self, endpoint: EndpointId, time: UpTime, unix_ms: u64) {
         if time != UpTime::default() {
             self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default().time.add(time);
+        }
+    }
+
+    /// Notes why an endpoint is down now.
+    pub(super) fn down_for(&mut self, endpoint: EndpointId, reason: Option<StateReason>, unix_ms: u64) {
+        self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default().down_reason = reason;
+    }
+
+    /// Turns earlier time into downtime, in the minutes that are still open.
+    pub(super) fn backdate(&mut self, endpoint: EndpointId, earlier: Backdated, reason: Option<StateReason>, unix_ms: u64, now: Timestamp) {
+        for (at, length) in earlier.seconds() {
+            if let Some(open) = self.open.get_mut(&(unix_ms.saturating_sub(now.since(at).as_millis() as u64) / MINUTE_MS)) {
+                let minute = open.entry(endpoint.0).or_default();
+                minute.time.backdate(earlier.state, length);
+                minute.down_reason = reason;
+            }
         }
     }
 
@@ -188,7 +214,8 @@ impl Minutes {
     }
 
     fn close(&mut self, region: &str, node_id: u64, unix_ms: u64) {
-        let present = unix_ms / MINUTE_MS;
+        let present =
+            self.suspected_since.map_or(unix_ms, |since| since.clamp(unix_ms.saturating_sub(LONGEST_HOLD_MS), unix_ms)) / MINUTE_MS;
         // A clock that was set back leaves minutes in the future; they are closed when it gets there.
         let still_open = self.open.split_off(&present);
         for (minute, counts) in std::mem::replace(&mut self.open, still_open) {
@@ -227,6 +254,8 @@ const FADE: Duration = Duration::from_secs(5);
 /// An ejection was decided by a quorum, however few samples are left now.
 const VERDICT_CONFIDENCE: f64 = 1.0;
 const MINUTE_MS: u64 = 60_000;
+/// Probes usually confirm an outage in less time.
+const LONGEST_HOLD_MS: u64 = 30_000;
 /// Some 18 bytes each: a share takes at most an eighth of an entry.
 const SHARE_COUNTS: usize = 400;
 const SHARES_AT_ONCE: usize = 4;

@@ -379,6 +379,7 @@ impl EndpointState {
             confidence: (self.finding.confidence * 100.0).round() as u32,
             ours: self.finding.ours,
             state: state_beside(self.observed(), verdict, samples),
+            reason: tidegate_proto::v1::StateReason::from(self.reason(now)) as i32,
         }
     }
 

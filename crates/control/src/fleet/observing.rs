@@ -12,6 +12,7 @@ impl Fleet {
     /// Notes the present state of every endpoint. Call it after each tick.
     pub fn observe(&mut self, declared: &Declared, unix_ms: u64, now: Timestamp) {
         self.observed.retain(|id, _| declared.get(*id).is_some());
+        let mut suspected_for = None;
         for (id, endpoint) in declared.iter() {
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;
@@ -25,11 +26,26 @@ impl Fleet {
                 None => ObservedState::Unknown,
             };
             // A pause of the whole process says nothing of providers.
-            let before = self.observed.entry(id).or_default().look(state, now).filter(|(_, length)| *length <= LONGEST_LOOK);
+            let times = self.observed.entry(id).or_default();
+            let before = times.look(state, now).filter(|(_, length)| *length <= LONGEST_LOOK);
             if let Some((held, length)) = before {
                 self.minutes.add_time(id, UpTime::of(held, length), unix_ms);
             }
+            let Some(known) = self.endpoints.get(&id) else { continue };
+            if state == ObservedState::Down {
+                self.minutes.down_for(id, known.reason(now), unix_ms);
+            }
+            match known.outage {
+                Some(outage) if outage.is_confirmed => {
+                    if let Some(earlier) = times.backdate(outage.since) {
+                        self.minutes.backdate(id, earlier, known.reason(now), unix_ms, now);
+                    }
+                }
+                Some(outage) => suspected_for = suspected_for.max(Some(now.since(outage.since))),
+                None => {}
+            }
         }
+        self.minutes.suspected_since = suspected_for.map(|length| unix_ms.saturating_sub(length.as_millis() as u64));
     }
 
     /// The state of an endpoint, seen from the region.

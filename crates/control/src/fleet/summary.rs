@@ -123,7 +123,7 @@ fn number_of(state: ObservedState) -> i32 {
 }
 
 fn message(counts: UptimeCounts) -> UptimeCount {
-    UptimeCount { endpoint: 0, ok: counts.ok, failed: counts.failed, up_seconds: counts.up, down_seconds: counts.down }
+    UptimeCount { endpoint: 0, ok: counts.ok, failed: counts.failed, up_seconds: counts.up, down_seconds: counts.down, down_reason: 0 }
 }
 
 fn quantiles((all, p95): (Percentiles, f64)) -> Quantiles {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidegate_admin::read::{CredentialRow, HealthRow, HealthTable, RefusalRow};
-use tidegate_proto::region_verdict;
+use tidegate_proto::{region_verdict, state_reason};
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
 
 use super::Fleet;
@@ -43,6 +43,7 @@ impl Fleet {
             shown.insert((EndpointId(cell.endpoint), region));
             row.age_ms = now_ms.saturating_sub(at);
             row.state = state_at(cell, row.age_ms);
+            row.reason = state_reason(cell.reason).filter(|_| row.state != ObservedState::Unknown);
             let value = |byte: u32| Log8(u8::try_from(byte).unwrap_or(0)).value();
             row.verdict = region_verdict(cell.verdict);
             row.rule = "agreed";

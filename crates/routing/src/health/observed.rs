@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use observer::{Judge, Observer};
 pub use responses::{RecentResponses, ResponseCounts};
-pub use time::{StateTimes, UpTime, UptimeHistory, UptimeWindow};
+pub use time::{Backdated, StateTimes, UpTime, UptimeHistory, UptimeWindow};
 
 use super::verdict::RegionVerdict;
 

@@ -1,6 +1,7 @@
 //! The table of incidents.
 
 use maud::{Markup, html};
+use tidegate_routing::StateReason;
 
 use crate::catalog::Catalog;
 use crate::context::Context;
@@ -18,7 +19,7 @@ pub(super) fn newest(mut all: Vec<IncidentRow>) -> Vec<IncidentRow> {
 
 pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow], span: Span) -> Markup {
     let rows = html! {
-        (ui::head(&["Started", "Provider", "Region", "Downtime", "Endpoints", "#Failed attempts"]))
+        (ui::head(&["Started", "Provider", "Region", "Downtime", "Reason", "Endpoints", "#Failed attempts"]))
         tbody {
             @for IncidentRow { provider, region, incident, ongoing } in incidents {
                 tr {
@@ -26,6 +27,7 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
                     td { a href=(cx.link_to("/health", provider)) { (catalog.provider_name(provider)) } }
                     td { (region) }
                     td.loss[*ongoing] { (format::duration(incident.outage.down_seconds)) @if *ongoing { ", ongoing" } }
+                    td { (format::or_dash(incident.outage.reason, |reason| StateReason::label(Some(reason)).replace('_', " "))) }
                     td.muted { (format::list(&incident.endpoints, 2)) }
                     // A standalone edge keeps no count.
                     td.num { (format::or_dash(Some(incident.outage.failed_attempts).filter(|count| *count > 0), format::grouped)) }

@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidegate_admin::read::UptimeSlot;
-use tidegate_proto::v1::{UptimeChunk, UptimeCount, UptimeHistory};
-use tidegate_routing::UptimeWindow;
+use tidegate_proto::state_reason;
+use tidegate_proto::v1::{DownReasons, UptimeChunk, UptimeCount, UptimeHistory};
+use tidegate_routing::{StateReason, UptimeWindow};
 
 use super::minifloat::{decode, encode};
 
@@ -26,6 +27,8 @@ pub(super) struct History {
     minute_seconds: BTreeMap<u64, Arc<[Slot; 60]>>,
     /// Seconds of hours, by number of the day.
     hour_seconds: BTreeMap<u64, Arc<[Slot; 24]>>,
+    /// By number of the hour; only hours with downtime have an entry.
+    down_reasons: Arc<BTreeMap<u64, DownReasons>>,
 }
 
 /// Successes and failures, or seconds up and down, each in one byte.
@@ -83,6 +86,15 @@ impl History {
         if (reported.up_seconds, reported.down_seconds) != (0, 0) {
             self.time(minute, reported.up_seconds, reported.down_seconds);
         }
+        if let Some(reason) = state_reason(reported.down_reason) {
+            let (hour, bit) = (minute / 60, 1 << (minute % 60));
+            let reasons = Arc::make_mut(&mut self.down_reasons).entry(hour).or_insert(DownReasons { hour, ..DownReasons::default() });
+            match reason {
+                StateReason::Errors => reasons.errors |= bit,
+                StateReason::NotResponding => reasons.not_responding |= bit,
+                StateReason::Slow => {}
+            }
+        }
     }
 
     /// All nodes of a region observe the same endpoint, but a node that started within the minute has seen less of it. So the node that has seen most
@@ -123,6 +135,10 @@ impl History {
         self.hours = self.hours.split_off(&(hour / 24).saturating_sub(HOUR_DAYS - 1));
         self.minute_seconds = self.minute_seconds.split_off(&hour.saturating_sub(MINUTE_HOURS - 1));
         self.hour_seconds = self.hour_seconds.split_off(&(hour / 24).saturating_sub(HOUR_DAYS - 1));
+        let first_hour = (hour / 24).saturating_sub(HOUR_DAYS - 1) * 24;
+        if self.down_reasons.range(..first_hour).next().is_some() {
+            Arc::make_mut(&mut self.down_reasons).retain(|hour, _| *hour >= first_hour);
+        }
         self.hours.is_empty() && self.hour_seconds.is_empty()
     }
 
@@ -160,11 +176,27 @@ impl History {
     /// Fills `slots` with the minutes from `first` on.
     pub(super) fn copy_minutes(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.minute_seconds, &self.minutes, u64::from, first, slots);
+        for (minute, slot) in (first..).zip(slots).filter(|(_, slot)| slot.down > 0) {
+            slot.reason = self.down_reason(minute / 60, 1 << (minute % 60));
+        }
     }
 
     /// Fills `slots` with the hours from `first` on.
     pub(super) fn copy_hours(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.hour_seconds, &self.hours, decode, first, slots);
+        for (hour, slot) in (first..).zip(slots).filter(|(_, slot)| slot.down > 0) {
+            slot.reason = self.down_reason(hour, u64::MAX);
+        }
+    }
+
+    /// The reason of most of these minutes of an hour.
+    fn down_reason(&self, hour: u64, minutes: u64) -> Option<StateReason> {
+        let reasons = self.down_reasons.get(&hour)?;
+        match [reasons.errors, reasons.not_responding].map(|bits| (bits & minutes).count_ones()) {
+            [0, 0] => None,
+            [errors, silent] if errors > silent => Some(StateReason::Errors),
+            [_, _] => Some(StateReason::NotResponding),
+        }
     }
 
     fn hour(&self, hour: u64) -> UptimeCounts {
@@ -189,6 +221,7 @@ impl History {
             hours: self.hours.iter().map(chunk).collect(),
             minute_seconds: self.minute_seconds.iter().map(chunk).collect(),
             hour_seconds: self.hour_seconds.iter().map(chunk).collect(),
+            down_reasons: self.down_reasons.values().copied().collect(),
         }
     }
 
@@ -203,6 +236,7 @@ impl History {
             hours: proto.hours.iter().map(chunk).collect::<Option<_>>()?,
             minute_seconds: proto.minute_seconds.iter().map(chunk).collect::<Option<_>>()?,
             hour_seconds: proto.hour_seconds.iter().map(chunk).collect::<Option<_>>()?,
+            down_reasons: Arc::new(proto.down_reasons.iter().map(|reasons| (reasons.hour, *reasons)).collect()),
         })
     }
 }

@@ -53,7 +53,7 @@ fn slots_are_copied_from_any_start_across_hours_and_days() {
     for (seq, minute, down) in [(1, midnight - 1, 10), (2, midnight + 1, 20)] {
         health.apply(seconds(1, seq, minute, 60 - down, down), minute * MINUTE_MS);
     }
-    let mut slots = [UptimeSlot { up: 9, down: 9, failed: 9 }; 4];
+    let mut slots = [UptimeSlot { up: 9, down: 9, failed: 9, reason: None }; 4];
     health.copy_minutes(ENDPOINT, "eu", midnight - 2, &mut slots);
     assert_eq!(slots.map(|slot| (slot.up, slot.down)), [(0, 0), (50, 10), (0, 0), (40, 20)]);
     health.copy_hours(ENDPOINT, "eu", midnight / 60 - 1, &mut slots);
@@ -166,3 +166,21 @@ fn an_endpoints_regions_are_found_together() {
 
 use bytes::Bytes;
 use prost::Message;
+
+#[test]
+fn downtime_keeps_its_reason_by_minute_and_by_hour() {
+    use tidegate_routing::StateReason::{Errors, NotResponding};
+
+    let (mut health, first) = (Health::default(), START_MS / DAY_MS * 1_440);
+    let reasons = [Some(Errors), Some(NotResponding), Some(NotResponding), None];
+    for (minute, reason) in (first..).zip(reasons) {
+        let mut batch = seconds(1, minute, minute, 0, 60);
+        batch.shares[0].counts[0].down_reason = tidegate_proto::v1::StateReason::from(reason) as i32;
+        health.apply(batch, minute * MINUTE_MS);
+    }
+    let mut slots = [UptimeSlot::default(); 4];
+    health.copy_minutes(ENDPOINT, "eu", first, &mut slots);
+    assert_eq!(slots.map(|slot| slot.reason), reasons);
+    health.copy_hours(ENDPOINT, "eu", first / 60, &mut slots);
+    assert_eq!(slots.map(|slot| slot.reason), [Some(NotResponding), None, None, None]);
+}

@@ -37,13 +37,15 @@ impl Observer {
             self.host_answers = None;
         }
         self.recent.add(new, now);
+        let outage = health.outage(endpoint, now);
+        let confirmed = outage.filter(|outage| outage.is_confirmed);
         let state = match judge {
             _ if drained => ObservedState::Drained,
             Judge::Region(state) => state,
             Judge::Here => Observations {
                 drained,
                 verdict: RegionVerdict::Healthy,
-                is_out: health.outage(endpoint, now).is_some_and(|outage| outage.is_confirmed),
+                is_out: confirmed.is_some(),
                 edges: 1,
                 open_breakers: u32::from(health.breaker(endpoint, now) != BreakerState::Closed),
                 answers: self.recent.last(now),
@@ -52,13 +54,15 @@ impl Observer {
             }
             .state(),
         };
-        let is_silent = self.host_answers == Some(false)
-            || health.outage(endpoint, now).is_some_and(|outage| outage.reason == OutageReason::NotResponding);
+        let is_silent = self.host_answers == Some(false) || outage.is_some_and(|outage| outage.reason == OutageReason::NotResponding);
         self.reason = StateReason::of(state, Symptoms { is_silent, is_slow: health.is_slow(endpoint) });
         if let Some((held, length)) = self.times.look(state, now)
             && held.is_uptime().is_some()
         {
             self.history.get_or_insert_default().add(UpTime::of(held, length), now);
+        }
+        if let Some(earlier) = confirmed.and_then(|outage| self.times.backdate(outage.since)) {
+            self.history.get_or_insert_default().backdate(earlier);
         }
     }
 

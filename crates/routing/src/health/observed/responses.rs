@@ -89,12 +89,11 @@ impl RecentResponses {
         last
     }
 
-    /// Failures since the last success; 0 if there are no recent answers, or if the last success was just now: among many requests, a few failures
-    /// follow each other by chance.
+    /// Failures since the last success, however long ago. 0 if that success was just now: among many requests, a few failures follow each other by
+    /// chance.
     #[must_use]
     pub fn failures_in_a_row(&self, now: Timestamp) -> u32 {
-        let is_chance = now.since(self.worked) < CHANCE || self.last(now) == ResponseCounts::default();
-        if is_chance { 0 } else { self.failures_in_a_row }
+        if now.since(self.worked) < CHANCE { 0 } else { self.failures_in_a_row }
     }
 
     /// Forgets all answers, because the endpoint has shown since then that it works.

@@ -52,7 +52,7 @@ fn only_the_newest_answers_speak_and_no_old_ones() {
     assert_eq!(recent.last(second(30)), answers(3, 15));
     recent.add(answers(0, 2), second(30));
     recent.add(answers(0, 1), second(30));
-    assert_eq!([30, 31, 89, 90].map(|now| recent.failures_in_a_row(second(now))), [0, 3, 3, 0]);
+    assert_eq!([30, 31, 9_000].map(|now| recent.failures_in_a_row(second(now))), [0, 3, 3]);
     recent.add(answers(20, 0), second(31));
     assert_eq!(recent.last(second(31)), answers(20, 0), "twenty newer ones");
     assert_eq!(recent.last(second(90)), answers(20, 0));
@@ -77,6 +77,24 @@ fn time_belongs_to_the_state_that_held() {
     times.look(ObservedState::Unknown, second(10));
     assert_eq!(ObservedState::ALL.map(|state| times.spent(state).as_secs()), [7, 0, 3, 0, 0]);
     assert_eq!(times.state(), ObservedState::Unknown);
+}
+
+#[test]
+fn an_outage_counts_from_its_first_evidence_and_no_second_counts_twice() {
+    let mut times = StateTimes::default();
+    let mut look = |state, now, since: Option<u64>| {
+        times.look(state, second(now));
+        since.and_then(|since| times.backdate(second(since))).map(|earlier| (earlier.from, earlier.to))
+    };
+    look(ObservedState::Up, 0, None);
+    assert_eq!(look(ObservedState::Up, 15, Some(10)), None, "it is not down yet");
+    assert_eq!(look(ObservedState::Down, 20, Some(10)), Some((second(10), second(20))));
+    assert_eq!(look(ObservedState::Down, 25, Some(10)), None);
+    look(ObservedState::Up, 30, None);
+    assert_eq!(look(ObservedState::Down, 35, Some(28)), Some((second(30), second(35))));
+    look(ObservedState::Up, 40, None);
+    look(ObservedState::Up, 100, None);
+    assert_eq!(ObservedState::ALL.map(|state| times.spent(state).as_secs()), [70, 0, 30, 0, 0]);
 }
 
 #[test]

@@ -67,6 +67,31 @@ impl UpTime {
         self.up += more.up;
         self.down += more.down;
     }
+
+    /// Turns time that was counted for `state` into downtime.
+    pub fn backdate(&mut self, state: ObservedState, length: Duration) {
+        self.up = self.up.saturating_sub(UpTime::of(state, length).up);
+        self.down += length;
+    }
+}
+
+/// Time that was counted for another state, before it was known to belong to an outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Backdated {
+    /// The state that it was counted for.
+    pub state: ObservedState,
+    /// Its beginning.
+    pub from: Timestamp,
+    /// Its end.
+    pub to: Timestamp,
+}
+
+impl Backdated {
+    /// Its parts of at most a second, each with its beginning.
+    pub fn seconds(self) -> impl Iterator<Item = (Timestamp, Duration)> {
+        let starts = (self.from.micros()..self.to.micros()).step_by(1_000_000).map(Timestamp);
+        starts.map(move |start| (start, self.to.since(start).min(Duration::from_secs(1))))
+    }
 }
 
 impl Reset for UpTime {
@@ -81,6 +106,10 @@ pub struct StateTimes {
     last: Option<(ObservedState, Timestamp)>,
     /// Microseconds.
     spent: [u64; ObservedState::ALL.len()],
+    /// The time before the present downtime in which the endpoint did not count as down.
+    before: Option<Backdated>,
+    /// Backdated microseconds. A counter cannot fall, so they are taken from the next time in another state.
+    owed: u64,
 }
 
 impl StateTimes {
@@ -88,9 +117,31 @@ impl StateTimes {
     pub fn look(&mut self, state: ObservedState, now: Timestamp) -> Option<(ObservedState, Duration)> {
         let before = self.last.replace((state, now)).map(|(held, since)| (held, now.since(since)));
         if let Some((held, length)) = before {
-            self.spent[held as usize] += u64::try_from(length.as_micros()).unwrap_or(0);
+            let micros = u64::try_from(length.as_micros()).unwrap_or(0);
+            let repaid = if held == ObservedState::Down { 0 } else { micros.min(self.owed) };
+            self.owed -= repaid;
+            self.spent[held as usize] += micros - repaid;
+            self.before = match (held, self.before) {
+                (ObservedState::Down, earlier) => earlier.filter(|_| state == ObservedState::Down),
+                (ObservedState::Drained, _) => None,
+                (_, Some(earlier)) => Some(Backdated { state: held, to: now, ..earlier }),
+                (_, None) => Some(Backdated { state: held, from: Timestamp(now.micros() - micros), to: now }),
+            };
         }
         before
+    }
+
+    /// Counts the present downtime from `since` on, the first evidence of a confirmed outage. Returns the time that this adds.
+    pub fn backdate(&mut self, since: Timestamp) -> Option<Backdated> {
+        let is_down = self.state() == ObservedState::Down;
+        let before = self.before.as_mut().filter(|_| is_down)?;
+        let earliest = Timestamp(before.to.micros().saturating_sub(LONGEST_BACKDATING));
+        let added = Backdated { from: since.max(before.from).max(earliest), ..*before };
+        let micros = added.to.micros().checked_sub(added.from.micros()).filter(|micros| *micros > 0)?;
+        self.before = None;
+        self.spent[ObservedState::Down as usize] += micros;
+        self.owed += micros;
+        Some(added)
     }
 
     /// The state at the last look.
@@ -119,10 +170,19 @@ pub struct UptimeHistory {
 impl UptimeHistory {
     /// Adds a time that ended now.
     pub fn add(&mut self, time: UpTime, now: Timestamp) {
-        self.short.at(SHORT_SLOT, now).add(time);
-        self.long.at(LONG_SLOT, now).add(time);
-        self.day.at(DAY_SLOT, now).add(time);
-        self.month.at(MONTH_SLOT, now).add(time);
+        self.change(now, |slot| slot.add(time));
+    }
+
+    /// Turns earlier time into downtime.
+    pub fn backdate(&mut self, earlier: Backdated) {
+        earlier.seconds().for_each(|(at, length)| self.change(at, |slot| slot.backdate(earlier.state, length)));
+    }
+
+    fn change(&mut self, at: Timestamp, change: impl Fn(&mut UpTime)) {
+        change(self.short.at(SHORT_SLOT, at));
+        change(self.long.at(LONG_SLOT, at));
+        change(self.day.at(DAY_SLOT, at));
+        change(self.month.at(MONTH_SLOT, at));
     }
 
     /// Uptime and downtime in a window that ends now.
@@ -139,6 +199,8 @@ impl UptimeHistory {
     }
 }
 
+/// Microseconds. Less than the shortest window, whose slots are reused.
+const LONGEST_BACKDATING: u64 = 240_000_000;
 const SHORT_SLOT: u64 = 10_000_000;
 const LONG_SLOT: u64 = 60_000_000;
 const DAY_SLOT: u64 = 60 * LONG_SLOT;
