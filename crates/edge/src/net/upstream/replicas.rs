@@ -112,6 +112,11 @@ impl Replicas {
         self.queued.load(Relaxed)
     }
 
+    /// Whether requests that wait at this replica should go to another one: it has overdue attempts, and unlike another one it fails its health check.
+    pub(crate) fn is_lost(&self, replica: &Replica) -> bool {
+        replica.is_down.load(Relaxed) && replica.health.has_overdue() && self.all.load().iter().any(|other| !other.is_down.load(Relaxed))
+    }
+
     fn take(self: &Arc<Self>, config: &ServerConfig, model: &str, conversation: Option<u64>, now: Timestamp) -> Option<Lease> {
         let all = self.all.load();
         let mut candidates: Vec<&Arc<Replica>> = all.iter().collect();

@@ -1,20 +1,24 @@
 //! Sends a request to one replica of an inference server.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use tidegate_http::ResponseHead;
-use tidegate_routing::{AttemptEnd, Timestamp};
+use tidegate_routing::{Abandoned, AttemptEnd, Timestamp};
 use tidegate_wire::FailureKind;
+use tokio::time::Instant;
 
 use super::{Prepared, failed, not_sent};
 use crate::active_config::discovery::Server;
 use crate::context::Placement;
 use crate::health::failure::{AttemptFailure, seen};
+use crate::net::deadline::before;
 use crate::net::upstream::{ResponseBody, SendError};
 use crate::worker::Worker;
 
-/// A replica that cannot be reached has not seen the request, so the next one gets it within the same attempt.
+/// The next replica gets the request within the same attempt if one cannot be reached, or if it is overdue and has failed its health check.
 pub(super) async fn send(
     worker: &Worker,
     prepared: &Prepared,
@@ -35,7 +39,19 @@ pub(super) async fn send(
         health.chosen(context.state.snapshot.settings(), at);
         context.live.place(prepared.attempt.number, Placement::Replica { health, at });
         left -= 1;
-        match worker.pool.send(&lease.replica.origin, &prepared.outgoing).await {
+        let replica = Arc::clone(&lease.replica);
+        let mut sending = pin!(worker.pool.send(&replica.origin, &prepared.outgoing));
+        let sent = loop {
+            let sent = before(Instant::now() + RECHECK, &mut sending).await;
+            if sent.is_some() || (left > 0 && context.state.snapshot.settings().early_failover && replicas.is_lost(&replica)) {
+                break sent;
+            }
+        };
+        let Some(sent) = sent else {
+            worker.shared.metrics.abandoned(&target.provider.info.slug, Abandoned::Outage.label());
+            continue;
+        };
+        match sent {
             Ok((head, mut body)) => {
                 body.hold(lease);
                 return Ok((head, body));
@@ -45,3 +61,6 @@ pub(super) async fn send(
         }
     }
 }
+
+/// As often as the health of replicas can change.
+const RECHECK: Duration = Duration::from_secs(1);

@@ -42,6 +42,11 @@ impl ReplicaHealth {
         self.0.has_outage()
     }
 
+    /// Whether an attempt is overdue, and no later one has responded.
+    pub fn has_overdue(&self) -> bool {
+        self.0.has_evidence()
+    }
+
     /// Whether a request may go there: it responds, or a probe is due.
     pub fn is_available(&self, now: Timestamp) -> bool {
         self.0.access(0, 0, now) != Access::Closed

@@ -74,6 +74,10 @@ impl Scope {
         self.has_outage.load(Relaxed)
     }
 
+    pub(crate) fn has_evidence(&self) -> bool {
+        self.is_active.load(Relaxed)
+    }
+
     /// The outage that affects this group.
     pub(crate) fn outage(&self, group: u64, now: Timestamp) -> Option<Outage> {
         self.has_outage().then(|| self.with(now, |state| state.outage_of(group, now))).flatten()
