@@ -1,26 +1,13 @@
 //! Budgets that keep retries and hedges from becoming the load: one for retries per edge and model, and one for hedges per edge.
 //!
 //! Every request deposits a fifth of a retry, three retries per second are free, and everything is forgotten after ten
-//! seconds. Finagle and Linkerd use the same shape. The first failover to a healthy endpoint is free: see [`can_absorb_failover`].
+//! seconds. Finagle and Linkerd use the same shape. The first failover to a healthy endpoint is free.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::gate::Gate;
-use crate::record::Considered;
 use crate::{Settings, Timestamp};
-
-/// Whether an endpoint can take the requests of a failed one outside the retry budget: it is within its limits, not slow, and rarely fails.
-pub(crate) fn can_absorb_failover(settings: &Settings, target: &Considered) -> bool {
-    target.gate == Gate::Open
-        && target.slow == 0
-        && f64::from(target.remaining) >= settings.headroom_rate_share
-        && target.failures <= (FAILOVER_FAILURE_SHARE * target.samples).max(1.0)
-}
-
-/// Above the usual error rate of a provider. One failure is always tolerated.
-const FAILOVER_FAILURE_SHARE: f32 = 0.1;
 
 /// Deposits and withdrawals of the last ten seconds.
 #[derive(Debug, Default)]

@@ -27,6 +27,7 @@ mod self_test;
 mod sketch;
 mod slot;
 mod slowness;
+mod tail;
 mod verdict;
 mod view;
 mod window;
@@ -38,7 +39,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 pub(crate) use account::AccountCell;
 pub(crate) use baseline::{Baseline, WaitKind};
 pub use breaker::{BreakerState, Opening};
-pub(crate) use cell::{Context, EndpointCell, State, prompt_class};
+pub(crate) use cell::{Context, EndpointCell, State};
 pub use histogram::{Histogram, HistogramError};
 pub use increment::{FailureClass, Increment};
 pub use log8::Log8;
@@ -46,8 +47,8 @@ pub use observed::{
     Backdated, Judge, Observations, ObservedState, Observer, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime,
     UptimeHistory, UptimeWindow,
 };
-pub(crate) use outage::{Access, Response};
-pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, ReplicaHealth, pool_id};
+pub(crate) use outage::{Access, Response, Scope};
+pub use outage::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, pool_id};
 pub(crate) use outages::Scopes;
 pub use quality::Quality;
 pub use remote::{RegionEvidence, RemoteEvidence, RemoteVerdict, combine};
@@ -55,6 +56,7 @@ pub use self_test::{SelfTest, SelfVerdict, Sight};
 pub use sketch::Percentiles;
 pub(crate) use slot::Slot;
 pub use slowness::SlowEndpoints;
+pub(crate) use tail::prompt_class;
 pub use verdict::{
     Course, CourseReport, Elsewhere, Finding, Probes, RegionReport, RegionVerdict, Reporter, Rule, Seen, VerdictRules, elsewhere, judge,
     judge_windows,

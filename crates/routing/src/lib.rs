@@ -78,14 +78,14 @@ pub use health::{
     SelfTest, SelfVerdict, Sight, SlowEndpoints, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow, VerdictRules,
     combine, elsewhere, judge, judge_windows,
 };
-pub use health::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, ReplicaHealth, pool_id};
+pub use health::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, RegionOutages, pool_id};
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
 pub use intent::{Affinity, Intent, Mode, Needs, Placement, Strategy, TierChoice};
 pub use modality::ModalitySet;
 pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, ProviderSpec};
 pub use outcome::{AttemptEnd, BlockReason, Outcome, RateHint};
 pub use parameter::ParameterSet;
-pub use plan::{Abandoned, AttemptPlan, Check, Exhausted, Next, Plan, Progress};
+pub use plan::{Abandoned, AttemptPlan, Check, Exhausted, Next, Plan, Progress, ReplicaHealth};
 pub use preferences::{Preferences, PreferencesError, SortBy};
 pub use price::{MaxPrice, Price};
 pub use quantization::{Quantization, QuantizationSet};

@@ -6,12 +6,15 @@
 mod candidate;
 pub(crate) mod decide;
 mod exhausted;
+mod failover;
 mod gather;
 pub(crate) mod hedge;
+mod replica;
 mod step;
 mod watch;
 
 pub use exhausted::Exhausted;
+pub use replica::ReplicaHealth;
 pub use watch::{Abandoned, Check, Progress};
 
 use std::time::Duration;
@@ -22,8 +25,8 @@ use smallvec::SmallVec;
 use self::candidate::{Candidate, CandidateState, hashed_conversation, is_comparable, sticky_endpoint, strategy_of};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
+use self::failover::can_absorb_failover;
 use self::watch::Watch;
-use crate::budget::can_absorb_failover;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
 use crate::health::{Access, Context, Health, Slot, WaitKind, prompt_class};

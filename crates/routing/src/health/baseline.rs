@@ -1,6 +1,6 @@
 //! How long a healthy endpoint usually keeps a request waiting, by kind and size of request.
 
-use super::cell::{CLASS_RATIO, CLASSES, Tail, prompt_class};
+use super::tail::{CLASS_RATIO, CLASSES, Tail, prompt_class};
 use crate::Needs;
 
 /// What a request waits for. Times are compared only within one kind.

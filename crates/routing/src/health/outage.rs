@@ -6,7 +6,6 @@
 
 mod pool;
 mod region;
-mod replica;
 mod scope;
 
 use std::time::Duration;
@@ -16,7 +15,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) use pool::Pools;
 pub use pool::pool_id;
 pub use region::{EvidenceReport, OutageNotice, RegionOutages};
-pub use replica::ReplicaHealth;
 pub(crate) use scope::{Access, Response, Scope};
 
 use crate::{Settings, Timestamp};

@@ -184,7 +184,7 @@ fn a_region_needs_a_quorum_of_edges_and_invites_more_of_them_to_probe_over_time(
 
 #[test]
 fn a_silent_replica_gets_only_probes_and_its_streams_end() {
-    let (replica, settings, last_chunk) = (ReplicaHealth::default(), Settings::default(), Timestamp(1_000_000));
+    let (replica, settings, last_chunk) = (crate::ReplicaHealth::default(), Settings::default(), Timestamp(1_000_000));
     let progress = Progress::Streaming { last_chunk, idle_timeout: settings.idle_timeout };
     let review = |attempt, now| replica.review(attempt, progress, Check::Overdue(Duration::ZERO), &settings, now);
     let now = last_chunk + Duration::from_secs(3);

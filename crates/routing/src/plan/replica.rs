@@ -1,7 +1,8 @@
 //! The evidence about one replica of an inference server. A replica that hangs still accepts connections, so only overdue attempts reveal it.
 
-use super::{Access, Evidence, OutageReason, Phase, Response, Scope};
-use crate::{Abandoned, Check, Plan, Progress, Settings, Timestamp};
+use super::{Abandoned, Check, Plan, Progress};
+use crate::health::{Access, Evidence, OutageReason, Phase, Response, Scope};
+use crate::{Settings, Timestamp};
 
 /// Whether one replica responds. The workers of an edge share it.
 #[derive(Debug, Default)]

@@ -1,0 +1,69 @@
+//! Percentiles of waits that are cheap to read, and the size classes of prompts by which they are kept.
+
+use super::sketch::Sketch;
+
+/// The 10th, 50th and 95th percentile of a distribution. They are recomputed only now and then, and a decision only reads them.
+#[derive(Debug, Default)]
+pub(crate) struct Tail {
+    sketch: Sketch,
+    samples: u32,
+    pub(super) p10: f64,
+    pub(super) p50: f64,
+    pub(super) p95: f64,
+}
+
+impl Tail {
+    /// The median and the 95th percentile, once there are enough samples.
+    pub(super) fn usual(&self) -> Option<(f64, f64)> {
+        (self.samples >= TAIL_SAMPLES).then_some((self.p50, self.p95))
+    }
+
+    /// About the largest sample.
+    pub(super) fn longest(&self) -> f64 {
+        self.sketch.quantile(1.0).unwrap_or(0.0)
+    }
+
+    /// Whether the last sample is one of the first, or one of every few.
+    pub(super) fn is_sample_shared(&self) -> bool {
+        self.samples <= TAIL_SAMPLES || self.samples.is_multiple_of(TAIL_SAMPLES)
+    }
+
+    /// Adds a sample. Returns whether there are enough samples by now.
+    pub(super) fn record(&mut self, seconds: f64) -> bool {
+        self.sketch.record(seconds);
+        self.samples = self.samples.saturating_add(1);
+        if self.samples >= TAIL_SAMPLES
+            && self.samples.is_multiple_of(if self.samples < TAIL_MEMORY { TAIL_REFRESH } else { 4 * TAIL_REFRESH })
+        {
+            self.p10 = self.sketch.quantile(0.1).unwrap_or(self.p10);
+            self.p50 = self.sketch.quantile(0.5).unwrap_or(self.p50);
+            self.p95 = self.sketch.quantile(0.95).unwrap_or(self.p95);
+            if self.sketch.len() >= TAIL_MEMORY {
+                self.sketch.halve();
+            }
+        }
+        self.samples >= TAIL_SAMPLES
+    }
+}
+
+/// Size class of a prompt by its uncached tokens: up to 1 k, 8 k, 32 k, and above. Without classes, a provider that happens to get the long
+/// prompts would look slow.
+pub(crate) fn prompt_class(tokens: u32) -> usize {
+    match tokens {
+        0..=1_024 => 0,
+        1_025..=8_192 => 1,
+        8_193..=32_768 => 2,
+        _ => 3,
+    }
+}
+
+pub(crate) const CLASSES: usize = 4;
+/// Usual time to first token of each class relative to the first class, used when a class has no data of its own: prefill time is a fixed part
+/// plus a part that grows roughly linearly with the prompt.
+pub(super) const CLASS_RATIO: [f64; CLASSES] = [1.0, 1.3, 2.2, 5.0];
+/// Samples needed before the percentiles mean anything. A multiple of [`TAIL_REFRESH`].
+const TAIL_SAMPLES: u32 = 16;
+/// Number of samples after which the percentiles are recomputed, while there are few.
+const TAIL_REFRESH: u32 = 8;
+/// Number of samples after which old counts are halved, so that a change shows within a few hundred requests.
+const TAIL_MEMORY: u32 = 512;
