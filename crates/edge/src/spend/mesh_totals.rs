@@ -1,6 +1,7 @@
 //! Asks control nodes for the usage totals of the mesh.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -28,6 +29,8 @@ pub(crate) struct MeshTotals {
     pub(crate) failed: Notify,
     /// Control nodes have got old usage, which counters may lack.
     pub(crate) backfilled: Notify,
+    /// The requests that Redis had when its import was last found complete.
+    pub(crate) imported_requests: AtomicU64,
 }
 
 impl MeshTotals {
@@ -41,6 +44,7 @@ impl MeshTotals {
             permits: Semaphore::new(LOOKUPS_AT_ONCE),
             failed: Notify::new(),
             backfilled: Notify::new(),
+            imported_requests: AtomicU64::new(0),
         }
     }
 

@@ -1,17 +1,20 @@
 //! `GET /status`, for `tidegate status`: whether an edge serves, and whether its counters and records arrive.
 //!
-//! It calls no other process, so it works when nothing else does.
+//! It works when nothing else does: its only call to another process, for `only_in_redis`, may fail.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_admin::{FeatureLevelView, Json, OverrideView, State};
 use tidegate_journal::progress::Destination;
-use tidegate_journal::usage::{Import, Unsent};
+use tidegate_journal::usage::Import;
 use tidegate_routing::Timestamp;
+use tokio::time::timeout;
 
 use super::EdgeSource;
+use crate::shared::Shared;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct EdgeStatus {
@@ -98,6 +101,7 @@ struct ControlPlaneStatus {
 }
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>) -> Json<EdgeStatus> {
+    let only_in_redis = only_in_redis(&shared).await;
     let (gate, state, file, problems) = (shared.quotas.gate(), shared.state.load(), shared.file.load(), &shared.problems);
     let credentials_out = state.credentials_out(Timestamp(shared.clock.micros())).map(|out| BlockedCredential {
         provider: out.provider.to_owned(),
@@ -128,7 +132,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         ledger: LedgerStatus {
             journal: shared.config.ledger.directory.is_some(),
             failing: shared.ledger.failing().into_iter().map(Destination::as_str).collect(),
-            only_in_redis: shared.totals.region().and(shared.mesh_totals.as_ref()).map(|totals| only_in_redis(totals.unsent())),
+            only_in_redis,
         },
         credentials_out: credentials_out.collect(),
         refusals: refusals.collect(),
@@ -142,11 +146,19 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     })
 }
 
-fn only_in_redis(unsent: &Unsent) -> &'static str {
-    match unsent.import() {
+async fn only_in_redis(shared: &Shared) -> Option<&'static str> {
+    let (region, totals) = (shared.totals.region()?, shared.mesh_totals.as_ref()?);
+    let unsent = totals.unsent();
+    Some(match unsent.import() {
         _ if !unsent.is_wanted() || !unsent.has_begun() => "everything",
         Import::Due => "history",
         Import::Ambiguous => "ambiguous",
-        Import::Done => "nothing",
-    }
+        // Operators replace Redis on this answer, and an older edge may have added to it since the last check.
+        Import::Done => match timeout(REDIS_TIMEOUT, region.originals()).await {
+            Ok(Ok(found)) if found.requests != 0 && found.requests != totals.imported_requests.load(Ordering::Relaxed) => "history",
+            _ => "nothing",
+        },
+    })
 }
+
+const REDIS_TIMEOUT: Duration = Duration::from_millis(500);

@@ -5,6 +5,7 @@
 //! which holds for a restored cluster too.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -92,6 +93,7 @@ impl Importer<'_> {
         if state == Import::Ambiguous && unsent.import() != state {
             tracing::warn!("an older edge has refilled Redis with usage totals that cannot be imported; see docs/upgrades.md");
         }
+        self.totals.imported_requests.store(originals.requests, Ordering::Relaxed);
         unsent.set_import(state);
         Ok(CHECK_EVERY.max(least_pause))
     }
