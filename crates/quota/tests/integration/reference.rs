@@ -1,5 +1,6 @@
 //! The rules of quotas, written down a second time as plainly as possible: wide integers, lists, no sharing of code with the crate.
 
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 #![expect(unreachable_pub, reason = "modules of a test binary")]
 
 use std::collections::BTreeMap;

@@ -1,5 +1,6 @@
 //! Real Redis servers for tests: each on free ports, in a folder of its own, gone with the test.
 
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 #![expect(unreachable_pub, reason = "modules of a test binary")]
 #![allow(dead_code, reason = "each test binary uses a part")]
 

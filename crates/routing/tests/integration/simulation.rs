@@ -2,6 +2,8 @@
 //!
 //! `docs/health.md` has the command for all 200 runs, and their results.
 
+#![expect(clippy::print_stdout, clippy::disallowed_methods, reason = "a variable chooses the runs, and their results are printed")]
+
 mod envoy;
 mod region;
 mod traffic;

@@ -137,7 +137,7 @@ async fn a_long_conversation_fits_a_small_store_and_outlives_a_deleted_turn() {
 async fn too_many_items_and_repeated_references_are_rejected() {
     let world = World::new();
     let edge = world.edge(storing(json!({}))).await;
-    world.sims["chat"].push_script(Script::text(&"word ".repeat(200)));
+    world.sims["chat"].push_script(Script::text("word ".repeat(200)));
     let first = edge.key("ann").post(RESPONSES, &json!({ "model": "test/chat", "input": "Hi" })).await.json();
     let reference = json!({ "type": "item_reference", "id": first["output"][0]["id"] });
     for (input, problem) in [(vec![json!(0); 250_001], "250000 items"), (vec![reference; 2_000], "repeated references")] {
