@@ -75,7 +75,9 @@ def main() -> None:
             second.process.send_signal(signal.SIGCONT)
         delayed, failed = [one for one in new if one.seconds > 4], [one for one in new if not one.is_complete]
         print(f"{len(cut)} of {len(running)} running streams ended with an error, after {[round(one.seconds) for one in cut]} s")
-        print(f"of {len(new)} new requests, {len(failed)} failed and {len(delayed)} were delayed, by {[round(one.seconds) for one in delayed]} s")
+        print(
+            f"of {len(new)} new requests, {len(failed)} failed and {len(delayed)} were delayed, by {[round(one.seconds) for one in delayed]} s"
+        )
         assert cut and all(one.seconds < 1.5 * IDLE_TIMEOUT_SECONDS for one in cut), "the stalled streams must end"
         assert not failed and len(delayed) <= len(new) / 5
 

@@ -4,10 +4,10 @@ import itertools
 import json
 
 import pytest
-import replicas
 
 import edge as harness
 import llama
+import replicas
 
 
 def discovering(server, **settings):
