@@ -17,7 +17,7 @@ lane() (
         mkdir "$jobs_folder/$name" 2>/dev/null || continue
         log=$target/ci/$name.log
         printf '    started %s after %s; follow it in %s\n' "$name" "$(spent "$began")" "$log" >&3
-        { time (set -e && "run_$name") </dev/null >"$log" 2>&1 3>&-; } 2>"$jobs_folder/$name/times"
+        { time { (set -e && "run_$name") </dev/null >"$log" 2>&1 3>&-; }; } 2>"$jobs_folder/$name/times"
         status=$?
         [ $status = 0 ] || touch "$jobs_folder/$name/failed"
         printf '\n==> %s\n%s\n%s\n' "$name" "$(cat "$log")" "$(job_line "$name")" >&3
