@@ -51,6 +51,8 @@ struct Baseline {
     delay: f32,
     last_seconds: f32,
     last: Timestamp,
+    /// The latest start of a sample that was on time.
+    punctual: Timestamp,
 }
 
 impl Phase {
@@ -106,6 +108,13 @@ impl Baseline {
         let is_late = seconds > expected * settings.slow_factor as f32
             && self.samples >= LEAST_SAMPLES
             && seconds - expected >= settings.slow_margin.as_secs_f32();
+        let began = Timestamp(now.micros().saturating_sub((seconds * 1e6) as u64));
+        if !is_late {
+            self.punctual = self.punctual.max(began);
+        } else if began < self.punctual {
+            // A later request was on time, so the cause is this request. Otherwise one tenant's long requests would move everyone's traffic.
+            return;
+        }
         let weight = if is_late {
             self.delay = if self.late & 1 == 0 { seconds - expected } else { f32::midpoint(self.delay, seconds - expected) };
             // A lasting change becomes the baseline, at a pace that does not depend on the traffic.
@@ -136,3 +145,20 @@ const MEMORY: u8 = 250;
 const LIFETIME: Duration = Duration::from_secs(45);
 /// An endpoint that stays 10 times slower counts as usual after about 17 minutes.
 const ADAPTATION_SECONDS: f32 = 3_600.0;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_requests_are_no_delay_while_later_ones_are_on_time() {
+        for (has_other_traffic, is_delayed) in [(true, false), (false, true)] {
+            let (mut lateness, settings) = (Lateness::default(), Settings::default());
+            let mut add =
+                |millis, second: u64| lateness.first_token(Duration::from_millis(millis), 100, &settings, Timestamp(second * 1_000_000));
+            (1..=if has_other_traffic { 60 } else { 30 }).for_each(|second| add(500, second));
+            (61..=65).for_each(|second| add(25_000, second));
+            assert_eq!(lateness.delay(Timestamp(65_000_000)).is_some(), is_delayed);
+        }
+    }
+}

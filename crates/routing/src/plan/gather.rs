@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Plan;
 use super::candidate::Candidate;
 use crate::gate::Gate;
-use crate::health::{Access, Baseline, BreakerState, EndpointCell, Health, Percentiles, Quality, Scopes, State};
+use crate::health::{Access, Baseline, BreakerState, EndpointCell, Health, OutageReason, Percentiles, Quality, Scopes, State};
 use crate::id::mix;
 use crate::preferences::Cutoffs;
 use crate::record::Considered;
@@ -228,6 +228,12 @@ impl Plan {
         most.saturating_add(writing).max(self.usual_timeout(baseline, settings))
     }
 
+    /// Whether the caller or the configuration gives an order that does not depend on speed.
+    fn has_fixed_order(&self) -> bool {
+        let by_price = self.strategy.strict && self.strategy.mode == Mode::Price;
+        by_price || self.strategy.mode == Mode::Order || !self.intent.preferences.order.is_empty()
+    }
+
     /// Applies the outage of the endpoint or its provider to `gate`, and starts the ramp once it is over.
     #[cold]
     fn outage_gate(&self, gate: Gate, state: &mut State, scopes: &Scopes<'_>, now: Timestamp) -> Gate {
@@ -238,6 +244,7 @@ impl Plan {
             state.ramp_from = state.ramp_from.max(scopes.both().map(|scope| scope.recovered(now)).into_iter().max());
         }
         match (gate, access) {
+            (_, Access::Closed) if self.has_fixed_order() && may_be_slow(scopes, now) => gate,
             (Gate::Open | Gate::HalfOpen, Access::Closed) => Gate::Outage,
             (Gate::Open, Access::Probe) => Gate::HalfOpen,
             _ => gate,
@@ -249,6 +256,12 @@ impl Plan {
 struct Reading {
     is_late: bool,
     misses_bounds: bool,
+}
+
+/// Whether a suspected outage may be mere slowness, which never overrides a fixed order: it is new, or overdue attempts still succeed.
+fn may_be_slow(scopes: &Scopes<'_>, now: Timestamp) -> bool {
+    let suspected = scopes.outage(now).filter(|outage| !outage.is_confirmed && outage.reason == OutageReason::NotResponding);
+    suspected.is_some_and(|outage| now.since(outage.since) < ORDER_GRACE || scopes.pool.responds_late(ORDER_GRACE, now))
 }
 
 fn breaker_gate(state: BreakerState, probing: bool) -> Option<Gate> {
@@ -297,3 +310,5 @@ const REMEASURE_ONE_IN: u64 = 10;
 const LEAST_SHARE: f64 = 0.01;
 /// Tokens per second; keeps the wait finite.
 const LEAST_SPEED: f64 = 0.1;
+/// Probes usually confirm an outage in less time.
+const ORDER_GRACE: Duration = Duration::from_secs(10);

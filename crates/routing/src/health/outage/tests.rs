@@ -59,6 +59,21 @@ fn goes_to_a(world: &World, model: u32, tenant: u64) -> bool {
     world.first(intent(world, model, tenant)).starts_with('a')
 }
 
+/// Whether any of 50 requests without an order goes there.
+fn may_go_to_a(world: &World, model: u32, tenant: u64) -> bool {
+    (0..50).any(|_| world.first(Intent { preferences: Preferences::default().into(), ..intent(world, model, tenant) }).starts_with('a'))
+}
+
+#[test]
+fn an_order_holds_until_silence_has_lasted() {
+    let mut world = usual();
+    let _waiting = hang(&mut world, 5, 1);
+    assert!(goes_to_a(&world, 0, 1));
+    world.pass(Duration::from_secs(10));
+    let probe = start(&world, intent(&world, 0, 1));
+    assert!(probe.1.probe && !goes_to_a(&world, 0, 1));
+}
+
 #[test]
 fn only_failures_of_the_provider_across_models_are_pooled() {
     for (is_aggregated, models, failure, is_pooled) in [
@@ -93,7 +108,7 @@ fn a_models_own_success_exempts_it_and_three_end_the_outage() {
 fn overdue_attempts_count_while_they_wait_and_are_taken_back() {
     let mut world = usual();
     let mut waiting = hang(&mut world, 5, 1);
-    assert!(!goes_to_a(&world, 0, 1) && goes_to_a(&world, 1, 1));
+    assert!(!may_go_to_a(&world, 0, 1) && may_go_to_a(&world, 1, 1));
     assert!(world.health.outage(world.index("a/0"), world.now).is_some_and(|outage| !outage.is_confirmed));
     let (plan, attempt) = &mut waiting[4];
     world.end(plan, attempt, AttemptEnd::Success);
@@ -120,7 +135,7 @@ fn one_tenants_silence_moves_only_its_own_requests() {
     for (mut plan, attempt) in hang(&mut world, 8, 2) {
         world.end(&mut plan, &attempt, AttemptEnd::FirstTokenTimeout);
     }
-    assert!(!goes_to_a(&world, 0, 2) && goes_to_a(&world, 0, 1));
+    assert!(!may_go_to_a(&world, 0, 2) && may_go_to_a(&world, 0, 1));
 }
 
 #[test]
