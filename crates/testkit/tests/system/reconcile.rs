@@ -3,7 +3,6 @@
 //!
 //! What happens when an edge is killed is in the tests of the binary.
 
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 #[path = "../../../quota/tests/integration/servers.rs"]
 mod servers;
 
