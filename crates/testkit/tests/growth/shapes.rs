@@ -127,6 +127,7 @@ impl<'a> Case<'a> {
             Side::Client if SERVICES.contains(&self.sample.key) => 150 * (size / 2),
             Side::Client if repeats("/parts") || repeats("/content") => 700 * elements,
             Side::Upstream(_) if self.sample.encoding == Encoding::Events && repeats("/candidates") => (7 << 10) * elements,
+            Side::Upstream(_) if self.sample.name.starts_with("POST /v1/responses") && self.sample.name.contains(", stream") => 18 * size,
             Side::Client | Side::Upstream(_) => 0,
         }
     }
