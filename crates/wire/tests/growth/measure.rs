@@ -40,6 +40,7 @@ pub(crate) fn instructions(cases: fn(usize) -> Vec<Case>, n: usize) {
     large.retain(|_, instructions| *instructions >= MIN_INSTRUCTIONS_PER_PAIR * (10 * n as u64).pow(2));
     // The standard library sorts short and long slices with different functions.
     large.retain(|function, _| !function.contains("4core5slice4sort"));
+    large.retain(|function, _| !METERED.iter().any(|part| function.contains(part)));
     small.insert("total".to_owned(), totals[0]);
     large.insert("total".to_owned(), totals[1]);
     compare(&small, &large, "instructions");
@@ -104,6 +105,9 @@ fn compare(small: &Costs, large: &Costs, unit: &str) {
 fn report(line: &str) {
     println!("{line}");
 }
+
+/// Parts of the mangled names of functions that begin to run at 8 KiB of JSON, where its memory budget starts. They count only in the total.
+const METERED: [&str; 5] = ["4read7metered", "4read9SliceRead", "4core3num", "4core6result", "core..result"];
 
 /// Set for the process under valgrind: the folder with its cases.
 const FOLDER: &str = "TIDEGATE_GROWTH_CASES";
