@@ -107,7 +107,7 @@ fn report(line: &str) {
 }
 
 /// Parts of the mangled names of functions that begin to run at 8 KiB of JSON, where its memory budget starts. They count only in the total.
-const METERED: [&str; 5] = ["4read7metered", "4read9SliceRead", "4core3num", "4core6result", "core..result"];
+const METERED: [&str; 6] = ["serde", "metered", "4core3num", "4core6option", "4core6result", "core..result"];
 
 /// Set for the process under valgrind: the folder with its cases.
 const FOLDER: &str = "TIDEGATE_GROWTH_CASES";
