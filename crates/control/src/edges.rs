@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{EdgeQueryResult, EdgeStatus, EdgesRequest, GoneEdge, QueryEdgesRequest};
@@ -30,6 +31,8 @@ pub struct Edges {
     peers: Arc<Peers>,
     agreement: Agreement,
     clock: Clock,
+    /// What each other node said last about its disk. A node whose disk is full may have exited since.
+    disks_full: Arc<Mutex<BTreeMap<u64, bool>>>,
 }
 
 /// Edges of all nodes that answered.
@@ -44,7 +47,7 @@ pub struct Gathered {
     pub unreachable: Vec<String>,
     /// The other control nodes that answered, by node id, with the highest feature level that each reports.
     pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,
-    /// Whether their disks are nearly full, by node id. Nodes before 0.3.0 do not say.
+    /// Whether the disks of the other nodes were nearly full when they last responded, by node id. Nodes before 0.3.0 do not say.
     pub disks_full: BTreeMap<u64, bool>,
 }
 
@@ -64,7 +67,7 @@ pub struct Confirmed {
 impl Edges {
     /// Edges of this node and of those it shares a cluster with.
     pub fn new(followers: Followers, peers: Arc<Peers>, agreement: Agreement, clock: Clock) -> Edges {
-        Edges { followers, peers, agreement, clock }
+        Edges { followers, peers, agreement, clock, disks_full: Arc::default() }
     }
 
     /// Edges of this node.
@@ -92,12 +95,13 @@ impl Edges {
                 Some(answer) => {
                     gathered.edges.extend(answer.edges);
                     gone.extend(answer.gone);
-                    gathered.disks_full.extend(answer.disk_full.map(|is_full| (member.id, is_full)));
+                    self.disks_full.lock().extend(answer.disk_full.map(|is_full| (member.id, is_full)));
                     gathered.node_levels.insert(member.id, FeatureLevel::new(answer.max_feature_level));
                 }
                 None => gathered.unreachable.push(member.name),
             }
         }
+        gathered.disks_full.clone_from(&self.disks_full.lock());
         gathered.edges.sort_by(|a, b| (&a.edge, a.instance).cmp(&(&b.edge, b.instance)));
         gathered.lost = lost(gone, &gathered.edges);
         gathered.unreachable.sort_unstable();

@@ -17,7 +17,7 @@ mod scanner;
 mod stream;
 
 pub use builtin::Builtin;
-pub use passage::Passage;
+pub use passage::Passages;
 pub use redactor::{Direction, Finding, Redactor};
 pub use rule::{Action, Detector, Rule};
 pub use scanner::{PatternError, Scanner};

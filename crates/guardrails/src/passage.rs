@@ -4,48 +4,75 @@ use std::collections::HashMap;
 
 use tidegate_wire::{TextForm, TextRole, Texts};
 
-/// One text. In a stream, it is all deltas of a block.
+/// The passages of a document, or of a complete stream. In a stream, one passage is all deltas of a block.
+#[derive(Debug, Default)]
+pub struct Passages {
+    /// The complete texts, one after the other: a list of numbers has one in every 2 bytes.
+    joined: String,
+    whole: Vec<Whole>,
+    streamed: Vec<Streamed>,
+}
+
 #[derive(Debug)]
-pub struct Passage {
-    /// The text.
-    pub text: String,
-    /// Its indices in the [`Texts`].
-    parts: Vec<usize>,
+struct Whole {
+    /// In [`Passages::joined`].
+    end: u32,
+    /// In the [`Texts`].
+    index: u32,
+}
+
+#[derive(Debug)]
+struct Streamed {
+    text: String,
+    /// In the [`Texts`].
+    indices: Vec<usize>,
     is_json: bool,
 }
 
-impl Passage {
-    /// The passages of a document, or of a complete stream.
-    pub fn all(texts: &Texts) -> Vec<Self> {
-        let (mut passages, mut streamed) = (Vec::<Self>::new(), HashMap::new());
+impl Passages {
+    /// Reads the texts with their replacements so far. `None` if they take more than 4 GiB.
+    pub fn of(texts: &Texts) -> Option<Self> {
+        let (mut passages, mut blocks) = (Self::default(), HashMap::new());
         for text in texts.current().filter(|text| text.info.is_editable && !text.text.is_empty()) {
-            let (info, next) = (text.info, passages.len());
-            let at = match info.form {
-                TextForm::FieldName => continue,
-                TextForm::Whole if info.role == TextRole::Other && !text.text.contains([' ', '@']) => continue,
-                TextForm::Whole => next,
-                TextForm::Delta | TextForm::JsonDelta => *streamed.entry((info.role, info.item, info.block)).or_insert(next),
-            };
-            if at == next {
-                passages.push(Self { text: String::new(), parts: Vec::new(), is_json: info.form == TextForm::JsonDelta });
+            let info = text.info;
+            match info.form {
+                TextForm::FieldName => {}
+                TextForm::Whole if info.role == TextRole::Other && !text.text.contains([' ', '@']) => {}
+                TextForm::Whole => {
+                    passages.joined.push_str(&text.text);
+                    passages.whole.push(Whole { end: passages.joined.len().try_into().ok()?, index: text.index.try_into().ok()? });
+                }
+                TextForm::Delta | TextForm::JsonDelta => {
+                    let at = *blocks.entry((info.role, info.item, info.block)).or_insert_with(|| {
+                        let is_json = info.form == TextForm::JsonDelta;
+                        passages.streamed.push(Streamed { text: String::new(), indices: Vec::new(), is_json });
+                        passages.streamed.len() - 1
+                    });
+                    passages.streamed[at].text.push_str(&text.text);
+                    passages.streamed[at].indices.push(text.index);
+                }
             }
-            passages[at].text.push_str(&text.text);
-            passages[at].parts.push(text.index);
         }
-        passages
+        Some(passages)
     }
 
-    /// Puts `text` in its place. False, with nothing changed, if that would make valid tool arguments invalid.
-    pub fn replace(&mut self, texts: &mut Texts, text: String) -> bool {
+    /// The streamed passages, then the others.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &str> {
+        (0..self.streamed.len() + self.whole.len()).map(|number| match number.checked_sub(self.streamed.len()) {
+            None => &*self.streamed[number].text,
+            Some(at) => &self.joined[at.checked_sub(1).map_or(0, |before| self.whole[before].end as usize)..self.whole[at].end as usize],
+        })
+    }
+
+    /// Replaces the passage at this position of [`Passages::iter`]. False, with nothing changed, if that would make valid tool arguments invalid.
+    pub fn replace(&self, number: usize, texts: &mut Texts, text: &str) -> bool {
+        let Some(streamed) = self.streamed.get(number) else {
+            return texts.replace(self.whole[number - self.streamed.len()].index as usize, text).is_ok();
+        };
         let is_json = |text: &str| tidegate_json::scan::check(text.as_bytes()).is_ok();
-        if self.is_json && is_json(&self.text) && !is_json(&text) {
+        if streamed.is_json && is_json(&streamed.text) && !is_json(text) {
             return false;
         }
-        for (number, index) in self.parts.iter().enumerate() {
-            // Only editable texts were listed.
-            let _ = texts.replace(*index, if number == 0 { &text } else { "" });
-        }
-        self.text = text;
-        true
+        streamed.indices.iter().enumerate().all(|(part, index)| texts.replace(*index, if part == 0 { text } else { "" }).is_ok())
     }
 }

@@ -9,6 +9,7 @@ use tidegate_proto::v1::{EdgeStatus, RolloutStage};
 
 use super::views::{ResourceView, hex};
 use super::{Admin, overrides};
+use crate::edges::Gathered;
 
 /// The Raft state of one node.
 #[derive(Serialize, JsonSchema)]
@@ -120,8 +121,10 @@ struct Member {
     admin_address: Option<String>,
     sync_address: Option<String>,
     build: Option<String>,
-    /// Whether its disk is nearly full. Null for another node, unless `disks` is set and that node responds.
+    /// Whether its disk is nearly full. For another node: as it said last, and null without `disks`.
     disk_full: Option<bool>,
+    /// Whether it responds to this node. Null without `disks`.
+    responds: Option<bool>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -132,7 +135,7 @@ pub(super) struct ClusterQuery {
 }
 
 pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> Json<ClusterStatus> {
-    let mut disks_full = if query.disks { admin.parts.edges.everywhere().await.disks_full } else { Default::default() };
+    let Gathered { mut disks_full, unreachable, .. } = if query.disks { admin.parts.edges.everywhere().await } else { Gathered::default() };
     let status = admin.parts.proposer.agreement().status();
     disks_full.insert(status.node_id, admin.is_disk_full());
     let state = admin.parts.published.load();
@@ -151,6 +154,7 @@ pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> 
             sync_address: meta.map(|meta| meta.sync_address.clone()),
             build: meta.map(|meta| meta.build.clone()),
             disk_full: disks_full.get(&member.id).copied(),
+            responds: query.disks.then(|| !unreachable.contains(&member.name)),
         }
     });
     Json(ClusterStatus { members: members.collect(), raft: status.into() })

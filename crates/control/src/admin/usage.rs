@@ -9,9 +9,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Json, Query, Result};
-use tidegate_ledger::{Filter, PROBES_KEY, Period, Row};
+use tidegate_ledger::{Facet, Filter, PROBES_KEY, Period, Row};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, Resource};
+use tidegate_routing::UptimeWindow;
 use tokio::time::timeout;
 
 use super::Admin;
@@ -62,7 +63,18 @@ impl Admin {
         let (store, edges, now_ms, series) = (store(self)?, &self.parts.edges, self.parts.clock.unix_millis(), series_of(query));
         // A node that is down must not delay every report. The store knows its edges too, unless they have never reported.
         let connected = timeout(EDGES_WITHIN, edges.everywhere()).await.map_or_else(|_| edges.here(), |all| all.edges);
-        Ok(store.report(move |store| Ok((usage::regions(&store.edges()?, &connected, now_ms), store.kept_since(series)?))).await?)
+        let state = self.parts.published.load();
+        let coverage = store.report(move |store| {
+            let reported = store.edges()?;
+            let mut unheard = serving_regions(&state, |region| !reported.iter().any(|edge| edge.region == region), now_ms);
+            if !unheard.is_empty() {
+                let question = Question { series: Series::Lifetime, filter: Filter::default(), by: vec![Facet::Region], by_period: false };
+                let stored = store.query(&[question], &[], now_ms)?.0.concat();
+                unheard.retain(|region| !stored.iter().any(|row| *row.facets.region == **region));
+            }
+            Ok((usage::regions(&reported, &connected, &unheard, now_ms), store.kept_since(series)?))
+        });
+        Ok(coverage.await?)
     }
 
     /// The names of the keys with these ids, revoked ones included.
@@ -76,6 +88,19 @@ impl Admin {
         });
         Ok(names.await?)
     }
+}
+
+/// The wanted regions that have served requests within 30 days, by their uptime history.
+fn serving_regions(state: &State, is_wanted: impl Fn(&str) -> bool, now_ms: u64) -> Vec<String> {
+    let (health, mut wanted, mut serving) = (state.health(), BTreeMap::new(), Vec::<String>::new());
+    for (endpoint, region) in health.with_history() {
+        let is_open = wanted.entry(region).or_insert_with(|| is_wanted(region));
+        if *is_open && health.uptime(endpoint, region, UptimeWindow::Month, now_ms).ok > 0 {
+            *is_open = false;
+            serving.push(region.to_owned());
+        }
+    }
+    serving
 }
 
 fn series_of(query: &UsageQuery) -> Series {

@@ -17,11 +17,14 @@ pub(super) fn is_in_flux(edges: &[UsageEdge], region: &str, now_ms: u64) -> bool
     edges.iter().any(|edge| edge.region == region && !edge.stopped && (edge.unsettled || is_late(edge)))
 }
 
-/// Every region that has edges. `connected` shows those that serve and never report, such as edges of an older version.
-pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], now_ms: u64) -> Vec<RegionProgress> {
+/// Every region that has edges or had some. `connected` shows those that serve and never report, such as edges of an older version.
+/// `without_usage` are the regions that have served requests, of which the store has none: only their Redis can have these.
+pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], without_usage: &[String], now_ms: u64) -> Vec<RegionProgress> {
     let reporting: BTreeSet<(&str, &str)> = reported.iter().filter(|edge| !edge.stopped).map(|edge| (&*edge.region, &*edge.name)).collect();
     let silent = connected.iter().filter(|edge| !reporting.contains(&(&*edge.region, &*edge.edge)));
-    let silent = silent.filter(|edge| now_ms.saturating_sub(edge.connected_since_ms) > BEHIND_MS);
+    // A new edge gets time for its first report, unless it is of 0.1.0, which states no feature level.
+    let is_due = |edge: &EdgeStatus| edge.max_feature_level == 0 || now_ms.saturating_sub(edge.connected_since_ms) > BEHIND_MS;
+    let silent = silent.filter(|edge| is_due(edge));
     let reporting_since =
         |edge: &&EdgeStatus| reported.iter().any(|last| last.name == edge.edge && last.until_ms > edge.connected_since_ms);
     let silent = silent.filter(|edge| !reporting_since(edge));
@@ -35,8 +38,13 @@ pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], now_ms: 
         }
         behind.extend(is_behind(edge, now_ms).then(|| edge.name.clone()));
     }
+    let unheard: Vec<&str> =
+        without_usage.iter().map(String::as_str).filter(|region| !reported.iter().any(|edge| edge.region == *region)).collect();
+    for region in &unheard {
+        regions.entry(region).or_default();
+    }
     let shown = |(region, (until_ms, edges_behind)): (&str, (u64, Vec<String>))| {
-        let importing = is_importing(reported, region, now_ms);
+        let importing = unheard.contains(&region) || is_importing(reported, region, now_ms);
         RegionProgress {
             region: region.to_owned(),
             behind: importing || !edges_behind.is_empty(),
@@ -77,13 +85,23 @@ mod tests {
             region: region.into(),
             edge: format!("{region}-1"),
             connected_since_ms,
+            max_feature_level: 4,
             ..EdgeStatus::default()
         };
-        let regions = regions(&reported, &[connected("current", 0), connected("new", 90_000), connected("old-version", 0)], 100_000);
+        let regions = regions(&reported, &[connected("current", 0), connected("new", 90_000), connected("old-version", 0)], &[], 100_000);
         let shown: Vec<_> = regions.iter().map(|one| (&*one.region, one.behind, one.complete_until.is_some())).collect();
         assert_eq!(shown, [("current", false, true), ("cut-off", true, true), ("old-version", true, false), ("stopped", false, true)]);
         assert_eq!(regions[1].edges_behind, ["cut-off-1"]);
         assert_eq!(["cut-off", "current", "stopped"].map(|region| is_in_flux(&reported, region, 100_000)), [true, false, false]);
+    }
+
+    #[test]
+    fn a_region_whose_usage_has_not_arrived_is_behind_from_the_start() {
+        let reported = [UsageEdge { region: "eu".into(), until_ms: 99_000, ..UsageEdge::default() }];
+        let first_release = EdgeStatus { region: "ap".into(), edge: "ap-1".into(), connected_since_ms: 99_999, ..EdgeStatus::default() };
+        let regions = regions(&reported, &[first_release], &["eu".into(), "us".into()], 100_000);
+        let shown: Vec<_> = regions.iter().map(|one| (&*one.region, one.behind, one.importing)).collect();
+        assert_eq!(shown, [("ap", true, false), ("eu", false, false), ("us", true, true)]);
     }
 
     #[test]
@@ -94,7 +112,7 @@ mod tests {
             (vec![edge(1_000, true, true)], true),
             (vec![edge(98_000, true, true), edge(99_000, false, false)], false),
         ] {
-            let region = regions(&reported, &[], 100_000).remove(0);
+            let region = regions(&reported, &[], &[], 100_000).remove(0);
             assert_eq!([region.importing, region.behind, region.complete_until.is_none()], [expected; 3], "{reported:?}");
         }
     }

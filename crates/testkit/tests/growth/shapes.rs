@@ -124,8 +124,8 @@ impl<'a> Case<'a> {
         // The shortest value has 2 bytes with its comma.
         match self.sample.side {
             Side::Client if self.field.contains("/functionDeclarations/0/parameters") => 400 * (size / 2).min(100_000),
-            Side::Client if SERVICES.contains(&self.sample.key) => 150 * (size / 2),
-            Side::Client if repeats("/parts") || repeats("/content") => 700 * elements,
+            Side::Client if SERVICES.contains(&self.sample.key) => 20 * (size / 2),
+            Side::Client if repeats("/parts") || repeats("/content") => 300 * elements,
             Side::Upstream(_) if self.sample.encoding == Encoding::Events && repeats("/candidates") => (7 << 10) * elements,
             Side::Upstream(_) if self.sample.name.starts_with("POST /v1/responses") && self.sample.name.contains(", stream") => 18 * size,
             Side::Client | Side::Upstream(_) => 0,

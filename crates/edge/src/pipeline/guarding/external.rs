@@ -1,13 +1,14 @@
 //! Asks a service about texts: by LiteLLM's generic guardrail API, or by Presidio's `/analyze`.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use tidegate_guardrails::{Action, Direction, Passage};
+use tidegate_guardrails::{Action, Direction, Passages};
 use tidegate_json::Json;
 use tidegate_json::scan::Checked;
 use tidegate_wire::Texts;
@@ -25,8 +26,9 @@ pub(super) async fn ask(
     texts: &mut Texts,
     direction: Direction,
 ) -> Result<(), String> {
-    let (worker, state, mut passages) = (Arc::clone(&guard.worker), Arc::clone(&guard.state), Passage::all(texts));
-    if passages.is_empty() {
+    let (worker, state) = (Arc::clone(&guard.worker), Arc::clone(&guard.state));
+    let passages = Passages::of(texts).ok_or("the texts are too long")?;
+    if passages.iter().len() == 0 {
         return Ok(());
     }
     let service = state.services.get(&check.service).ok_or("there is no such service")?;
@@ -35,27 +37,27 @@ pub(super) async fn ask(
     let edits = if service.config.kind == ServiceKind::Presidio {
         let key = worker.shared.storage.derive(&[b"presidio", config.name.as_bytes(), guard.caller.counted_as().as_bytes()]);
         let found = analyze_all(&inquiry, service, check, &key, &passages).await?;
-        let edit = |passage: &Passage| guard.redactor.edit_spans(&config.name, config.action, &passage.text, found.get(&*passage.text)?);
-        passages.iter().map(edit).collect()
+        let edit = |(number, text)| Some((number, guard.redactor.edit_spans(&config.name, config.action, text, found.get(text)?)?));
+        passages.iter().enumerate().filter_map(edit).collect()
     } else {
         generic(guard, &inquiry, (config, check), &passages, direction).await?
     };
-    for (passage, edit) in passages.iter_mut().zip(edits) {
-        if edit.is_some_and(|text| !passage.replace(texts, text)) {
+    for (number, text) in edits {
+        if !passages.replace(number, texts, &text) {
             guard.redactor.found(&config.name, "a value that cannot be masked", Action::Block, "");
         }
     }
     Ok(())
 }
 
-/// The new text of each passage that the service has changed.
+/// The position and the new text of each passage that the service has changed.
 async fn generic(
     guard: &mut Guard,
     inquiry: &Inquiry<'_>,
     (config, check): (&GuardrailConfig, &ExternalCheck),
-    passages: &[Passage],
+    passages: &Passages,
     direction: Direction,
-) -> Result<Vec<Option<String>>, String> {
+) -> Result<Vec<(usize, String)>, String> {
     #[derive(Deserialize)]
     struct Verdict<'a> {
         action: String,
@@ -82,17 +84,21 @@ async fn generic(
     body.pop();
     let mut json = Json::continuing(&mut body);
     json.array_at("texts");
-    passages.iter().for_each(|passage| json.string(&passage.text));
+    passages.iter().for_each(|text| json.string(text));
     json.close_array();
     json.close_object();
     let path = format!("{}{GENERIC_PATH}", origin.base_path.trim_end_matches(GENERIC_PATH));
     let verdict = inquiry.body(origin, &path, Some(body.into())).await?;
     let verdict: Verdict<'_> = tidegate_json::from_slice(&verdict).map_err(|_| "its response has no `action`")?;
-    let edits: Vec<Option<String>> = match (&*verdict.action, verdict.texts.map(|texts| Checked::alone(texts.get()))) {
+    let edits = match (&*verdict.action, verdict.texts.map(|texts| Checked::alone(texts.get()))) {
         ("NONE" | "GUARDRAIL_INTERVENED", None) => return Ok(Vec::new()),
-        ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.items().count() == passages.len() => {
-            let edit = |(text, passage): (Checked<'_>, &Passage)| text.text().map(|text| (text != passage.text).then(|| text.into_owned()));
-            texts.items().zip(passages).map(edit).collect::<Option<_>>().ok_or("its `texts` are not strings")?
+        ("NONE" | "GUARDRAIL_INTERVENED", Some(texts)) if texts.items().count() == passages.iter().len() => {
+            let mut edits = Vec::new();
+            for (number, (new, old)) in texts.items().zip(passages.iter()).enumerate() {
+                let new = new.text().ok_or("its `texts` are not strings")?;
+                edits.extend((new != old).then(|| (number, new.into_owned())));
+            }
+            edits
         }
         ("BLOCKED", _) => {
             let action = if config.action == Action::Report { Action::Report } else { Action::Block };
@@ -103,7 +109,7 @@ async fn generic(
         }
         _ => return Err("its response has an unknown `action`, or another number of `texts`".to_owned()),
     };
-    if edits.iter().any(Option::is_some) {
+    if !edits.is_empty() {
         guard.redactor.found(&config.name, "edit", config.action, "");
     }
     Ok(if config.action == Action::Mask { edits } else { Vec::new() })
@@ -115,18 +121,27 @@ async fn analyze_all<'a>(
     service: &Service,
     check: &ExternalCheck,
     key: &[u8; 32],
-    passages: &'a [Passage],
+    passages: &'a Passages,
 ) -> Result<HashMap<&'a str, Spans>, String> {
-    let distinct: std::collections::HashSet<&str> = passages.iter().map(|passage| &*passage.text).collect();
-    let each = distinct.into_iter().map(|text| async move {
+    let analyzed = |text: &'a str| async move {
         let name = *blake3::keyed_hash(key, text.as_bytes()).as_bytes();
         let spans = match service.spans.get(&name) {
             Some(known) => known,
             None => analyze(inquiry, check, text).await.inspect(|spans| service.spans.insert(name, Arc::clone(spans)))?,
         };
-        Ok((text, spans))
-    });
-    stream::iter(each.collect::<Vec<_>>()).buffer_unordered(AT_ONCE).try_collect().await
+        Ok::<_, String>((text, spans))
+    };
+    let (mut waiting, mut running, mut found) =
+        (passages.iter().collect::<HashSet<_>>().into_iter(), FuturesUnordered::new(), HashMap::new());
+    loop {
+        while running.len() < AT_ONCE
+            && let Some(text) = waiting.next()
+        {
+            running.push(analyzed(text));
+        }
+        let Some((text, spans)) = running.next().await.transpose()? else { return Ok(found) };
+        found.extend((!spans.is_empty()).then_some((text, spans)));
+    }
 }
 
 async fn analyze(inquiry: &Inquiry<'_>, check: &ExternalCheck, text: &str) -> Result<Spans, String> {

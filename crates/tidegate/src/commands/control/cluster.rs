@@ -90,6 +90,10 @@ fn status(plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode>
     } else {
         print_status(&node, &cluster, output);
         problems.iter().for_each(|problem| output.note(problem));
+        let silent = cluster["members"].as_array().into_iter().flatten().filter(|member| member["responds"] == false);
+        for name in silent.filter_map(|member| member["name"].as_str()) {
+            output.note(format!("warning: control node `{name}` does not respond. Check its process and its disk"));
+        }
     }
     Ok(if problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

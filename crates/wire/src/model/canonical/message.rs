@@ -108,6 +108,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Content<'a> {
 }
 
 /// One content part. It has optional fields and is no tagged enum, because serde would buffer the value and lose the borrowed literals.
+/// Media are boxed, so that a list of short texts stays small.
 #[derive(Debug, serde::Deserialize)]
 pub(crate) struct Part<'a> {
     #[serde(borrow, rename = "type")]
@@ -117,13 +118,13 @@ pub(crate) struct Part<'a> {
     #[serde(borrow, default)]
     pub(crate) refusal: Option<JsonStr<'a>>,
     #[serde(borrow, default)]
-    pub(crate) image_url: Option<Address<'a>>,
+    pub(crate) image_url: Option<Box<Address<'a>>>,
     #[serde(borrow, default)]
-    pub(crate) video_url: Option<Address<'a>>,
+    pub(crate) video_url: Option<Box<Address<'a>>>,
     #[serde(borrow, default)]
-    pub(crate) input_audio: Option<Audio<'a>>,
+    pub(crate) input_audio: Option<Box<Audio<'a>>>,
     #[serde(borrow, default)]
-    pub(crate) file: Option<File<'a>>,
+    pub(crate) file: Option<Box<File<'a>>>,
     #[serde(borrow, default)]
     pub(crate) cache_control: Option<CacheControl<'a>>,
 }
