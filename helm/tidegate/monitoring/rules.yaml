@@ -115,14 +115,28 @@ groups:
       - record: tidegate:provider_up
         expr: |-
           quantile by (provider, endpoint, region) (0.5, tidegate_provider_up)
+      - record: tidegate:provider_reason
+        expr: |-
+          topk by (provider, endpoint, region) (1, count by (provider, endpoint, region, reason) (tidegate_provider_state)) > bool 0
       - alert: TidegateProviderUnwell
         expr: |-
-          count by (provider, region) (tidegate:provider_up < 1)
+          count by (provider, region, reason) (
+            (tidegate:provider_up < 1) * on (provider, endpoint, region) group_left (reason) tidegate:provider_reason{reason=~"errors|not_responding"}
+              or on (provider, endpoint, region) tidegate:provider_up < 1
+          )
         for: 15s
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none."
+          summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}{{ with $labels.reason }} ({{ . }}){{ end }}: {{ $value }} of its endpoints get less traffic, or none."
           runbook_url: docs/alerts.md#tidegateproviderunwell
+      - alert: TidegateProviderSlow
+        expr: |-
+          count by (provider, region) (tidegate:provider_reason{reason="slow"})
+        for: 2m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.provider }} is slow in {{ $labels.region }}: {{ $value }} of its endpoints take several times as long as usual."
+          runbook_url: docs/alerts.md#tidegateproviderslow
       - alert: TidegateDrainForgotten
         expr: |-
           max by (region, provider, endpoint) (time() - tidegate_drain_started_timestamp_seconds) > 86400

@@ -27,6 +27,15 @@ fn states() -> Row {
                 .about("The worst endpoint of each provider. If only one region is red, check that region's egress first.")
                 .width(24)
                 .ask("{{provider}} in {{region}}", format!("min by (provider, region) ({up})")),
+            Panel::new(View::Parts, Unit::Count, "Problems by reason")
+                .about("Endpoints that return errors, do not respond or are slow. A slow endpoint counts as up.")
+                .ask("{{provider}} in {{region}}: {{reason}}", problems()),
+            Panel::new(View::Lines, Unit::Requests, "Abandoned attempts")
+                .about("Attempts that Tidegate ended because of an outage, a timeout or a stall. Providers may bill them.")
+                .ask(
+                    "{{provider}} {{reason}}",
+                    r#"sum by (provider, reason) (rate(tidegate_edge_abandoned_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))"#,
+                ),
             Panel::new(View::Table, Unit::Share, "Uptime")
                 .about("Uptime over the time with data, averaged over a provider's endpoints.")
                 .should_be_high(0.999, 0.95)
@@ -39,6 +48,17 @@ fn states() -> Row {
                 .ask("{{provider}}", format!("{}\n  / ({} > 0)", attempts("provider", r#", outcome="success""#), attempts("provider", ""))),
         ],
     }
+}
+
+/// The endpoints for which at least half of the processes give a reason.
+fn problems() -> String {
+    let states = |more: &str| format!(r#"tidegate_provider_state{{region=~"$region", provider=~"$provider"{more}}}"#);
+    format!(
+        "count by (provider, region, reason) (\n  count by (provider, endpoint, region, reason) ({})\n    \
+         >= on (provider, endpoint, region) group_left () count by (provider, endpoint, region) ({}) / 2\n)",
+        states(r#", reason!="none""#),
+        states(""),
+    )
 }
 
 fn attempts(by: &str, more: &str) -> String {

@@ -1,6 +1,6 @@
 //! The alerts. What a reader has to do about each stands in `docs/alerts.md`, under its name.
 
-use super::records::{PROVIDER_UP, record};
+use super::records::{PROVIDER_REASON, PROVIDER_UP, record};
 use super::{Alert, Group, Rule, Severity};
 
 /// Fewer failed requests than this in the long window wake nobody: at night one of ten is ten percent.
@@ -10,7 +10,7 @@ pub(super) fn groups() -> Vec<Group> {
     let group = |name, alerts: Vec<Alert>| Group { name, interval: 15, rules: alerts.into_iter().map(Rule::Alert).collect() };
     let mut about_providers = group("tidegate-providers", providers());
     // In the same group: an alert then sees a value of this moment.
-    about_providers.rules.insert(0, record("tidegate:provider_up", PROVIDER_UP));
+    about_providers.rules.splice(..0, [record("tidegate:provider_up", PROVIDER_UP), record("tidegate:provider_reason", PROVIDER_REASON)]);
     vec![
         group("tidegate-alerts-callers", callers()),
         about_providers,
@@ -77,9 +77,22 @@ fn providers() -> Vec<Alert> {
         Alert {
             name: "TidegateProviderUnwell",
             severity: Severity::Info,
-            expression: "count by (provider, region) (tidegate:provider_up < 1)".to_owned(),
+            // Older processes give no reason.
+            expression: "\
+count by (provider, region, reason) (
+  (tidegate:provider_up < 1) * on (provider, endpoint, region) group_left (reason) tidegate:provider_reason{reason=~\"errors|not_responding\"}
+    or on (provider, endpoint, region) tidegate:provider_up < 1
+)"
+                .to_owned(),
             hold: "15s",
-            summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}: {{ $value }} of its endpoints get less traffic, or none.",
+            summary: "{{ $labels.provider }} is degraded or down in {{ $labels.region }}{{ with $labels.reason }} ({{ . }}){{ end }}: {{ $value }} of its endpoints get less traffic, or none.",
+        },
+        Alert {
+            name: "TidegateProviderSlow",
+            severity: Severity::Info,
+            expression: "count by (provider, region) (tidegate:provider_reason{reason=\"slow\"})".to_owned(),
+            hold: "2m",
+            summary: "{{ $labels.provider }} is slow in {{ $labels.region }}: {{ $value }} of its endpoints take several times as long as usual.",
         },
         Alert {
             name: "TidegateDrainForgotten",

@@ -57,3 +57,6 @@ fn speed() -> Vec<Rule> {
 
 /// What most of the processes say that know an endpoint: neither one that is behind nor one that is sick decides.
 pub(super) const PROVIDER_UP: &str = "quantile by (provider, endpoint, region) (0.5, tidegate_provider_up)";
+/// 1 for the reason that most of them give.
+pub(super) const PROVIDER_REASON: &str =
+    "topk by (provider, endpoint, region) (1, count by (provider, endpoint, region, reason) (tidegate_provider_state)) > bool 0";

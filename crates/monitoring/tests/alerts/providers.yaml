@@ -23,6 +23,33 @@ tests:
               summary: "p is degraded or down in eu: 1 of its endpoints get less traffic, or none."
               runbook_url: docs/alerts.md#tidegateproviderunwell
 
+  - name: one provider hangs and another is slow
+    interval: 15s
+    input_series:
+      - { series: 'tidegate_provider_up{provider="p", endpoint="p/m", region="eu", instance="control-1"}', values: 0x40 }
+      - { series: 'tidegate_provider_state{provider="p", endpoint="p/m", region="eu", state="down", reason="not_responding", instance="control-1"}', values: 1x40 }
+      - { series: 'tidegate_provider_state{provider="q", endpoint="q/m", region="eu", state="up", reason="slow", instance="control-1"}', values: 1x40 }
+      # Only one edge finds it slow.
+      - { series: 'tidegate_provider_state{provider="q", endpoint="q/m", region="us", state="up", reason="slow", instance="edge-1"}', values: 1x40 }
+      - { series: 'tidegate_provider_state{provider="q", endpoint="q/m", region="us", state="up", reason="none", instance="edge-2"}', values: 1x40 }
+      - { series: 'tidegate_provider_state{provider="q", endpoint="q/m", region="us", state="up", reason="none", instance="control-2"}', values: 1x40 }
+    alert_rule_test:
+      - alertname: TidegateProviderUnwell
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: info, provider: p, region: eu, reason: not_responding }
+            exp_annotations:
+              summary: "p is degraded or down in eu (not_responding): 1 of its endpoints get less traffic, or none."
+              runbook_url: docs/alerts.md#tidegateproviderunwell
+      - { alertname: TidegateProviderSlow, eval_time: 1m, exp_alerts: [] }
+      - alertname: TidegateProviderSlow
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: info, provider: q, region: eu }
+            exp_annotations:
+              summary: "q is slow in eu: 1 of its endpoints take several times as long as usual."
+              runbook_url: docs/alerts.md#tidegateproviderslow
+
   - name: a drained provider is nobody's alarm
     interval: 15s
     input_series:
