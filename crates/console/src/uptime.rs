@@ -75,9 +75,11 @@ pub(crate) struct Series {
     pub(crate) bars: Box<[Bar]>,
     /// Oldest first.
     pub(crate) outages: Vec<Outage>,
+    /// Oldest first. They count as uptime.
+    pub(crate) slowdowns: Vec<Outage>,
 }
 
-/// Consecutive minutes or hours with downtime.
+/// Consecutive minutes or hours with downtime, or with slowness and no downtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub(crate) struct Outage {
     pub(crate) start_ms: u64,
@@ -91,12 +93,12 @@ pub(crate) struct Outage {
 impl Series {
     /// `slots` begin at `start_ms`.
     pub(crate) fn of(span: Span, start_ms: u64, slots: &[UptimeSlot]) -> Series {
-        let (step, mut outages) = (span.resolution.millis(), Vec::<Outage>::new());
+        let (step, mut outages, mut slowdowns) = (span.resolution.millis(), Vec::<Outage>::new(), Vec::new());
         let mut bars = Vec::with_capacity(span.bars);
         for (chunk, bar_ms) in slots.chunks(span.slots_per_bar).zip((start_ms..).step_by(span.bar_ms() as usize)) {
             let (up, down) = chunk.iter().fold((0, 0), |(up, down), slot| (up + slot.up, down + slot.down));
             bars.push(Bar { up: up.into(), down: down.into() });
-            for (slot, at) in chunk.iter().zip(0..).take(if down > 0 { chunk.len() } else { 0 }).filter(|(slot, _)| slot.down > 0) {
+            for (slot, at) in chunk.iter().zip(0..).filter(|(slot, _)| slot.down > 0 || slot.reason == Some(StateReason::Slow)) {
                 let start_ms = bar_ms + at * step;
                 let outage = Outage {
                     start_ms,
@@ -105,14 +107,17 @@ impl Series {
                     failed_attempts: slot.failed.into(),
                     reason: slot.reason,
                 };
-                match outages.last_mut().filter(|last| last.end_ms == start_ms) {
+                let list = if slot.down > 0 { &mut outages } else { &mut slowdowns };
+                match list.last_mut().filter(|last| last.end_ms == start_ms) {
                     Some(last) => last.extend(&outage),
-                    None => outages.push(outage),
+                    None => list.push(outage),
                 }
             }
         }
-        outages.drain(..outages.len().saturating_sub(MOST_OUTAGES));
-        Series { bars: bars.into(), outages }
+        for list in [&mut outages, &mut slowdowns] {
+            list.drain(..list.len().saturating_sub(MOST_OUTAGES));
+        }
+        Series { bars: bars.into(), outages, slowdowns }
     }
 }
 
@@ -135,9 +140,8 @@ pub(crate) struct Incident {
 }
 
 /// Oldest first.
-pub(crate) fn incidents<'a>(endpoints: impl Iterator<Item = (&'a str, &'a Series)>) -> Vec<Incident> {
-    let mut outages: Vec<(&str, &Outage)> =
-        endpoints.flat_map(|(name, series)| series.outages.iter().map(move |one| (name, one))).collect();
+pub(crate) fn incidents<'a>(endpoints: impl Iterator<Item = (&'a str, &'a [Outage])>) -> Vec<Incident> {
+    let mut outages: Vec<(&str, &Outage)> = endpoints.flat_map(|(name, outages)| outages.iter().map(move |one| (name, one))).collect();
     outages.sort_by_key(|(_, outage)| outage.start_ms);
     let mut merged: Vec<(Outage, BTreeMap<&str, u64>)> = Vec::new();
     for (endpoint, outage) in outages {
@@ -183,9 +187,18 @@ mod tests {
     }
 
     #[test]
+    fn slowness_is_kept_apart_from_the_downtime_that_follows_it() {
+        let slot = |down, reason| UptimeSlot { up: 60 - down, down, failed: 0, reason };
+        let (slow, down) = (slot(0, Some(StateReason::Slow)), slot(30, Some(StateReason::Errors)));
+        let series = Series::of(SPAN, 0, &[slot(0, None), slow, slow, down, slot(0, None), slot(0, None)]);
+        let times = |list: &[Outage]| list.iter().map(|one| (one.start_ms, one.end_ms, one.down_seconds)).collect::<Vec<_>>();
+        assert_eq!((times(&series.slowdowns), times(&series.outages)), (vec![(60_000, 180_000, 0)], vec![(180_000, 240_000, 30)]));
+    }
+
+    #[test]
     fn outages_that_touch_are_one_incident_whose_downtime_is_not_added_up_over_endpoints() {
         let (a, b) = (series([0, 20, 60, 0, 0, 10]), series([0, 0, 60, 10, 0, 0]));
-        let found = incidents([("a", &a), ("b", &b)].into_iter());
+        let found = incidents([("a", &*a.outages), ("b", &*b.outages)].into_iter());
         let outage = |from: u64, to: u64, down_seconds, failed_attempts| Outage {
             start_ms: from * 60_000,
             end_ms: to * 60_000,

@@ -61,6 +61,10 @@ pub struct Fleet {
     summaries: Summaries,
     /// Every declared endpoint.
     observed: BTreeMap<EndpointId, StateTimes>,
+    /// The pool of every declared endpoint.
+    pools: BTreeMap<EndpointId, u64>,
+    /// Whether the log may carry outages.
+    shares_outages: bool,
     /// First tick.
     began: Option<Timestamp>,
     /// Whether this node may judge, as of the last look.
@@ -187,6 +191,8 @@ impl Fleet {
             unjudged: BTreeSet::new(),
             courses: courses::Telling::default(),
             outages: RegionOutages::default(),
+            pools: BTreeMap::new(),
+            shares_outages: false,
             summaries: Summaries::default(),
             observed: BTreeMap::new(),
             began: None,
@@ -409,13 +415,7 @@ impl Fleet {
             self.agreed = Agreed { leader_time_ms: agreed.leader_time_ms(), moved: now };
         }
         let now_ms = self.agreed.now_ms(now);
-        let mut said: BTreeMap<EndpointId, Vec<tidegate_routing::RegionReport>> = BTreeMap::new();
-        for (_, cell, leader_time_ms) in agreed.cells().filter(|(region, _, _)| *region != self.region) {
-            let age_ms = now_ms.saturating_sub(leader_time_ms);
-            if let Some(says) = digest::says(cell, age_ms) {
-                said.entry(EndpointId(cell.endpoint)).or_default().push(says);
-            }
-        }
+        let mut said = digest::said_elsewhere(agreed, &self.region, &self.pools, now_ms);
         for (id, state) in &mut self.endpoints {
             state.elsewhere = said.remove(id).and_then(|regions| tidegate_routing::elsewhere(&regions));
         }

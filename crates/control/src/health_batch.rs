@@ -205,6 +205,7 @@ mod tests {
             speed_p50: 200,
             verdict: Verdict::Healthy as i32,
             reason: 2,
+            outage: u64::MAX,
             reporters: 200,
             confidence: 100,
             ours: true,

@@ -14,6 +14,7 @@ impl ScopeEvidence {
             attempt: one.attempt,
             started_ms: age(one.started, now),
             weak: one.is_weak,
+            connect: one.is_connect,
             age_ms: age(one.at, now),
             overdue: one.reason == OutageReason::NotResponding,
             in_stream: one.phase == Phase::Stream,
@@ -47,6 +48,7 @@ impl ScopeEvidence {
             attempt: one.attempt,
             started: ago(one.started_ms, now),
             is_weak: one.weak,
+            is_connect: one.connect,
             at: ago(one.age_ms, now),
             reason: reason(one.overdue),
             phase: phase(one.in_stream),
@@ -82,6 +84,7 @@ impl OutageCell {
             age_ms: age(outage.since, now),
             confirmed: outage.is_confirmed,
             tenant: outage.tenant,
+            connect: outage.is_connect,
             may_probe,
         }
     }
@@ -95,6 +98,7 @@ impl OutageCell {
             since: ago(self.age_ms, now),
             is_confirmed: self.confirmed,
             tenant: self.tenant,
+            is_connect: self.connect,
         };
         OutageNotice { scope: self.scope, outage, may_probe: self.may_probe }
     }
@@ -127,6 +131,7 @@ mod tests {
             attempt: 1,
             started: Timestamp(5_000),
             is_weak: true,
+            is_connect: true,
             at,
             reason: OutageReason::NotResponding,
             phase: Phase::Start,
@@ -136,7 +141,8 @@ mod tests {
         let report =
             EvidenceReport { scope: 4, groups: 3, completed: Some(at), failures: vec![failure], proofs: 5, ..EvidenceReport::default() };
         assert_eq!(ScopeEvidence::of(&report, now).report(now), report);
-        let outage = Outage { reason: OutageReason::Errors, phase: Phase::Stream, since: at, is_confirmed: true, tenant: Some(0) };
+        let outage =
+            Outage { reason: OutageReason::Errors, phase: Phase::Stream, since: at, is_confirmed: true, tenant: Some(0), is_connect: true };
         let notice = OutageNotice { scope: 4, outage, may_probe: true };
         assert_eq!(OutageCell::of(&notice, now).notice(now), notice);
     }

@@ -37,7 +37,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 pub(crate) use account::AccountCell;
-pub(crate) use baseline::{Baseline, WaitKind};
+pub(crate) use baseline::{Baseline, Wait, WaitKind};
 pub use breaker::{BreakerState, Opening};
 pub(crate) use cell::{Context, EndpointCell, State};
 pub use histogram::{Histogram, HistogramError};
@@ -303,7 +303,12 @@ impl Health {
         if matches!(outcome.end.verdict(), Verdict::Hard | Verdict::Soft) {
             context.peers = self.peer_failure_ratio(snapshot, endpoint, now);
         }
-        let news = match cell.with(|state| state.learn(outcome, &context, settings, now)) {
+        let (transition, for_pool) =
+            cell.with(|state| (state.learn(outcome, &context, settings, now), context.wait.filter(|wait| state.learn_wait(*wait))));
+        if let Some(wait) = for_pool {
+            self.share_wait(endpoint, wait);
+        }
+        let news = match transition {
             Transition::None => return,
             Transition::Began => News::FailureBegan,
             Transition::Opened => News::BreakerOpened,

@@ -29,11 +29,13 @@ use self::failover::can_absorb_failover;
 use self::watch::Watch;
 use crate::filter::{self, Excluded, NoRoute, NoRouteCode};
 use crate::gate::Gate;
-use crate::health::{Access, Context, Health, Slot, WaitKind, prompt_class};
+use crate::health::{Access, Context, Health, Slot, State, WaitKind, prompt_class};
 use crate::id::mix;
 use crate::outcome::Outcome;
 use crate::record::{Choice, Chosen, Considered, Decision, Pick, Reason};
-use crate::{BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, ProviderIndex, Snapshot, Strategy, Timestamp};
+use crate::{
+    AttemptEnd, BlockReason, CredentialIndex, EndpointIndex, Intent, ModelIndex, ProviderIndex, Settings, Snapshot, Strategy, Timestamp,
+};
 
 /// The state of one request's routing. Use it with the snapshot and health it was made with, even when newer ones exist.
 #[derive(Debug)]
@@ -137,7 +139,7 @@ impl Plan {
             for endpoint in filtered.kept {
                 candidates.push(Candidate::new(snapshot, &intent, at, endpoint));
             }
-            excluded.extend(filtered.excluded);
+            excluded.extend_from_slice(&filtered.excluded);
         }
         if candidates.is_empty() {
             return Err(filter::no_route(snapshot, &intent, excluded));
@@ -149,7 +151,7 @@ impl Plan {
         let decision = Decision {
             revision: snapshot.revision(),
             seed: intent.seed,
-            models: intent.models.clone(),
+            models: SmallVec::from_slice(&intent.models),
             strategy,
             sticky,
             expected_output: intent.needs.expected_output,
@@ -257,15 +259,14 @@ impl Plan {
             account.accepted();
         }
         let (in_flight, mut watch) = (running.slot.in_flight(), running.watch);
-        let at_provider = watch.without_queue(attempt, after);
-        self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
+        let wait = self.watch_response(&mut watch, snapshot.settings(), health, attempt, after, now);
         self.store(attempt, watch);
-        if let Some(cell) = health.cell(attempt.endpoint) {
-            let settings = snapshot.settings();
-            cell.with(|state| {
-                state.learn_first_token(at_provider.as_secs_f64(), self.class, in_flight, settings, now);
-                state.lateness().first_token(at_provider, self.intent.needs.prompt_tokens, settings, now);
-            });
+        let learn = |state: &mut State| {
+            state.learn_first_token(wait.seconds, self.intent.needs.prompt_tokens, in_flight, snapshot.settings(), now);
+            state.learn_wait(wait)
+        };
+        if health.cell(attempt.endpoint).is_some_and(|cell| cell.with(learn)) {
+            health.share_wait(attempt.endpoint, wait);
         }
     }
 
@@ -276,7 +277,14 @@ impl Plan {
         let Some(mut running) = self.running.take_if(is_it).or_else(|| self.waiting.take_if(is_it)) else {
             return;
         };
+        let (end, wait) = match outcome.end {
+            AttemptEnd::Success => {
+                (outcome.end, Some(self.watch_success(&mut running, snapshot.settings(), health, attempt, outcome, now)))
+            }
+            end => (self.watch_failure(&mut running, snapshot, health, attempt, end, now), None),
+        };
         let context = Context {
+            wait,
             probe: running.slot.is_probe(),
             credential: credential_id(snapshot, attempt),
             first_token_known: running.first_token_known,
@@ -284,7 +292,6 @@ impl Plan {
             peers: None,
             jitter: self.jitter(attempt.number),
         };
-        let end = self.watch_end(&mut running, snapshot, health, attempt, outcome, now);
         let observed = if end == outcome.end { outcome } else { &Outcome { end, ..*outcome } };
         health.observe(snapshot, attempt.endpoint, attempt.credential, observed, context, now);
         running.slot.probe_observed();
@@ -338,11 +345,12 @@ impl Plan {
         let considered = &self.decision.considered[at];
         let endpoint = snapshot.endpoint(considered.endpoint);
         let cell = health.cell(considered.endpoint).ok_or(Gate::Full)?;
-        let accounts = cell.with(|state| {
+        let mut accounts = SmallVec::<[gather::Usable; 4]>::new();
+        cell.with(|state| {
             state.limiter.count_attempt();
-            self.accounts(state, considered.endpoint, snapshot, health, now)
+            self.accounts(state, considered.endpoint, (snapshot, health), now, |one| accounts.push(one))
         })?;
-        let credential = self.choose_account(&accounts);
+        let credential = self.choose_account(&accounts, snapshot.settings());
         if let Some(account) = health.account(credential)
             && !account.admit(now)
         {
@@ -368,7 +376,7 @@ impl Plan {
     }
 
     /// Chooses one of the accounts by weight. A conversation keeps its account, because prompt caches belong to accounts.
-    fn choose_account(&self, accounts: &[gather::Usable]) -> CredentialIndex {
+    fn choose_account(&self, accounts: &[gather::Usable], settings: &Settings) -> CredentialIndex {
         let conversation = self.intent.affinity.map(|affinity| affinity.key);
         let mut rng = Rng::with_seed(mix(self.intent.seed ^ ACCOUNT_SALT ^ u64::from(self.attempts)));
         // Weighted rendezvous hashing: the account with the smallest -ln(u)/weight wins, where u is a hash of conversation and account, or a
@@ -376,7 +384,7 @@ impl Plan {
         let score = |account: &gather::Usable, rng: &mut Rng| {
             let word = conversation.map_or_else(|| rng.u64(..), |key| mix(key ^ account.id));
             let uniform = ((word >> 11) as f64 + 0.5) / (1_u64 << 53) as f64;
-            -uniform.ln() / account.weight
+            -uniform.ln() / account.weight(settings)
         };
         let mut best = accounts[0].credential;
         if accounts.len() > 1 {

@@ -75,10 +75,15 @@ struct Speeds {
 
 impl Speeds {
     fn of(settings: &Settings, considered: &[Considered]) -> Speeds {
+        // A median matters only if some candidates have the value and others lack it, which is rare.
+        let median = |value: fn(&Considered) -> Option<f32>| {
+            let known = considered.iter().filter(|one| value(one).is_some()).count();
+            if known == 0 || known == considered.len() { None } else { median_of(considered.iter().map(value)) }
+        };
         Speeds {
-            unknown_first_token: median_of(considered.iter().map(|one| one.first_token))
+            unknown_first_token: median(|one| one.first_token)
                 .map_or(settings.first_token_guess.as_secs_f64(), |known| known * settings.unknown_first_token_factor),
-            unknown_speed: median_of(considered.iter().map(|one| one.speed)).unwrap_or(settings.speed_guess),
+            unknown_speed: median(|one| one.speed).unwrap_or(settings.speed_guess),
         }
     }
 }

@@ -93,6 +93,8 @@ pub struct HealthRow {
     /// errors, not_responding or slow; null if nothing is wrong. Other regions give theirs from feature level 4.
     #[schemars(with = "Option<String>")]
     pub reason: Option<StateReason>,
+    /// Milliseconds since the first evidence of a confirmed outage; null without one, and for other regions.
+    pub outage_ms: Option<u64>,
     /// Whether the provider's host answered an edge that asked it for its models, because no caller asked for the endpoint. That says nothing of
     /// the endpoint itself; absent once a request has ended.
     pub host_answers: Option<bool>,
@@ -161,6 +163,6 @@ pub struct UptimeSlot {
     pub down: u32,
     /// Attempts that failed by its fault.
     pub failed: u32,
-    /// Why it was down, if that was recorded.
+    /// Why it was down, if that was recorded. Without downtime, whether it was slow.
     pub reason: Option<StateReason>,
 }

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::OverrideView;
 use tidegate_admin::read::{Health, HealthRow};
-use tidegate_routing::ObservedState;
+use tidegate_routing::{ObservedState, StateReason};
 
 use crate::catalog::{Catalog, Offer};
 use crate::data::Uptime;
@@ -185,7 +185,7 @@ pub(super) struct IncidentRow {
     pub(super) ongoing: bool,
 }
 
-/// The incidents of one provider, in no order.
+/// The incidents of one provider. For each region, its slowdowns come before its outages, and the oldest of each first.
 pub(super) fn incidents(
     offers: &[Offer<'_>],
     regions: &[String],
@@ -196,13 +196,19 @@ pub(super) fn incidents(
     let mut rows = Vec::new();
     for region in regions {
         let is_down = offers.iter().any(|offer| present.state(*offer, region) == ObservedState::Down);
-        let series = offers.iter().filter_map(|offer| Some((&*offer.endpoint.name, history.get(&offer.endpoint.name, region)?)));
-        rows.extend(uptime::incidents(series).into_iter().map(|incident| IncidentRow {
-            provider: offers[0].provider.to_owned(),
-            region: region.clone(),
-            ongoing: is_down && incident.outage.end_ms + HISTORY_LAG_MS > now_ms,
-            incident,
-        }));
+        let is_slow =
+            offers.iter().any(|offer| present.row(&offer.endpoint.name, region).is_some_and(|row| row.reason == Some(StateReason::Slow)));
+        let series = || offers.iter().filter_map(|offer| Some((&*offer.endpoint.name, history.get(&offer.endpoint.name, region)?)));
+        let slowdowns = uptime::incidents(series().map(|(name, series)| (name, &*series.slowdowns)));
+        let outages = uptime::incidents(series().map(|(name, series)| (name, &*series.outages)));
+        for (incidents, is_present) in [(slowdowns, is_slow), (outages, is_down)] {
+            rows.extend(incidents.into_iter().map(|incident| IncidentRow {
+                provider: offers[0].provider.to_owned(),
+                region: region.clone(),
+                ongoing: is_present && incident.outage.end_ms + HISTORY_LAG_MS > now_ms,
+                incident,
+            }));
+        }
     }
     rows
 }

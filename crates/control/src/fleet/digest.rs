@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use tidegate_proto::v1::{self, HealthCell, HealthReport, RegionDigest, UptimeCount, UptimeShare};
-use tidegate_proto::{observed_state, region_verdict};
+use tidegate_proto::{FeatureLevel, observed_state, region_verdict};
 use tidegate_routing::{Backdated, EndpointId, ObservedState, RegionReport, RegionVerdict, StateReason, Timestamp, UpTime};
 
 use super::Fleet;
@@ -21,13 +21,27 @@ pub struct Digested {
 }
 
 impl Fleet {
+    /// Sets the cluster's feature level. A field that the log drops would always differ from it, and be sent again and again.
+    pub fn set_feature_level(&mut self, level: FeatureLevel) {
+        self.shares_outages = level >= FeatureLevel::V4;
+    }
+
     /// What differs materially from what the log says of this region; `None` when nothing does. A node that may not judge yet sends no cells.
     pub fn digest(&mut self, agreed: &Health, unix_ms: u64, now: Timestamp) -> Option<Digested> {
         let mut cells = Vec::new();
         let mut urgent = false;
         let is_warm = self.is_warm(now);
         for (id, state) in self.endpoints.iter_mut().filter(|_| is_warm) {
-            let cell = state.digest(*id, now);
+            let mut cell = state.digest(*id, now);
+            let is_everyones =
+                |scope: u64| Some((scope, self.outages.outage(scope).filter(|one| one.is_confirmed && one.tenant.is_none())?));
+            if self.shares_outages
+                && let Some((scope, outage)) = self.pools.get(id).copied().into_iter().chain([id.0]).find_map(is_everyones)
+            {
+                // As with samples, one edge has a third of the weight of three.
+                let confidence = (self.edges.active * 100 / 3).min(100).max(cell.confidence);
+                cell = HealthCell { outage: scope, ours: outage.is_connect, confidence, ..cell };
+            }
             let known = agreed.cell(*id, &self.region);
             let age = match (known, state.agreed_since) {
                 (Some((_, at)), Some((seen, since))) if at == seen => now.since(since),
@@ -58,7 +72,7 @@ impl Fleet {
 fn is_material(cell: &HealthCell, known: Option<&HealthCell>, age: Duration) -> bool {
     let speaks = |cell: &HealthCell| cell.samples > 0 || state_of(cell) != ObservedState::Unknown;
     let Some(known) = known else { return speaks(cell) };
-    if cell.verdict != known.verdict {
+    if has_new_verdict(cell, known) {
         return true;
     }
     if !speaks(cell) {
@@ -76,6 +90,10 @@ fn is_material(cell: &HealthCell, known: Option<&HealthCell>, age: Duration) -> 
         || age >= KEEP_ALIVE
 }
 
+fn has_new_verdict(cell: &HealthCell, known: &HealthCell) -> bool {
+    (cell.verdict, cell.outage) != (known.verdict, known.outage)
+}
+
 /// The state of an endpoint, as the region says that sent the cell.
 pub(super) fn state_of(cell: &HealthCell) -> ObservedState {
     observed_state(cell.state, cell.verdict, cell.samples)
@@ -90,16 +108,16 @@ pub(super) fn state_at(cell: &HealthCell, age_ms: u64) -> ObservedState {
 pub(crate) fn is_urgent(cell: &HealthCell, known: Option<&HealthCell>) -> bool {
     let Some(known) = known else {
         let fails = cell.samples > 0 && cell.success_permille + URGENT_PERMILLE <= 1_000;
-        return fails || region_verdict(cell.verdict) != RegionVerdict::Healthy;
+        return fails || cell.outage != 0 || region_verdict(cell.verdict) != RegionVerdict::Healthy;
     };
     let both_say = cell.samples > 0 && known.samples > 0;
-    cell.verdict != known.verdict || (both_say && cell.success_permille.abs_diff(known.success_permille) >= URGENT_PERMILLE)
+    has_new_verdict(cell, known) || (both_say && cell.success_permille.abs_diff(known.success_permille) >= URGENT_PERMILLE)
 }
 
 /// How far a cell moved from what the log says, to decide what waits when not everything fits. A changed verdict goes first.
 pub(crate) fn movement(cell: &HealthCell, known: Option<&HealthCell>) -> u32 {
     let Some(known) = known else { return CHANGED_VERDICT };
-    if cell.verdict != known.verdict {
+    if has_new_verdict(cell, known) {
         return CHANGED_VERDICT;
     }
     let success = cell.success_permille.abs_diff(known.success_permille);
@@ -109,8 +127,38 @@ pub(crate) fn movement(cell: &HealthCell, known: Option<&HealthCell>) -> u32 {
     success + limited + latency.saturating_mul(6)
 }
 
+/// What the other regions say of each endpoint. The outage of a pool counts for all its endpoints, also those that its region does not use.
+pub(super) fn said_elsewhere(
+    agreed: &Health,
+    here: &str,
+    pools: &BTreeMap<EndpointId, u64>,
+    now_ms: u64,
+) -> BTreeMap<EndpointId, Vec<RegionReport>> {
+    let mut said: BTreeMap<EndpointId, Vec<RegionReport>> = BTreeMap::new();
+    // By pool and region. The cells of one pool differ in age, and the newest counts.
+    let mut pooled: BTreeMap<u64, BTreeMap<&str, RegionReport>> = BTreeMap::new();
+    for (region, cell, at_ms) in agreed.cells().filter(|(region, cell, _)| ![0, cell.endpoint].contains(&cell.outage) && *region != here) {
+        if let Some(report) = says(cell, now_ms.saturating_sub(at_ms)) {
+            let known = pooled.entry(cell.outage).or_default().entry(region).or_insert(report);
+            known.confidence = known.confidence.max(report.confidence);
+        }
+    }
+    let is_pooled =
+        |id, region| !pooled.is_empty() && pools.get(&id).and_then(|pool| pooled.get(pool)).is_some_and(|all| all.contains_key(region));
+    for (region, cell, at_ms) in agreed.cells().filter(|(region, _, _)| *region != here) {
+        let id = EndpointId(cell.endpoint);
+        if let Some(report) = says(cell, now_ms.saturating_sub(at_ms)).filter(|_| !is_pooled(id, region)) {
+            said.entry(id).or_default().push(report);
+        }
+    }
+    for (id, regions) in pools.iter().filter_map(|(id, pool)| Some((id, pooled.get(pool)?))) {
+        said.entry(*id).or_default().extend(regions.values());
+    }
+    said
+}
+
 /// What an agreed cell of another region says at its age; nothing when it is too old or says nothing.
-pub(super) fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionReport> {
+fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionReport> {
     let age = Duration::from_millis(age_ms);
     if age > CELL_LIFETIME {
         return None;
@@ -123,9 +171,11 @@ pub(super) fn says(cell: &HealthCell, age_ms: u64) -> Option<RegionReport> {
     let own = f64::from(cell.confidence.min(100)) / 100.0;
     // A region that sends nothing there any more has no samples, but its verdict stands.
     let own = if verdict.is_out() { own.max(VERDICT_CONFIDENCE) } else { own };
+    // Attempts that hang leave no samples.
+    let (verdict, success) = if cell.outage == 0 { (verdict, cell.success_permille) } else { (RegionVerdict::Ejected, 0) };
     (own > 0.0).then(|| RegionReport {
         verdict,
-        success: f64::from(cell.success_permille.min(1_000)) / 1_000.0,
+        success: f64::from(success.min(1_000)) / 1_000.0,
         confidence: own * trust,
         ours: cell.ours,
     })
@@ -173,9 +223,10 @@ impl Minutes {
         }
     }
 
-    /// Notes why an endpoint is down now.
-    pub(super) fn down_for(&mut self, endpoint: EndpointId, reason: Option<StateReason>, unix_ms: u64) {
-        self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default().down_reason = reason;
+    /// Notes why an endpoint is down now, or that it is slow. The reason for downtime stays.
+    pub(super) fn note_reason(&mut self, endpoint: EndpointId, reason: StateReason, unix_ms: u64) {
+        let minute = self.open.entry(unix_ms / MINUTE_MS).or_default().entry(endpoint.0).or_default();
+        minute.down_reason = Some(reason.after(minute.down_reason));
     }
 
     /// Turns earlier time into downtime, in the minutes that are still open.

@@ -21,6 +21,8 @@ pub(super) struct EndpointState {
     reporters: BTreeMap<Arc<str>, Reports>,
     /// No reporter was last seen before this.
     oldest_report: Timestamp,
+    /// How many reporters found it slow. Nearly always none has, and then they need not be read.
+    slow_reporters: usize,
     sketches: SketchRing,
     course: Course,
     /// How often edges were told that it is in use again after it was out.
@@ -109,7 +111,7 @@ impl EndpointState {
     /// The reason for its state. It is slow if at least half of the edges that used it lately say so.
     pub(super) fn reason(&self, now: Timestamp) -> Option<StateReason> {
         let users = || self.reporters.values().filter(|reports| now.since(reports.seen) <= USED_LATELY);
-        let is_slow = 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1);
+        let is_slow = self.slow_reporters > 0 && 2 * users().filter(|reports| reports.is_slow).count() >= users().count().max(1);
         let is_silent = self.host_answers == Some(false) || self.outage.is_some_and(|outage| outage.reason == OutageReason::NotResponding);
         StateReason::of(self.observed(), Symptoms { is_silent, is_slow })
     }
@@ -123,7 +125,8 @@ impl EndpointState {
         let mut may_change = if out { probed } else { failing };
         let own = self.reporters.entry(Arc::clone(edge)).or_default();
         own.seen = now;
-        own.is_slow = reported.is_slow;
+        self.slow_reporters += usize::from(reported.is_slow);
+        self.slow_reporters -= usize::from(std::mem::replace(&mut own.is_slow, reported.is_slow));
         self.sketches.add(&reported.sketches, now);
         if age != Age::Old {
             own.counts.add(&reported.counts, now);
@@ -320,6 +323,7 @@ impl EndpointState {
         self.sketches.expire(now);
         if now.since(self.oldest_report) > REPORTER_FORGOTTEN {
             self.reporters.retain(|_, reports| now.since(reports.seen) <= REPORTER_FORGOTTEN);
+            self.slow_reporters = self.reporters.values().filter(|reports| reports.is_slow).count();
             self.oldest_report = self.reporters.values().map(|reports| reports.seen).min().unwrap_or(now);
         }
     }
@@ -380,6 +384,7 @@ impl EndpointState {
             ours: self.finding.ours,
             state: state_beside(self.observed(), verdict, samples),
             reason: tidegate_proto::v1::StateReason::from(self.reason(now)) as i32,
+            outage: 0,
         }
     }
 

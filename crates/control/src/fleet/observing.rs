@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidegate_routing::{EndpointId, ObservedState, StateTimes, Timestamp, UpTime};
+use tidegate_routing::{EndpointId, ObservedState, Outage, StateTimes, Timestamp, UpTime};
 
 use super::Fleet;
 use super::declared::Declared;
@@ -12,12 +12,14 @@ impl Fleet {
     /// Notes the present state of every endpoint. Call it after each tick.
     pub fn observe(&mut self, declared: &Declared, unix_ms: u64, now: Timestamp) {
         self.observed.retain(|id, _| declared.get(*id).is_some());
+        self.pools.retain(|id, _| declared.get(*id).is_some());
         let mut suspected_for = None;
         for (id, endpoint) in declared.iter() {
+            self.pools.insert(id, endpoint.pool);
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;
                 let outages = [id.0, endpoint.pool].into_iter().filter_map(|scope| self.outages.outage(scope));
-                state.outage = outages.filter(|outage| outage.tenant.is_none()).max_by_key(|outage| outage.is_confirmed);
+                state.outage = outages.reduce(Outage::with);
                 state.observed()
             });
             let state = match seen {
@@ -32,8 +34,8 @@ impl Fleet {
                 self.minutes.add_time(id, UpTime::of(held, length), unix_ms);
             }
             let Some(known) = self.endpoints.get(&id) else { continue };
-            if state == ObservedState::Down {
-                self.minutes.down_for(id, known.reason(now), unix_ms);
+            if let Some(reason) = known.reason(now).filter(|_| state != ObservedState::Degraded) {
+                self.minutes.note_reason(id, reason, unix_ms);
             }
             match known.outage {
                 Some(outage) if outage.is_confirmed => {

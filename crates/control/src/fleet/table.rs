@@ -24,6 +24,7 @@ impl Fleet {
             shown.insert((*id, &self.region));
             row.state = state.observed();
             row.reason = state.reason(now);
+            row.outage_ms = state.outage.filter(|outage| outage.is_confirmed).map(|outage| now.since(outage.since).as_millis() as u64);
             row.host_answers = state.host_answers;
             row.verdict = state.verdict();
             row.rule = state.finding().rule.label();
@@ -135,6 +136,7 @@ fn row(id: EndpointId, region: &str, agreed: &Health, declared: &Declared, now_m
         region: region.to_owned(),
         state: ObservedState::Unknown,
         reason: None,
+        outage_ms: None,
         host_answers: None,
         verdict: RegionVerdict::Healthy,
         rule: "no evidence",

@@ -1,4 +1,5 @@
 mod courses;
+mod outages;
 
 use tidegate_proto::v1::{OpenBreaker, ReportCell, Verdict};
 use tidegate_routing::{Histogram, ObservedState};

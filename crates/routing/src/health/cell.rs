@@ -11,18 +11,17 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use super::account::Allowance;
-use super::baseline::Baselines;
+use super::baseline::{Baselines, Wait, WaitKind};
 use super::breaker::{Breaker, BreakerState, Evidence, Failure, Opening, Transition};
 use super::ewma::{Ewma, PeakEwma};
 use super::history::History;
 use super::increment::{FailureClass, Pending};
-use super::lateness::Lateness;
 use super::limiter::Limiter;
 use super::observed::UptimeWindow;
 use super::outage::Scope;
 use super::quality::{Assessed, Quality};
 use super::remote::RemoteEvidence;
-use super::tail::{CLASS_RATIO, CLASSES, Tail, prompt_class};
+use super::tail::{CLASS_RATIO, CLASSES, prompt_class};
 use super::window::{Counts, Window};
 use crate::gate::Gate;
 use crate::outcome::{Outcome, Verdict};
@@ -78,11 +77,9 @@ pub(crate) struct Measured {
     first_token: [PeakEwma; CLASSES],
     allowances: SmallVec<[Allowance; 2]>,
     pub(crate) history: History,
-    pub(crate) tails: [Tail; CLASSES],
     /// Counts that were not reported yet.
     pub(crate) pending: Pending,
     assessed: Assessed,
-    pub(super) lateness: Lateness,
     /// When the provider last responded with a 429.
     throttled: Option<Timestamp>,
 }
@@ -165,6 +162,8 @@ pub(crate) struct Context {
     pub(crate) credential: u64,
     /// Whether its time to first token was learned already.
     pub(crate) first_token_known: bool,
+    /// What it adds to the baselines.
+    pub(crate) wait: Option<Wait>,
     /// Requests in flight, this one included.
     pub(crate) in_flight: u32,
     /// Median failure ratio of the model's other endpoints.
@@ -213,7 +212,7 @@ impl State {
         if self.tailed & bit(class) == 0 {
             return None;
         }
-        let tail = &self.measured.as_ref()?.tails[class];
+        let tail = self.baselines.as_ref()?.usual(WaitKind::first_token(class))?;
         Some((tail.p10, tail.p95))
     }
 
@@ -232,18 +231,28 @@ impl State {
     }
 
     /// Learns a time to first token.
-    pub(crate) fn learn_first_token(&mut self, seconds: f64, class: usize, in_flight: u32, settings: &Settings, now: Timestamp) {
+    pub(crate) fn learn_first_token(&mut self, seconds: f64, prompt_tokens: u32, in_flight: u32, settings: &Settings, now: Timestamp) {
+        let class = prompt_class(prompt_tokens);
+        self.baselines.get_or_insert_default().lateness.first_token(seconds, prompt_tokens, settings, now);
         let clip = self.tails(class).map_or(f64::INFINITY, |(_, p95)| p95 * settings.first_token_clip);
         let clipped = seconds.min(clip);
         let measured = self.measured.get_or_insert_default();
         measured.first_token[class].observe(clipped, settings, now);
         self.timed |= bit(class);
         self.limiter.observe(clipped / CLASS_RATIO[class], in_flight, settings, now);
-        if measured.tails[class].record(seconds) {
-            self.tailed |= bit(class);
-        }
         measured.history.first_token(seconds, now);
         measured.pending.first_token(seconds);
+    }
+
+    /// Adds a wait to the baselines. Returns whether the pool should get it too.
+    pub(crate) fn learn_wait(&mut self, wait: Wait) -> bool {
+        let baselines = self.baselines.get_or_insert_default();
+        let is_shared = baselines.record(wait);
+        // The sample that completes the percentiles is a shared one.
+        if is_shared && let Some(class) = wait.kind.first_token_class().filter(|_| baselines.usual(wait.kind).is_some()) {
+            self.tailed |= bit(class);
+        }
+        is_shared
     }
 
     /// What the region's verdict says about choosing this endpoint; `None` unless the region has ejected it.
@@ -351,22 +360,20 @@ impl State {
             self.window = Window::default();
         }
         if let (Some(first_token), false) = (outcome.first_token, context.first_token_known) {
-            let class = prompt_class(outcome.prompt_tokens);
-            self.learn_first_token(first_token.as_secs_f64(), class, context.in_flight, settings, now);
-            self.lateness().first_token(first_token, outcome.prompt_tokens, settings, now);
+            self.learn_first_token(first_token.as_secs_f64(), outcome.prompt_tokens, context.in_flight, settings, now);
         }
+        let total = outcome.elapsed.as_secs_f64();
+        let writing = outcome.first_token.map_or(total, |first| total - first.as_secs_f64());
+        self.baselines.get_or_insert_default().lateness.response(outcome, writing, settings, now);
         let measured = self.measured.get_or_insert_default();
         measured.history.count(true, now);
-        measured.lateness.response(outcome, settings, now);
         let Some(tokens) = outcome.output_tokens.filter(|tokens| *tokens > 0) else {
             return;
         };
-        let total = outcome.elapsed.as_secs_f64();
         if total > 0.0 {
             measured.history.speed(f64::from(tokens) / total, now);
             measured.pending.speed(f64::from(tokens) / total);
         }
-        let writing = outcome.first_token.map_or(total, |first| total - first.as_secs_f64());
         // A handful of tokens, or an answer that came in one piece, says little about speed.
         if writing > LEAST_WRITING && (tokens >= LEAST_TOKENS || outcome.first_token.is_none()) {
             self.speed.observe(f64::from(tokens) / writing, settings.speed_fade, now);
@@ -424,15 +431,12 @@ impl State {
         }
     }
 
-    /// How the latest responses compare with the endpoint's usual ones.
-    pub(crate) fn lateness(&mut self) -> &mut Lateness {
-        &mut self.measured.get_or_insert_default().lateness
-    }
-
     /// Whether the endpoint has lately throttled requests, refused them under load, or slowed down.
     pub(crate) fn is_strained(&self, now: Timestamp) -> bool {
         let is_throttled = |all: &Measured| all.throttled.is_some_and(|at| now.since(at) < THROTTLED_FOR);
-        self.limiter.is_backing_off(now) || self.measured.as_ref().is_some_and(|all| is_throttled(all) || all.lateness.delay(now).is_some())
+        self.limiter.is_backing_off(now)
+            || self.measured.as_deref().is_some_and(is_throttled)
+            || self.baselines.as_ref().is_some_and(|all| all.lateness.delay(now).is_some())
     }
 
     /// What the breaker lets through.

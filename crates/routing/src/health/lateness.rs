@@ -9,7 +9,7 @@ use crate::{Outcome, Settings, Timestamp};
 
 /// One baseline for each [`Phase`].
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lateness([Baseline; Phase::ALL.len()]);
+pub(crate) struct Lateness([Usual; Phase::ALL.len()]);
 
 /// What a sample has timed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +39,9 @@ pub(super) struct Sample {
     pub(super) delay: Delay,
 }
 
+/// What one phase usually takes, and how the latest samples compare.
 #[derive(Clone, Copy, Debug, Default)]
-struct Baseline {
+struct Usual {
     /// Mean time and mean size of the samples that were on time.
     seconds: f32,
     size: f32,
@@ -61,20 +62,25 @@ impl Phase {
 
 impl Lateness {
     /// Adds the time to a stream's first token.
-    pub(crate) fn first_token(&mut self, after: Duration, prompt_tokens: u32, settings: &Settings, now: Timestamp) {
-        self.0[Phase::FirstToken as usize].add(after.as_secs_f32(), prompt_tokens as f32 + FIXED_PROMPT_TOKENS, settings, now);
+    pub(super) fn first_token(&mut self, seconds: f64, prompt_tokens: u32, settings: &Settings, now: Timestamp) {
+        self.0[Phase::FirstToken as usize].add(seconds as f32, prompt_tokens as f32 + FIXED_PROMPT_TOKENS, settings, now);
     }
 
-    /// Adds a complete response.
-    pub(super) fn response(&mut self, outcome: &Outcome, settings: &Settings, now: Timestamp) {
+    /// Adds a complete response, which took `seconds` after its first token.
+    pub(super) fn response(&mut self, outcome: &Outcome, seconds: f64, settings: &Settings, now: Timestamp) {
         let output = outcome.output_tokens.unwrap_or(0) as f32 + FIXED_OUTPUT_TOKENS;
-        let (phase, time, size) = match outcome.first_token {
+        let (phase, size) = match outcome.first_token {
             // Without its length, a long stream cannot be told from a slow one.
             Some(_) if outcome.output_tokens.is_none() => return,
-            Some(first_token) => (Phase::Output, outcome.elapsed.saturating_sub(first_token), output),
-            None => (Phase::Whole, outcome.elapsed, output + outcome.prompt_tokens as f32 * PROMPT_TOKEN_COST),
+            Some(_) => (Phase::Output, output),
+            None => (Phase::Whole, output + outcome.prompt_tokens as f32 * PROMPT_TOKEN_COST),
         };
-        self.0[phase as usize].add(time.as_secs_f32(), size, settings, now);
+        self.0[phase as usize].add(seconds.max(0.0) as f32, size, settings, now);
+    }
+
+    /// Whether any of the latest samples was late.
+    pub(super) fn has_late(&self) -> bool {
+        self.0.iter().any(|usual| usual.late != 0)
     }
 
     /// The longest delay of a phase in which 4 of the last 5 samples were late.
@@ -102,7 +108,7 @@ impl Lateness {
     }
 }
 
-impl Baseline {
+impl Usual {
     fn add(&mut self, seconds: f32, size: f32, settings: &Settings, now: Timestamp) {
         let expected = if size > self.size { self.seconds * size / self.size } else { self.seconds };
         let is_late = seconds > expected * settings.slow_factor as f32
@@ -154,10 +160,9 @@ mod tests {
     fn long_requests_are_no_delay_while_later_ones_are_on_time() {
         for (has_other_traffic, is_delayed) in [(true, false), (false, true)] {
             let (mut lateness, settings) = (Lateness::default(), Settings::default());
-            let mut add =
-                |millis, second: u64| lateness.first_token(Duration::from_millis(millis), 100, &settings, Timestamp(second * 1_000_000));
-            (1..=if has_other_traffic { 60 } else { 30 }).for_each(|second| add(500, second));
-            (61..=65).for_each(|second| add(25_000, second));
+            let mut add = |seconds, second: u64| lateness.first_token(seconds, 100, &settings, Timestamp(second * 1_000_000));
+            (1..=if has_other_traffic { 60 } else { 30 }).for_each(|second| add(0.5, second));
+            (61..=65).for_each(|second| add(25.0, second));
             assert_eq!(lateness.delay(Timestamp(65_000_000)).is_some(), is_delayed);
         }
     }

@@ -96,6 +96,12 @@ impl StateReason {
         }
     }
 
+    /// The reason of a period that had the `earlier` one so far. Slowness never replaces the reason for downtime.
+    #[must_use]
+    pub fn after(self, earlier: Option<StateReason>) -> StateReason {
+        earlier.filter(|_| self == StateReason::Slow).unwrap_or(self)
+    }
+
     /// Label from a fixed set, for metrics.
     #[must_use]
     pub const fn label(reason: Option<StateReason>) -> &'static str {

@@ -30,8 +30,11 @@ pub struct Outage {
     pub since: Timestamp,
     /// Whether errors or failed probes prove it.
     pub is_confirmed: bool,
-    /// The only tenant whose requests move, because the evidence is its own and other tenants use the provider too.
+    /// The only tenant whose requests move, because the evidence is its own and other tenants use the provider too. That holds even once
+    /// the outage is confirmed: the requests of the others then end it, or extend it to all.
     pub tenant: Option<u64>,
+    /// Most of the evidence is failed connections, whose cause may be the region's own egress.
+    pub is_connect: bool,
 }
 
 /// Why requests fail.
@@ -62,6 +65,8 @@ pub struct Evidence {
     pub started: Timestamp,
     /// It has only outlasted the median. That takes 4 times as many attempts, but they are there long before any is overdue.
     pub is_weak: bool,
+    /// It could not connect.
+    pub is_connect: bool,
     /// When it failed or became overdue.
     pub at: Timestamp,
     /// Which of the two.
@@ -114,6 +119,20 @@ struct Probes {
     succeeded: u32,
 }
 
+impl Outage {
+    /// Two views of one endpoint's outage together: the one that says more, for the tenants of both.
+    #[must_use]
+    pub fn with(self, other: Outage) -> Outage {
+        let most = std::cmp::max_by_key(self, other, |outage| (outage.is_confirmed, outage.tenant.is_none()));
+        Outage { tenant: self.tenant.filter(|_| self.tenant == other.tenant), ..most }
+    }
+
+    /// Whether it applies to a tenant's requests. The gateway's own probes have the tenant 0.
+    pub(crate) fn affects(&self, tenant: u64) -> bool {
+        self.tenant.is_none_or(|only| only == tenant || tenant == 0)
+    }
+}
+
 impl Tracker {
     fn add(&mut self, evidence: Evidence, reporter: u64, threshold: Threshold, now: Timestamp) {
         self.entries.retain(|entry| entry.evidence.attempt != evidence.attempt && now.since(entry.evidence.at) <= MEMORY);
@@ -148,20 +167,23 @@ impl Tracker {
         }
         let silent = || entries().map(|entry| &entry.evidence).filter(|one| one.reason == OutageReason::NotResponding);
         let errors = count - silent().count();
-        // A tenant that has all but one of the entries has one of the first two.
-        let has_nearly_all = |tenant: &u64| count - silent().filter(|one| one.tenant == *tenant).count() <= 1;
-        let tenant = silent().take(2).map(|one| one.tenant).find(has_nearly_all).filter(|_| threshold.is_shared);
+        // The evidence is one tenant's if all the rest weighs no more than one failure. Then that tenant has one of the first few entries.
+        let is_own = |one: &Evidence, tenant| one.reason == OutageReason::NotResponding && one.tenant == tenant;
+        let rest = |tenant| entries().map(|entry| &entry.evidence).filter(|one| !is_own(one, tenant)).map(Evidence::weight).sum::<usize>();
+        let tenant = silent().take(WEIGHT + 1).map(|one| one.tenant).find(|tenant| rest(*tenant) <= WEIGHT);
+        let tenant = tenant.filter(|tenant| threshold.is_shared || silent().any(|one| one.tenant != *tenant));
         Some(Outage {
             reason: if errors * 2 >= count { OutageReason::Errors } else { OutageReason::NotResponding },
             phase,
             since: entries().map(|entry| entry.evidence.at).min()?,
             is_confirmed: errors >= threshold.failures,
             tenant,
+            is_connect: entries().filter(|entry| entry.evidence.is_connect).count() * 2 >= count,
         })
     }
 
     fn weight(&self, phase: Phase) -> usize {
-        self.entries.iter().filter(|entry| entry.evidence.phase == phase).map(|entry| if entry.evidence.is_weak { 1 } else { WEIGHT }).sum()
+        self.entries.iter().filter(|entry| entry.evidence.phase == phase).map(|entry| entry.evidence.weight()).sum()
     }
 
     /// A response contradicts the attempts that began before its own: older requests may finish while all new ones hang. It also offsets one later
@@ -213,13 +235,17 @@ impl Tracker {
 
     fn probe_failed(&mut self) {
         self.probes = Probes { failed: self.probes.failed.saturating_add(1), succeeded: 0, ..self.probes };
-        if let Some(outage) = self.outage.as_mut().filter(|outage| outage.tenant.is_none()) {
+        if let Some(outage) = &mut self.outage {
             outage.is_confirmed |= self.probes.failed >= CONFIRMING_PROBES;
         }
     }
 }
 
 impl Evidence {
+    fn weight(&self) -> usize {
+        if self.is_weak { 1 } else { WEIGHT }
+    }
+
     fn is_stall(&self) -> bool {
         self.phase == Phase::Stream && self.reason == OutageReason::NotResponding
     }

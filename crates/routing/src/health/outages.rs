@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::Health;
-use super::baseline::{Baseline, WaitKind};
+use super::baseline::{Baseline, Wait, WaitKind};
 use super::outage::{Access, EvidenceReport, Outage, OutageNotice, Scope};
 use crate::{EndpointIndex, Snapshot, Timestamp};
 
@@ -23,10 +23,9 @@ impl<'a> Scopes<'a> {
         [self.endpoint, self.pool]
     }
 
-    /// Of the endpoint's outage and the pool's, the one that says more.
+    /// The endpoint's outage and the pool's together.
     pub(crate) fn outage(&self, now: Timestamp) -> Option<Outage> {
-        let outages = self.both().into_iter().filter_map(|scope| scope.outage(self.group, now));
-        outages.max_by_key(|outage| (outage.is_confirmed, outage.tenant.is_none()))
+        self.both().into_iter().filter_map(|scope| scope.outage(self.group, now)).reduce(Outage::with)
     }
 
     pub(crate) fn access(&self, tenant: u64, now: Timestamp) -> Access {
@@ -74,22 +73,21 @@ impl Health {
         let known = self.cell(endpoint)?.with(|state| {
             let own = state.baselines.as_ref().ok_or(0.0)?;
             let of_region = || own.of_region(kind).map(|p95| (p95, p95.max(own.longest(kind))));
-            own.usual(kind).or_else(of_region).ok_or_else(|| own.longest(kind))
+            own.usual(kind).map(|tail| (tail.p50, tail.p95)).or_else(of_region).ok_or_else(|| own.longest(kind))
         });
         match known {
             Ok((p50, p95)) => Some(Baseline { p50, p95, is_inherited: false }),
             Err(longest) => {
-                let (p50, p95) = self.scopes(endpoint)?.pool.baselines(|all| all.usual(kind))?;
+                let (p50, p95) = self.scopes(endpoint)?.pool.baselines(|all| all.usual(kind).map(|tail| (tail.p50, tail.p95)))?;
                 Some(Baseline { p50, p95: p95.max(longest), is_inherited: true })
             }
         }
     }
 
-    pub(crate) fn learn_wait(&self, endpoint: EndpointIndex, kind: WaitKind, seconds: f64) {
-        let is_shared =
-            self.cell(endpoint).is_some_and(|cell| cell.with(|state| state.baselines.get_or_insert_default().record(kind, seconds)));
-        if is_shared && let Some(scopes) = self.scopes(endpoint) {
-            scopes.pool.baselines(|all| all.record(kind, seconds));
+    /// Adds a wait to the baselines of an endpoint's pool.
+    pub(crate) fn share_wait(&self, endpoint: EndpointIndex, wait: Wait) {
+        if let Some(scopes) = self.scopes(endpoint) {
+            scopes.pool.baselines(|all| all.record(wait));
         }
     }
 }

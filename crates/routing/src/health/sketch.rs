@@ -55,11 +55,11 @@ impl Sketch {
         self.counts.iter().map(|count| u32::from(*count)).sum()
     }
 
-    /// The value below which the share `quantile` lies.
-    pub(crate) fn quantile(&self, quantile: f64) -> Option<f64> {
+    /// The values below which these shares lie; 0 if there is none.
+    pub(crate) fn quantiles<const N: usize>(&self, shares: [f64; N]) -> [f64; N] {
         let mut sum = Sum::default();
         sum.add(self);
-        sum.quantile(quantile)
+        shares.map(|share| sum.quantile(share).unwrap_or(0.0))
     }
 }
 
@@ -107,10 +107,13 @@ impl Sum {
     }
 }
 
+/// Reads the logarithm off the bits of the float, because every request records several values.
 fn bucket_of(value: f64) -> usize {
-    // A value that makes no sense lands in the first or the last bucket: `max` drops NaN, and `as` saturates.
-    let steps = (value / LOWEST).max(1.0).log2() * STEPS_PER_DOUBLING;
-    (steps as usize).min(BUCKETS - 1)
+    // A value that makes no sense lands in the first or the last bucket: `max` drops NaN.
+    let bits = (value * (1.0 / LOWEST)).max(1.0).to_bits();
+    let (doublings, mantissa) = ((bits >> 52) as usize - 1_023, bits << 12);
+    let steps = STEPS.iter().filter(|step| mantissa >= step.to_bits() << 12).count();
+    (doublings * (STEPS.len() + 1) + steps).min(BUCKETS - 1)
 }
 
 fn middle_of(bucket: usize) -> f64 {
@@ -118,7 +121,9 @@ fn middle_of(bucket: usize) -> f64 {
 }
 
 const BUCKETS: usize = 80;
-const STEPS_PER_DOUBLING: f64 = 4.0;
+/// The bounds between 1 and 2: 2^(1/4), 2^(2/4) and 2^(3/4).
+const STEPS: [f64; 3] = [1.189_207_115_002_721, std::f64::consts::SQRT_2, 1.681_792_830_507_429];
+const STEPS_PER_DOUBLING: f64 = STEPS.len() as f64 + 1.0;
 /// Lower bound of the first bucket. With 80 buckets the last begins at about 8,800: seconds to a first token and tokens per
 /// second both fit in between.
 const LOWEST: f64 = 0.01;
@@ -138,9 +143,14 @@ mod tests {
         for _ in 0..70_000 {
             sketch.record(10.0);
         }
-        let median = sketch.quantile(0.25).unwrap();
+        let median = sketch.quantiles([0.25])[0];
         assert!((0.9..1.1).contains(&median), "{median}");
         assert!(sketch.len() > 30_000);
+    }
+
+    #[test]
+    fn values_without_a_bucket_go_to_the_first_or_the_last() {
+        assert_eq!([f64::NAN, -1.0, 0.0, 1e9, f64::INFINITY].map(bucket_of), [0, 0, 0, BUCKETS - 1, BUCKETS - 1]);
     }
 
     proptest! {
@@ -152,7 +162,7 @@ mod tests {
             sorted.sort_by(f64::total_cmp);
             let rank = ((quantile * sorted.len() as f64).ceil() as usize).max(1);
             let exact = sorted[rank - 1];
-            let answer = sketch.quantile(quantile).unwrap();
+            let answer = sketch.quantiles([quantile])[0];
             prop_assert!((answer / exact - 1.0).abs() < 0.1, "{} for {}", answer, exact);
         }
     }

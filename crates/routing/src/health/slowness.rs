@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::lateness::{Delay, Lateness, Phase, Sample};
-use super::{BreakerState, Health};
+use super::{BreakerState, Health, State};
 use crate::{EndpointId, EndpointIndex, ProviderIndex, Snapshot, Timestamp};
 
 /// The endpoints that give up traffic because they are slow, or have not got all of it back yet.
@@ -40,6 +40,10 @@ impl SlowEndpoints {
     /// Judges every endpoint, and tells `health` how much traffic each gives up. Call it about once a second.
     pub fn judge(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) {
         let elapsed = self.judged.replace(now).map_or(0.0, |before| now.seconds_since(before));
+        let has_late = |state: &mut State| state.baselines.as_ref().is_some_and(|all| all.lateness.has_late());
+        if self.marks.is_empty() && !health.endpoints.iter().any(|cell| cell.with(has_late)) {
+            return;
+        }
         let survey = Survey::of(snapshot, health, now);
         let before = std::mem::take(&mut self.marks);
         for (index, endpoint) in (0..).map(EndpointIndex::new).zip(snapshot.endpoints()) {
@@ -80,7 +84,7 @@ impl<'a> Survey<'a> {
     fn of(snapshot: &'a Snapshot, health: &Health, now: Timestamp) -> Survey<'a> {
         let mut survey = Survey { snapshot, endpoints: HashMap::new(), providers: HashMap::new(), now };
         for (index, endpoint) in (0..).map(EndpointIndex::new).zip(snapshot.endpoints()) {
-            let Some(lateness) = health.cell(index).and_then(|cell| cell.with(|state| Some(state.measured.as_ref()?.lateness))) else {
+            let Some(lateness) = health.cell(index).and_then(|cell| cell.with(|state| Some(state.baselines.as_ref()?.lateness))) else {
                 continue;
             };
             for sample in Phase::ALL.into_iter().filter_map(|phase| lateness.newest(phase, now)) {

@@ -13,14 +13,14 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// The median and the 95th percentile, once there are enough samples.
-    pub(super) fn usual(&self) -> Option<(f64, f64)> {
-        (self.samples >= TAIL_SAMPLES).then_some((self.p50, self.p95))
+    /// Whether there are enough samples for the percentiles.
+    pub(super) fn is_known(&self) -> bool {
+        self.samples >= TAIL_SAMPLES
     }
 
     /// About the largest sample.
     pub(super) fn longest(&self) -> f64 {
-        self.sketch.quantile(1.0).unwrap_or(0.0)
+        self.sketch.quantiles([1.0])[0]
     }
 
     /// Whether the last sample is one of the first, or one of every few.
@@ -28,21 +28,20 @@ impl Tail {
         self.samples <= TAIL_SAMPLES || self.samples.is_multiple_of(TAIL_SAMPLES)
     }
 
-    /// Adds a sample. Returns whether there are enough samples by now.
-    pub(super) fn record(&mut self, seconds: f64) -> bool {
+    pub(super) fn record(&mut self, seconds: f64) {
         self.sketch.record(seconds);
         self.samples = self.samples.saturating_add(1);
-        if self.samples >= TAIL_SAMPLES
-            && self.samples.is_multiple_of(if self.samples < TAIL_MEMORY { TAIL_REFRESH } else { 4 * TAIL_REFRESH })
-        {
-            self.p10 = self.sketch.quantile(0.1).unwrap_or(self.p10);
-            self.p50 = self.sketch.quantile(0.5).unwrap_or(self.p50);
-            self.p95 = self.sketch.quantile(0.95).unwrap_or(self.p95);
-            if self.sketch.len() >= TAIL_MEMORY {
-                self.sketch.halve();
-            }
+        if self.samples.is_multiple_of(if self.samples < TAIL_MEMORY { TAIL_REFRESH } else { 8 * TAIL_REFRESH }) && self.is_known() {
+            self.refresh();
         }
-        self.samples >= TAIL_SAMPLES
+    }
+
+    #[cold]
+    fn refresh(&mut self) {
+        [self.p10, self.p50, self.p95] = self.sketch.quantiles([0.1, 0.5, 0.95]);
+        if self.sketch.len() >= TAIL_MEMORY {
+            self.sketch.halve();
+        }
     }
 }
 

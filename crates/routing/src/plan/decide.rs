@@ -45,25 +45,29 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
     scene.strategy.weigh(scene.settings, scene.expected_output, considered);
     let considered = &*considered;
     let panicking = panicking(scene.settings, considered);
-    let open = usable(considered, panicking);
-    let ruling = |pick| Ruling { pick, panicked: panicking != 0, has_alternative: open.len() > 1 };
-    if open.is_empty() {
+    // Each rule narrows this one pool in place.
+    let mut pool = Pool::new();
+    add_usable(considered, panicking, &mut pool);
+    let has_alternative = pool.len() > 1;
+    let ruling = |pick| Ruling { pick, panicked: panicking != 0, has_alternative };
+    if pool.is_empty() {
         return ruling(None);
     }
-    if let Some(at) = position(considered, &open, scene.same_endpoint) {
+    if let Some(at) = position(considered, &pool, scene.same_endpoint) {
         return ruling(Some((at, Pick::OtherCredential)));
     }
     let table = Table { settings: scene.settings, considered };
     let mut rng = Rng::with_seed(mix(scene.seed ^ u64::from(scene.number).wrapping_mul(CHOICE_STRIDE)));
-    let mut ranked = best_rank(considered, &open);
-    let stale = stale(scene, considered, &ranked, &mut rng);
-    if ranked.iter().any(|at| considered[*at].slow > 0) && !scene.strategy.is_strict() {
-        ranked = without_slow(scene.settings, considered, &ranked, &mut rng);
+    let best = pool.iter().map(|at| considered[*at].rank).min();
+    prefer(considered, &mut pool, |one| Some(one.rank) == best);
+    let stale = stale(scene, considered, &pool, &mut rng);
+    if pool.iter().any(|at| considered[*at].slow > 0) && !scene.strategy.is_strict() {
+        pool = without_slow(scene.settings, considered, &pool, &mut rng);
     }
     if scene.number == 1
-        && let Some(at) = position(considered, &ranked, scene.sticky)
+        && let Some(at) = position(considered, &pool, scene.sticky)
         && considered[at].gate == Gate::Open
-        && is_worth_staying(scene.settings, considered, &ranked, at)
+        && is_worth_staying(scene.settings, considered, &pool, at)
     {
         return ruling(Some((at, Pick::Sticky)));
     }
@@ -71,13 +75,15 @@ pub(crate) fn decide(scene: &Scene<'_>, considered: &mut [Considered]) -> Ruling
         return ruling(Some((at, Pick::Exploration)));
     }
     if scene.strategy.is_strict() {
-        return ruling(Some((scene.strategy.pick(&table, &ranked, &mut rng), Pick::Strategy)));
+        return ruling(Some((scene.strategy.pick(&table, &pool, &mut rng), Pick::Strategy)));
     }
-    if let Some(at) = probe(scene, considered, &ranked, &mut rng) {
+    if let Some(at) = probe(scene, considered, &pool, &mut rng) {
         return ruling(Some((at, Pick::Probe)));
     }
-    let proven = without_half_open(considered, &ranked);
-    let pool = elsewhere(scene, considered, proven);
+    // A half-open endpoint that is not being probed gets no request, unless there is no other endpoint.
+    prefer(considered, &mut pool, |one| one.gate != Gate::HalfOpen);
+    // The provider may be the reason why its endpoint failed, so a retry goes to another one.
+    prefer(considered, &mut pool, |one| !scene.used_providers.contains(&one.provider));
     if let Some(at) = exploration(scene, considered, &pool, &mut rng) {
         return ruling(Some((at, Pick::Exploration)));
     }
@@ -124,14 +130,17 @@ fn bit(model: u8) -> u64 {
     1 << model.min(63)
 }
 
-/// The candidates that may be chosen: the open ones, and the ejected ones of a panicking model. The crowded ones are used only if there is no
+/// Adds the candidates that may be chosen: the open ones, and the ejected ones of a panicking model. The crowded ones are used only if there is no
 /// other, because a learned limit is an estimate, and refusing a caller because of an estimate is worse than waiting at the provider.
-fn usable(considered: &[Considered], panicking: u64) -> Pool {
-    let those = |fits: &dyn Fn(&Considered) -> bool| -> Pool {
-        considered.iter().enumerate().filter(|(_, one)| fits(one)).map(|(at, _)| at).collect()
-    };
-    let open = those(&|one| matches!(one.gate, Gate::Open | Gate::HalfOpen) || (panicking & bit(one.model) != 0 && one.gate.is_ejected()));
-    if open.is_empty() { those(&|one| one.gate == Gate::Crowded) } else { open }
+fn add_usable(considered: &[Considered], panicking: u64, pool: &mut Pool) {
+    for (at, one) in considered.iter().enumerate() {
+        if matches!(one.gate, Gate::Open | Gate::HalfOpen) || (panicking & bit(one.model) != 0 && one.gate.is_ejected()) {
+            pool.push(at);
+        }
+    }
+    if pool.is_empty() {
+        pool.extend((0..considered.len()).filter(|at| considered[*at].gate == Gate::Crowded));
+    }
 }
 
 fn position(considered: &[Considered], pool: &Pool, endpoint: Option<EndpointIndex>) -> Option<usize> {
@@ -139,9 +148,11 @@ fn position(considered: &[Considered], pool: &Pool, endpoint: Option<EndpointInd
     pool.iter().copied().find(|at| considered[*at].endpoint == endpoint)
 }
 
-fn best_rank(considered: &[Considered], pool: &Pool) -> Pool {
-    let best = pool.iter().map(|at| considered[*at].rank).min();
-    pool.iter().copied().filter(|at| Some(considered[*at].rank) == best).collect()
+/// Keeps only the candidates that fit, if there are any.
+fn prefer(considered: &[Considered], pool: &mut Pool, fits: impl Fn(&Considered) -> bool) {
+    if pool.len() > 1 && pool.iter().any(|at| fits(&considered[*at])) {
+        pool.retain(|at| fits(&considered[*at]));
+    }
 }
 
 /// Leaves out each slow endpoint for its share of the requests, if an endpoint that is not slow costs at most `slow_price_multiple` times as much.
@@ -177,21 +188,6 @@ fn probe(scene: &Scene<'_>, considered: &[Considered], pool: &Pool, rng: &mut Rn
     let half_open = pool.iter().copied().find(|at| considered[*at].gate == Gate::HalfOpen)?;
     pool.iter().find(|at| considered[**at].gate == Gate::Open)?;
     (rng.f64() < scene.settings.probe_probability).then_some(half_open)
-}
-
-/// A half-open endpoint that is not being probed gets no request, unless there is no other endpoint.
-fn without_half_open(considered: &[Considered], pool: &Pool) -> Pool {
-    let proven: Pool = pool.iter().copied().filter(|at| considered[*at].gate != Gate::HalfOpen).collect();
-    if proven.is_empty() { pool.clone() } else { proven }
-}
-
-/// On a retry, only other providers if there are any: the provider may be the reason why its endpoint failed.
-fn elsewhere(scene: &Scene<'_>, considered: &[Considered], pool: Pool) -> Pool {
-    if scene.used_providers.is_empty() {
-        return pool;
-    }
-    let others: Pool = pool.iter().copied().filter(|at| !scene.used_providers.contains(&considered[*at].provider)).collect();
-    if others.is_empty() { pool } else { others }
 }
 
 /// Now and then chooses an endpoint with too little recent data, so that an improvement is noticed.

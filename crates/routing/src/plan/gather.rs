@@ -21,16 +21,27 @@ use crate::{BlockReason, CredentialIndex, EndpointIndex, Mode, Settings, Snapsho
 pub(super) struct Usable {
     pub(super) credential: CredentialIndex,
     pub(super) id: u64,
-    pub(super) weight: f64,
+    weight: u32,
+    /// Share of its rate limit that is left.
+    remaining: f32,
+}
+
+impl Usable {
+    /// Its configured weight, lowered when its rate limit is nearly used up.
+    pub(super) fn weight(&self, settings: &Settings) -> f64 {
+        f64::from(self.weight) * (f64::from(self.remaining) / settings.headroom_rate_share).clamp(LEAST_SHARE, 1.0)
+    }
 }
 
 impl Plan {
     /// Appends one entry per candidate to the record.
     pub(super) fn gather(&mut self, snapshot: &Snapshot, health: &Health, now: Timestamp) {
         // Read all counters before the first lock: no load can pass a lock, and with thousands of endpoints each load waits for memory.
-        let in_flight: SmallVec<[u32; 8]> =
-            self.candidates.iter().map(|candidate| health.cell(candidate.endpoint).map_or(0, |cell| cell.in_flight())).collect();
-        for (at, in_flight) in in_flight.into_iter().enumerate() {
+        let mut in_flight = SmallVec::<[u32; 8]>::new();
+        for candidate in &self.candidates {
+            in_flight.push(health.cell(candidate.endpoint).map_or(0, |cell| cell.in_flight()));
+        }
+        for (at, in_flight) in in_flight.iter().copied().enumerate() {
             let candidate = self.candidates[at];
             let entry = self.look_at(&candidate, in_flight, snapshot, health, now);
             self.decision.considered.push(entry);
@@ -127,10 +138,10 @@ impl Plan {
         if entry.gate != Gate::Open {
             return reading;
         }
-        entry.gate = match self.accounts(state, entry.endpoint, snapshot, health, now) {
-            Ok(usable) => {
-                let best = usable.iter().map(|one| state.allowance(one.id).map_or(1.0, |own| own.remaining(settings, now)));
-                entry.remaining = best.fold(0.0, f32::max);
+        let mut best = 0.0_f32;
+        entry.gate = match self.accounts(state, entry.endpoint, (snapshot, health), now, |one| best = best.max(one.remaining)) {
+            Ok(()) => {
+                entry.remaining = best;
                 if snapshot.endpoint(entry.endpoint).pinned { Gate::Open } else { health_gate(state, snapshot, now) }
             }
             Err(gate) => gate,
@@ -175,17 +186,17 @@ impl Plan {
         misses && !entry.stale
     }
 
-    /// The accounts this plan may use at an endpoint, or why there is none.
+    /// Visits the accounts this plan may use at an endpoint, or says why there is none.
     pub(super) fn accounts(
         &self,
         state: &State,
         index: EndpointIndex,
-        snapshot: &Snapshot,
-        health: &Health,
+        (snapshot, health): (&Snapshot, &Health),
         now: Timestamp,
-    ) -> Result<SmallVec<[Usable; 4]>, Gate> {
+        mut visit: impl FnMut(Usable),
+    ) -> Result<(), Gate> {
         let endpoint = snapshot.endpoint(index);
-        let mut usable = SmallVec::new();
+        let mut has_usable = false;
         let mut back: Option<(Timestamp, BlockReason)> = None;
         for (credential, account) in snapshot.provider(endpoint.provider()).credentials() {
             if account.weight() == 0 || self.tried_credentials.contains(&(index, credential)) {
@@ -203,14 +214,14 @@ impl Plan {
                     }
                 }
                 None => {
-                    let share = allowance.map_or(1.0, |own| f64::from(own.remaining(snapshot.settings(), now)));
-                    let share = (share / snapshot.settings().headroom_rate_share).clamp(LEAST_SHARE, 1.0);
-                    usable.push(Usable { credential, id: account.id(), weight: f64::from(account.weight()) * share });
+                    let remaining = allowance.map_or(1.0, |own| own.remaining(snapshot.settings(), now));
+                    visit(Usable { credential, id: account.id(), weight: account.weight(), remaining });
+                    has_usable = true;
                 }
             }
         }
-        if !usable.is_empty() {
-            return Ok(usable);
+        if has_usable {
+            return Ok(());
         }
         Err(back.map_or(Gate::CredentialsTried, |(until, reason)| Gate::Blocked { until, reason }))
     }
@@ -229,7 +240,7 @@ impl Plan {
     }
 
     /// Whether the caller or the configuration gives an order that does not depend on speed.
-    fn has_fixed_order(&self) -> bool {
+    pub(super) fn has_fixed_order(&self) -> bool {
         let by_price = self.strategy.strict && self.strategy.mode == Mode::Price;
         by_price || self.strategy.mode == Mode::Order || !self.intent.preferences.order.is_empty()
     }

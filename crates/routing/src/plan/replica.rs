@@ -18,6 +18,7 @@ impl ReplicaHealth {
                 attempt,
                 started: now,
                 is_weak: false,
+                is_connect: false,
                 at: now,
                 reason: OutageReason::NotResponding,
                 phase,

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{AttemptPlan, CandidateState, Plan, Running};
-use crate::health::{Access, Baseline, Evidence, Health, OutageReason, Phase, Response, Scopes, WaitKind};
+use crate::health::{Access, Baseline, Evidence, Health, OutageReason, Phase, Response, Scope, Scopes, Wait, WaitKind};
 use crate::id::mix;
 use crate::{AttemptEnd, EndpointIndex, Outcome, Settings, Snapshot, Timestamp};
 
@@ -90,7 +90,7 @@ impl Watch {
     }
 
     /// The part of a wait for the first token that was spent at the provider.
-    pub(super) fn without_queue(&self, attempt: &AttemptPlan, wait: Duration) -> Duration {
+    fn without_queue(&self, attempt: &AttemptPlan, wait: Duration) -> Duration {
         if self.since == attempt.started { wait } else { wait.saturating_sub(self.since - attempt.started) }
     }
 }
@@ -176,16 +176,24 @@ impl Plan {
         if waited < timeout {
             return Check::Overdue(RECHECK.min(timeout - waited));
         }
-        let outage = scopes.outage(now).filter(|outage| outage.phase == Phase::Start);
+        let outage = scopes.outage(now).filter(|outage| outage.phase == Phase::Start && outage.affects(self.intent.tenant));
         if settings.early_failover && outage.is_some_and(|outage| outage.is_confirmed) {
             return Check::Abandon(Abandoned::Outage);
         }
         // A stream needs no probes, because nothing has been generated yet. It waits on if the provider is known to be merely slow, or if the
         // baseline is another model's.
         let is_trusted = watch.baseline.is_some_and(|baseline| !baseline.is_inherited) || outage.is_some();
-        // If several attempts are late together, that may turn out to be slowness, so they wait twice as long.
-        let is_due = waited >= 2 * timeout || !scopes.pool.has_several_late(now);
-        if !self.intent.needs.buffered && is_trusted && is_due && !scopes.pool.responds_late(LATE_MEMORY, now) {
+        let mut pools = self.candidates.iter().filter_map(|one| Some(health.scopes(one.endpoint)?.pool));
+        let multiple = if pools.any(Scope::has_slowed_down) {
+            // The baseline is out of date, or the alternative is no faster.
+            SLOWDOWN_MULTIPLE
+        } else if scopes.pool.has_several_late(now) {
+            // That may turn out to be slowness.
+            2
+        } else {
+            1
+        };
+        if !self.intent.needs.buffered && is_trusted && waited >= multiple * timeout && !scopes.pool.responds_late(LATE_MEMORY, now) {
             return Check::Abandon(Abandoned::Timeout);
         }
         Check::Overdue(RECHECK)
@@ -218,7 +226,7 @@ impl Plan {
         self.count_overdue(watch, snapshot, health, attempt, Phase::Stream, now);
         // A model that writes a long tool argument is silent for minutes. The more streams are silent together, the sooner they are ended.
         let others = scopes.endpoint.stalled_streams(now).saturating_sub(1) as u32;
-        let limit = match scopes.outage(now) {
+        let limit = match scopes.outage(now).filter(|outage| outage.affects(self.intent.tenant)) {
             Some(outage) if outage.is_confirmed && outage.reason == OutageReason::NotResponding => idle_timeout,
             _ if others > 0 => idle_timeout + idle_timeout.saturating_mul(STALL_DOUBT) / others,
             _ => idle_timeout.saturating_mul(LONE_STALL),
@@ -247,11 +255,32 @@ impl Plan {
             Alternative::Healthy => self.overdue_after(watch.baseline, snapshot.settings()),
             Alternative::None | Alternative::Troubled => snapshot.settings().first_token_timeout_most,
         };
-        if watch.is_probe && now.since(watch.since) >= wait && !scopes.pool.responds_late(STILL_SLOW, now) {
+        if watch.is_probe
+            && now.since(watch.since) >= wait
+            && !scopes.pool.responds_late(STILL_SLOW, now)
+            && self.is_fair_probe(health, &scopes, alternative, now)
+        {
             watch.is_probe = false;
             scopes.both().iter().for_each(|scope| scope.probe_failed(now));
         }
         alternative
+    }
+
+    /// Whether a silent probe says something about the provider. If only one tenant meets the silence, its own requests may be the cause. So the
+    /// gateway must have chosen the probe from among requests that do well elsewhere, and it waits longer if the provider serves others meanwhile.
+    fn is_fair_probe(&self, health: &Health, scopes: &Scopes<'_>, alternative: Alternative, now: Timestamp) -> bool {
+        let Some(outage) = scopes.both().into_iter().find_map(|scope| scope.outage_of_one_tenant(now)) else { return true };
+        let serves_others = !scopes.pool.is_silent_since(&outage, now);
+        let mut others = self
+            .candidates
+            .iter()
+            .filter_map(|one| Some(health.scopes(one.endpoint)?.pool))
+            .filter(|pool| !std::ptr::eq(*pool, scopes.pool));
+        let waits_elsewhere = others.any(|pool| pool.is_overdue_for(self.intent.tenant, outage.phase, now));
+        alternative == Alternative::Healthy
+            && !waits_elsewhere
+            && !self.has_fixed_order()
+            && (!serves_others || now.since(outage.since) >= TENANT_DOUBT)
     }
 
     fn count_silence(&self, scopes: &Scopes<'_>, evidence: Evidence, settings: &Settings) {
@@ -260,7 +289,7 @@ impl Plan {
         scopes.pool.failed(evidence, scopes.groups, is_shared, settings);
     }
 
-    /// The first token, or a response that is not streamed, has come.
+    /// The first token, or a response that is not streamed, has come. Returns the wait for it.
     pub(super) fn watch_response(
         &self,
         watch: &mut Watch,
@@ -269,42 +298,61 @@ impl Plan {
         attempt: &AttemptPlan,
         after: Duration,
         now: Timestamp,
-    ) {
-        let Some(scopes) = health.scopes(attempt.endpoint) else { return };
-        health.learn_wait(attempt.endpoint, WaitKind::of(&self.intent.needs), watch.without_queue(attempt, after).as_secs_f64());
+    ) -> Wait {
+        let wait = Wait { kind: WaitKind::of(&self.intent.needs), seconds: watch.without_queue(attempt, after).as_secs_f64() };
+        let Some(scopes) = health.scopes(attempt.endpoint) else { return wait };
+        if let Some(usual) = watch.baseline {
+            scopes.pool.note_pace(usual.pace(wait.seconds / self.oversize()));
+        }
         self.responded(&scopes, attempt, Phase::Start, std::mem::take(&mut watch.is_overdue), settings, now);
         watch.since = now;
         watch.is_probe = watch.is_probe && scopes.outage(now).is_some_and(|outage| outage.phase == Phase::Stream);
+        wait
     }
 
-    /// Turns the end of an attempt into evidence. Returns the end that the endpoint's breaker learns of.
-    pub(super) fn watch_end(
+    /// An attempt has succeeded. Returns the wait that its endpoint has not learned yet.
+    pub(super) fn watch_success(
+        &self,
+        running: &mut Running,
+        settings: &Settings,
+        health: &Health,
+        attempt: &AttemptPlan,
+        outcome: &Outcome,
+        now: Timestamp,
+    ) -> Wait {
+        let watch = &mut running.watch;
+        let wait = if running.first_token_known {
+            Wait { kind: WaitKind::PAUSE, seconds: f64::from(watch.longest_pause) }
+        } else {
+            self.watch_response(watch, settings, health, attempt, outcome.first_token.unwrap_or(outcome.elapsed), now)
+        };
+        // Any probe counts for streams, or an endpoint whose clients have stopped streaming would never recover.
+        if (running.first_token_known || watch.is_probe)
+            && let Some(scopes) = health.scopes(attempt.endpoint)
+        {
+            self.responded(&scopes, attempt, Phase::Stream, false, settings, now);
+        }
+        wait
+    }
+
+    /// Turns any other end of an attempt into evidence. Returns the end that the endpoint's breaker learns of.
+    #[cold]
+    pub(super) fn watch_failure(
         &self,
         running: &mut Running,
         snapshot: &Snapshot,
         health: &Health,
         attempt: &AttemptPlan,
-        outcome: &Outcome,
+        end: AttemptEnd,
         now: Timestamp,
     ) -> AttemptEnd {
-        let end = outcome.end;
         let (settings, watch) = (snapshot.settings(), &mut running.watch);
         let Some(scopes) = health.scopes(attempt.endpoint) else { return end };
         let phase = if running.first_token_known { Phase::Stream } else { Phase::Start };
         match end {
-            AttemptEnd::Success if phase == Phase::Start => {
-                self.watch_response(watch, settings, health, attempt, outcome.first_token.unwrap_or(outcome.elapsed), now);
-                // Without this, an endpoint whose clients have stopped streaming would never recover.
-                if watch.is_probe {
-                    self.responded(&scopes, attempt, Phase::Stream, false, settings, now);
-                }
-            }
-            AttemptEnd::Success => {
-                health.learn_wait(attempt.endpoint, WaitKind::PAUSE, f64::from(watch.longest_pause));
-                self.responded(&scopes, attempt, Phase::Stream, false, settings, now);
-            }
             AttemptEnd::Connect | AttemptEnd::Server(_) | AttemptEnd::Overloaded | AttemptEnd::Cut => {
-                scopes.pool.failed(self.evidence(&scopes, attempt, OutageReason::Errors, phase, now), scopes.groups, false, settings);
+                let evidence = self.evidence(&scopes, attempt, OutageReason::Errors, phase, now);
+                scopes.pool.failed(Evidence { is_connect: end == AttemptEnd::Connect, ..evidence }, scopes.groups, false, settings);
                 if watch.is_probe {
                     scopes.both().iter().for_each(|scope| scope.probe_failed(now));
                 }
@@ -315,7 +363,11 @@ impl Plan {
                 let alternative =
                     if is_overdue { self.count_overdue(watch, snapshot, health, attempt, phase, now) } else { Alternative::None };
                 // Clients may give up before a long response is overdue. Then no probe would ever fail.
-                if watch.is_probe && watch.is_past_median && self.alternative(health, attempt.endpoint, now) == Alternative::Healthy {
+                if watch.is_probe
+                    && watch.is_past_median
+                    && self.alternative(health, attempt.endpoint, now) == Alternative::Healthy
+                    && self.is_fair_probe(health, &scopes, Alternative::Healthy, now)
+                {
                     scopes.both().iter().for_each(|scope| scope.probe_failed(now));
                 }
                 let is_timeout = match end {
@@ -387,6 +439,7 @@ impl Plan {
             attempt: self.attempt_id(attempt),
             started: attempt.started,
             is_weak: false,
+            is_connect: false,
             at: now,
             reason,
             phase,
@@ -424,6 +477,10 @@ const MIN_OVERDUE: Duration = Duration::from_secs(2);
 const STILL_SLOW: Duration = Duration::from_secs(10);
 /// After an overdue attempt has succeeded, streams wait beyond their usual timeout for this long.
 const LATE_MEMORY: Duration = Duration::from_secs(120);
+/// A greater slowdown makes responses overdue, and [`LATE_MEMORY`] takes over.
+const SLOWDOWN_MULTIPLE: u32 = 4;
+/// Long enough for most of a tenant's long requests to end, which shows that they are only long.
+const TENANT_DOUBT: Duration = Duration::from_secs(30);
 /// How often an overdue attempt looks whether the outage has been confirmed.
 const RECHECK: Duration = Duration::from_millis(500);
 /// A probe's stream has succeeded once it has flowed for this long.

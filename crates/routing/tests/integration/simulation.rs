@@ -2,7 +2,7 @@
 //!
 //! `docs/health.md` has the command for all 200 runs, and their results.
 
-#![expect(clippy::print_stdout, clippy::disallowed_methods, reason = "a variable chooses the runs, and their results are printed")]
+#![expect(clippy::print_stdout, clippy::disallowed_methods, reason = "variables choose the runs, and their results are printed")]
 
 mod envoy;
 mod region;
@@ -12,8 +12,15 @@ use std::ops::Range;
 
 use traffic::{END, FAULT, MENDED, Scenario};
 
-const OUTAGES: [Scenario; 6] =
-    [Scenario::Errors, Scenario::Cuts, Scenario::StreamsHang, Scenario::WholeResponsesHang, Scenario::ClientsGiveUp, Scenario::Stalls];
+const OUTAGES: [Scenario; 7] = [
+    Scenario::Errors,
+    Scenario::Cuts,
+    Scenario::StreamsHang,
+    Scenario::WholeResponsesHang,
+    Scenario::ClientsGiveUp,
+    Scenario::Stalls,
+    Scenario::Slow,
+];
 const NO_OUTAGES: [Scenario; 4] = [Scenario::Healthy, Scenario::ShortTimeouts, Scenario::HugeRequests, Scenario::AllSlow];
 
 /// Sums over the runs of one scenario.
@@ -21,33 +28,37 @@ const NO_OUTAGES: [Scenario; 4] = [Scenario::Healthy, Scenario::ShortTimeouts, S
 struct Totals {
     affected: usize,
     with_envoy: usize,
-    runs_worse_than_envoy: usize,
-    runs_marked_down: usize,
-    aborted: usize,
+    /// Seeds.
+    worse_than_envoy: Vec<u64>,
+    /// The seed of each aborted attempt.
+    aborted: Vec<u64>,
     /// Seconds, by run; infinite if nothing was noticed.
     detection: Vec<f64>,
+    /// Seconds, for the runs in which something was marked down.
+    marked_down: Vec<f64>,
     /// Requests for the 180 quiet models, and those of them that went to the cheaper provider: before the fault, and 75 to 90 s after it.
     usual: (usize, usize),
     recovered: (usize, usize),
 }
 
 impl Totals {
-    /// One run for each number of edges. Its position is its seed.
-    fn of(scenario: Scenario, edges: &[usize]) -> Totals {
+    /// One run for each seed. Seeds 1 to 40 have as many edges, and then the numbers repeat.
+    fn of(scenario: Scenario, seeds: &[u64]) -> Totals {
         let mut totals = Totals::default();
-        for (seed, edges) in (1..).zip(edges) {
-            let requests = scenario.requests(*edges, seed);
-            let results = region::run(scenario, &requests, *edges);
+        for &seed in seeds {
+            let edges = (seed as usize - 1) % 40 + 1;
+            let requests = scenario.requests(edges, seed);
+            let results = region::run(scenario, &requests, edges);
             let count = |times: Range<f64>, first_model: usize| {
                 let all = requests.iter().zip(&results.at_alpha).filter(|(one, _)| times.contains(&one.at) && one.model >= first_model);
                 all.fold((0, 0), |(all, at_alpha), (_, is_at_alpha)| (all + 1, at_alpha + usize::from(*is_at_alpha)))
             };
-            let (affected, with_envoy) = (count(FAULT..MENDED, 0).1, envoy::affected(scenario, &requests, *edges));
+            let (affected, with_envoy) = (count(FAULT..MENDED, 0).1, envoy::affected(scenario, &requests, edges));
             totals.affected += affected;
             totals.with_envoy += with_envoy;
-            totals.runs_worse_than_envoy += usize::from(affected > with_envoy);
-            totals.runs_marked_down += usize::from(results.was_marked_down);
-            totals.aborted += results.aborted;
+            totals.worse_than_envoy.extend((affected > with_envoy).then_some(seed));
+            totals.marked_down.extend(results.marked_down_after);
+            totals.aborted.extend(std::iter::repeat_n(seed, results.aborted));
             totals.detection.push(results.detected_after.unwrap_or(f64::INFINITY));
             for (sum, times) in [(&mut totals.usual, FAULT - 100.0..FAULT), (&mut totals.recovered, END - 15.0..END)] {
                 let (all, at_alpha) = count(times, 20);
@@ -55,14 +66,16 @@ impl Totals {
             }
         }
         totals.detection.sort_by(f64::total_cmp);
+        totals.marked_down.sort_by(f64::total_cmp);
+        let median = |seconds: &[f64]| seconds.get(seconds.len() / 2).copied().unwrap_or(f64::INFINITY);
         println!(
-            "{scenario:?}: {} affected, {} with Envoy, {} runs worse; noticed after {:.1} s (median); {} runs marked down; {} aborted; {:.0}% back",
+            "{scenario:?}: {} affected, {} with Envoy; noticed after {:.1} s; {} runs marked down, after {:.1} s; {} aborted; {:.0}% back",
             totals.affected,
             totals.with_envoy,
-            totals.runs_worse_than_envoy,
-            totals.detection[edges.len() / 2],
-            totals.runs_marked_down,
-            totals.aborted,
+            median(&totals.detection),
+            totals.marked_down.len(),
+            median(&totals.marked_down),
+            totals.aborted.len(),
             100.0 * totals.recovery(),
         );
         totals
@@ -74,23 +87,31 @@ impl Totals {
     }
 }
 
-fn assert_outages(edges: &[usize]) {
-    for (scenario, totals) in OUTAGES.map(|scenario| (scenario, Totals::of(scenario, edges))) {
+fn assert_outages(seeds: &[u64]) {
+    for (scenario, totals) in run(&OUTAGES, seeds) {
+        println!("{scenario:?}: seeds that are worse than with Envoy: {:?}", totals.worse_than_envoy);
         assert!(totals.affected <= totals.with_envoy && totals.recovery() >= 0.8, "{scenario:?}: {totals:?}");
     }
 }
 
-fn assert_no_false_alarms(edges: &[usize]) {
-    for (scenario, totals) in NO_OUTAGES.map(|scenario| (scenario, Totals::of(scenario, edges))) {
-        assert_eq!((totals.runs_marked_down, totals.aborted), (0, 0), "{scenario:?}");
+fn assert_no_false_alarms(seeds: &[u64]) {
+    for (scenario, totals) in run(&NO_OUTAGES, seeds) {
+        assert_eq!((totals.marked_down.len(), totals.aborted), (0, Vec::new()), "{scenario:?}: runs marked down, and seeds with aborts");
     }
 }
 
-/// 5 runs for each number of edges from 1 to 40, or one for each number in `SIMULATION_EDGES`.
-fn all_runs() -> Vec<usize> {
-    match std::env::var("SIMULATION_EDGES") {
-        Ok(list) => list.split(',').map(|edges| edges.parse().expect("SIMULATION_EDGES is a list of numbers, such as 1,4,40")).collect(),
-        Err(_) => (1..=40).cycle().take(200).collect(),
+/// Runs these scenarios, or only the one that `SIMULATION_SCENARIO` names.
+fn run(scenarios: &[Scenario], seeds: &[u64]) -> Vec<(Scenario, Totals)> {
+    let only = std::env::var("SIMULATION_SCENARIO").ok();
+    let chosen = scenarios.iter().filter(|scenario| only.as_ref().is_none_or(|only| *only == format!("{scenario:?}")));
+    chosen.map(|scenario| (*scenario, Totals::of(*scenario, seeds))).collect()
+}
+
+/// 5 runs for each number of edges from 1 to 40, or those in `SIMULATION_SEEDS`.
+fn all_runs() -> Vec<u64> {
+    match std::env::var("SIMULATION_SEEDS") {
+        Ok(list) => list.split(',').map(|seed| seed.parse().expect("SIMULATION_SEEDS is a list of numbers, such as 1,4,40")).collect(),
+        Err(_) => (1..=200).collect(),
     }
 }
 
@@ -105,7 +126,7 @@ fn without_an_outage_nothing_is_marked_down_or_aborted() {
 }
 
 #[test]
-#[ignore = "1,200 runs; needs an optimized build"]
+#[ignore = "1,400 runs; needs an optimized build"]
 fn outages_in_200_runs() {
     assert_outages(&all_runs());
 }

@@ -26,8 +26,13 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
                     td { (format::time(incident.outage.start_ms)) }
                     td { a href=(cx.link_to("/health", provider)) { (catalog.provider_name(provider)) } }
                     td { (region) }
-                    td.loss[*ongoing] { (format::duration(incident.outage.down_seconds)) @if *ongoing { ", ongoing" } }
-                    td { (format::or_dash(incident.outage.reason, |reason| StateReason::label(Some(reason)).replace('_', " "))) }
+                    @if incident.outage.down_seconds > 0 {
+                        td.loss[*ongoing] { (format::duration(incident.outage.down_seconds)) @if *ongoing { ", ongoing" } }
+                        td { (format::or_dash(incident.outage.reason, |reason| StateReason::label(Some(reason)).replace('_', " "))) }
+                    } @else {
+                        td.muted { "none" }
+                        td { "slow" @if *ongoing { ", ongoing" } @else { " until " (format::utc(incident.outage.end_ms, "%H:%M")) } }
+                    }
                     td.muted { (format::list(&incident.endpoints, 2)) }
                     // A standalone edge keeps no count.
                     td.num { (format::or_dash(Some(incident.outage.failed_attempts).filter(|count| *count > 0), format::grouped)) }
@@ -40,7 +45,7 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
     let body = match incidents {
         [] => ui::empty(
             "No incidents in this time range",
-            "An incident is a run of minutes in which an endpoint was down. A new one appears within two minutes.",
+            "An incident is a run of minutes in which an endpoint was down or slow. A new one appears within two minutes.",
         ),
         _ => ui::table("Incidents by time", rows),
     };

@@ -73,6 +73,7 @@ impl Inner {
         let declared = self.declared.get(&agreed, &self.region);
         let (changed, has_moved, (active, suspects)) = {
             let (mut fleet, now) = (self.fleet.lock(), self.now());
+            fleet.set_feature_level(agreed.feature_level());
             let changed = fleet.tick(agreed.health(), now);
             fleet.observe(&declared, self.clock.unix_millis(), now);
             (changed, fleet.has_moved(), fleet.edges())

@@ -27,7 +27,7 @@ pub(super) struct History {
     minute_seconds: BTreeMap<u64, Arc<[Slot; 60]>>,
     /// Seconds of hours, by number of the day.
     hour_seconds: BTreeMap<u64, Arc<[Slot; 24]>>,
-    /// By number of the hour; only hours with downtime have an entry.
+    /// By number of the hour; only hours with downtime or slowness have an entry.
     down_reasons: Arc<BTreeMap<u64, DownReasons>>,
 }
 
@@ -92,7 +92,7 @@ impl History {
             match reason {
                 StateReason::Errors => reasons.errors |= bit,
                 StateReason::NotResponding => reasons.not_responding |= bit,
-                StateReason::Slow => {}
+                StateReason::Slow => reasons.slow |= bit,
             }
         }
     }
@@ -176,26 +176,20 @@ impl History {
     /// Fills `slots` with the minutes from `first` on.
     pub(super) fn copy_minutes(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.minute_seconds, &self.minutes, u64::from, first, slots);
-        for (minute, slot) in (first..).zip(slots).filter(|(_, slot)| slot.down > 0) {
-            slot.reason = self.down_reason(minute / 60, 1 << (minute % 60));
+        for (hour, reasons) in self.down_reasons.range(first / 60..) {
+            for minute in (hour * 60).max(first)..(hour + 1) * 60 {
+                let Some(slot) = slots.get_mut((minute - first) as usize) else { return };
+                slot.reason = reason_of(slot, reasons, 1 << (minute % 60));
+            }
         }
     }
 
     /// Fills `slots` with the hours from `first` on.
     pub(super) fn copy_hours(&self, first: u64, slots: &mut [UptimeSlot]) {
         copy(&self.hour_seconds, &self.hours, decode, first, slots);
-        for (hour, slot) in (first..).zip(slots).filter(|(_, slot)| slot.down > 0) {
-            slot.reason = self.down_reason(hour, u64::MAX);
-        }
-    }
-
-    /// The reason of most of these minutes of an hour.
-    fn down_reason(&self, hour: u64, minutes: u64) -> Option<StateReason> {
-        let reasons = self.down_reasons.get(&hour)?;
-        match [reasons.errors, reasons.not_responding].map(|bits| (bits & minutes).count_ones()) {
-            [0, 0] => None,
-            [errors, silent] if errors > silent => Some(StateReason::Errors),
-            [_, _] => Some(StateReason::NotResponding),
+        for (hour, reasons) in self.down_reasons.range(first..) {
+            let Some(slot) = slots.get_mut((hour - first) as usize) else { return };
+            slot.reason = reason_of(slot, reasons, u64::MAX);
         }
     }
 
@@ -238,6 +232,16 @@ impl History {
             hour_seconds: proto.hour_seconds.iter().map(chunk).collect::<Option<_>>()?,
             down_reasons: Arc::new(proto.down_reasons.iter().map(|reasons| (reasons.hour, *reasons)).collect()),
         })
+    }
+}
+
+/// The reason of most of a slot's downtime, or else its slowness. `minutes` has a bit for each minute of the hour that the slot covers.
+fn reason_of(slot: &UptimeSlot, reasons: &DownReasons, minutes: u64) -> Option<StateReason> {
+    match [reasons.errors, reasons.not_responding].map(|bits| (bits & minutes).count_ones()) {
+        _ if slot.down == 0 => (reasons.slow & minutes != 0).then_some(StateReason::Slow),
+        [0, 0] => None,
+        [errors, silent] if errors > silent => Some(StateReason::Errors),
+        [_, _] => Some(StateReason::NotResponding),
     }
 }
 

@@ -169,7 +169,7 @@ use prost::Message;
 
 #[test]
 fn downtime_keeps_its_reason_by_minute_and_by_hour() {
-    use tidegate_routing::StateReason::{Errors, NotResponding};
+    use tidegate_routing::StateReason::{Errors, NotResponding, Slow};
 
     let (mut health, first) = (Health::default(), START_MS / DAY_MS * 1_440);
     let reasons = [Some(Errors), Some(NotResponding), Some(NotResponding), None];
@@ -178,9 +178,16 @@ fn downtime_keeps_its_reason_by_minute_and_by_hour() {
         batch.shares[0].counts[0].down_reason = tidegate_proto::v1::StateReason::from(reason) as i32;
         health.apply(batch, minute * MINUTE_MS);
     }
+    for minute in [first + 5, first + 61] {
+        let mut batch = seconds(1, minute, minute, 60, 0);
+        batch.shares[0].counts[0].down_reason = tidegate_proto::v1::StateReason::Slow as i32;
+        health.apply(batch, minute * MINUTE_MS);
+    }
     let mut slots = [UptimeSlot::default(); 4];
+    health.copy_minutes(ENDPOINT, "eu", first + 59, &mut slots);
+    assert_eq!(slots.map(|slot| slot.reason), [None, None, Some(Slow), None]);
     health.copy_minutes(ENDPOINT, "eu", first, &mut slots);
     assert_eq!(slots.map(|slot| slot.reason), reasons);
     health.copy_hours(ENDPOINT, "eu", first / 60, &mut slots);
-    assert_eq!(slots.map(|slot| slot.reason), [Some(NotResponding), None, None, None]);
+    assert_eq!(slots.map(|slot| slot.reason), [Some(NotResponding), Some(Slow), None, None]);
 }

@@ -50,6 +50,11 @@ fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timesta
         region: shared.region.to_string(),
         state: observed.state,
         reason: observed.reason,
+        outage_ms: state
+            .health
+            .outage(index, now)
+            .filter(|outage| outage.is_confirmed)
+            .map(|outage| now.since(outage.since).as_millis() as u64),
         host_answers: None,
         verdict: match view.breaker {
             BreakerState::Open { .. } => RegionVerdict::Ejected,

@@ -2,13 +2,13 @@
 //!
 //! All workers share a pool. While nothing is wrong, a request only reads a few atomics here and takes no lock.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::{Evidence, EvidenceReport, Outage, OutageNotice, Phase, SECOND_PROBE, TENANT_MEMORY, Threshold, Tracker, WEIGHT};
-use crate::health::baseline::Baselines;
+use super::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, SECOND_PROBE, TENANT_MEMORY, Threshold, Tracker, WEIGHT};
+use crate::health::baseline::{Baselines, Pace};
 use crate::{Settings, Timestamp};
 
 #[derive(Debug, Default)]
@@ -20,6 +20,8 @@ pub(crate) struct Scope {
     has_outage: AtomicBool,
     /// The state has counts for the next report.
     has_counts: AtomicBool,
+    /// Rises with each response beyond its median, and falls with each other one. Only a pool uses it.
+    slowdown: AtomicU8,
     /// For the next report: the start of the newest attempt that has responded, completed its stream, and delivered chunks; 0 for none.
     newest: [AtomicU64; 3],
     /// The tenant of a recent response, and when it last changed.
@@ -43,6 +45,8 @@ struct State {
     lateness: u8,
     /// Groups that have responded during the outage, and when. They keep their traffic.
     exempt: Vec<(u64, Timestamp)>,
+    /// Overdue attempts that their own tenant's responses have not contradicted, oldest first.
+    overdue: Vec<Evidence>,
     /// When the last confirmed outage ended.
     recovered: Timestamp,
     /// Only a pool uses these.
@@ -75,12 +79,23 @@ impl Scope {
     }
 
     pub(crate) fn has_evidence(&self) -> bool {
-        self.is_active.load(Relaxed)
+        self.has_outage() || self.state.lock().as_ref().is_some_and(|state| !state.tracker.entries.is_empty())
     }
 
     /// The outage that affects this group.
     pub(crate) fn outage(&self, group: u64, now: Timestamp) -> Option<Outage> {
         self.has_outage().then(|| self.with(now, |state| state.outage_of(group, now))).flatten()
+    }
+
+    /// An outage that this edge or its region has seen for one tenant only.
+    pub(crate) fn outage_of_one_tenant(&self, now: Timestamp) -> Option<Outage> {
+        self.has_outage().then(|| self.with(now, |state| state.outages().find(|outage| outage.tenant.is_some()))).flatten()
+    }
+
+    /// Whether no attempt that began during this outage has responded here.
+    pub(crate) fn is_silent_since(&self, outage: &Outage, now: Timestamp) -> bool {
+        let is_uncontradicted = |one: &Evidence| one.phase == outage.phase && one.started <= outage.since;
+        self.with(now, |state| state.outage().is_some() || state.tracker.entries.iter().any(|entry| is_uncontradicted(&entry.evidence)))
     }
 
     pub(crate) fn access(&self, group: u64, tenant: u64, now: Timestamp) -> Access {
@@ -115,6 +130,11 @@ impl Scope {
         let threshold = Threshold { failures: settings.breaker_consecutive as usize, groups, reporters: 1, is_shared };
         self.with(evidence.at, |state| {
             state.exempt.retain(|(group, _)| *group != evidence.group);
+            if evidence.reason == OutageReason::NotResponding && !evidence.is_weak {
+                state.overdue.retain(|one| one.attempt != evidence.attempt);
+                state.overdue.drain(..state.overdue.len().saturating_sub(MAX_OVERDUE - 1));
+                state.overdue.push(evidence);
+            }
             state.tracker.add(evidence, 0, threshold, evidence.at);
         });
         self.has_counts.store(true, Relaxed);
@@ -141,6 +161,26 @@ impl Scope {
         }
     }
 
+    /// Counts a response for [`Scope::has_slowed_down`]. Two workers may lose one of their updates, which does no harm.
+    #[inline]
+    pub(crate) fn note_pace(&self, pace: Pace) {
+        let before = self.slowdown.load(Relaxed);
+        let after = match pace {
+            Pace::Quick => before.saturating_sub(2),
+            Pace::Usual => before + 1,
+            Pace::Long => before + 3,
+        }
+        .min(2 * SLOWED_DOWN);
+        if after != before {
+            self.slowdown.store(after, Relaxed);
+        }
+    }
+
+    /// Whether most of the latest responses took longer than usual. That shows a general slowdown long before a response is overdue.
+    pub(crate) fn has_slowed_down(&self) -> bool {
+        self.slowdown.load(Relaxed) >= SLOWED_DOWN
+    }
+
     /// A stream delivers chunks.
     pub(crate) fn flowing(&self, started: Timestamp, now: Timestamp) {
         self.note(FLOWING, started);
@@ -158,6 +198,11 @@ impl Scope {
     /// Whether another tenant's attempts have failed too.
     pub(crate) fn fails_for_others(&self, tenant: u64, now: Timestamp) -> bool {
         self.with(now, |state| state.tracker.entries.iter().any(|entry| entry.evidence.tenant != tenant && !entry.evidence.is_weak))
+    }
+
+    /// Whether several of this tenant's latest attempts were overdue, however well the other tenants fare.
+    pub(crate) fn is_overdue_for(&self, tenant: u64, phase: Phase, now: Timestamp) -> bool {
+        self.with(now, |state| state.overdue.iter().filter(|one| one.tenant == tenant && one.phase == phase).count() > 1)
     }
 
     /// Streams that are silent, and that no other stream's progress has contradicted.
@@ -258,8 +303,10 @@ impl Scope {
     fn with<T>(&self, now: Timestamp, work: impl FnOnce(&mut State) -> T) -> T {
         let mut guard = self.state.lock();
         let state = guard.get_or_insert_default();
-        let was_confirmed = state.outage().is_some_and(|outage| outage.is_confirmed);
+        // A ramp applies to all tenants, so the outage of one gets none.
+        let was_confirmed = state.outage().is_some_and(|outage| outage.is_confirmed && outage.tenant.is_none());
         state.notice.take_if(|(_, received)| now.since(*received) > NOTICE_LIFETIME);
+        state.overdue.retain(|one| now.since(one.at) <= OVERDUE_MEMORY);
         let result = work(state);
         let has_outage = state.outage().is_some();
         if !has_outage {
@@ -269,16 +316,19 @@ impl Scope {
             }
         }
         self.has_outage.store(has_outage, Relaxed);
-        self.is_active.store(has_outage || state.lateness > 0 || !state.tracker.entries.is_empty(), Relaxed);
+        self.is_active.store(has_outage || state.lateness > 0 || !state.tracker.entries.is_empty() || !state.overdue.is_empty(), Relaxed);
         result
     }
 }
 
 impl State {
-    /// Of this edge's outage and the region's, the one that says more.
+    /// This edge's outage and the region's.
+    fn outages(&self) -> impl Iterator<Item = Outage> {
+        self.tracker.outage.into_iter().chain(self.notice.map(|(notice, _)| notice.outage))
+    }
+
     fn outage(&self) -> Option<Outage> {
-        let both = [self.tracker.outage, self.notice.map(|(notice, _)| notice.outage)];
-        both.into_iter().flatten().max_by_key(|outage| (outage.is_confirmed, outage.tenant.is_none()))
+        self.outages().reduce(Outage::with)
     }
 
     fn outage_of(&self, group: u64, now: Timestamp) -> Option<Outage> {
@@ -286,7 +336,7 @@ impl State {
     }
 
     fn access(&self, group: u64, tenant: u64, now: Timestamp) -> Access {
-        if self.outage_of(group, now).is_none_or(|outage| outage.tenant.is_some_and(|only| only != tenant)) {
+        if self.outage_of(group, now).is_none_or(|outage| !outage.affects(tenant)) {
             return Access::Open;
         }
         // Models that have not failed get the first chance: their success shows that the outage is not the provider's.
@@ -301,6 +351,9 @@ impl State {
             (self.late_at, self.lateness) = (Some(now), (self.lateness + LATE_STEP).min(4 * LATE_STEP));
         } else if response.phase == Phase::Start {
             self.lateness = self.lateness.saturating_sub(1);
+        }
+        if !response.is_late {
+            self.overdue.retain(|one| (one.tenant, one.phase) != (response.tenant, response.phase));
         }
         // An attempt that began before the outage proves nothing about new requests.
         let is_proof = |outage: &Outage| outage.phase == response.phase && response.started >= outage.since;
@@ -324,5 +377,10 @@ const NOTICE_LIFETIME: Duration = Duration::from_secs(15);
 /// A model keeps its traffic for this long after its own success.
 const EXEMPTION: Duration = Duration::from_secs(30);
 const HEAD_START: Duration = Duration::from_secs(1);
+/// Enough to show that a tenant is kept waiting. Responses take the lock for as long.
+const MAX_OVERDUE: usize = 16;
+const OVERDUE_MEMORY: Duration = Duration::from_secs(30);
 /// One late response outweighs this many punctual ones.
 const LATE_STEP: u8 = 4;
+/// Reached by 3 responses beyond their p95, or 7 beyond their median. By chance, that is the case about 3% of the time.
+const SLOWED_DOWN: u8 = 7;

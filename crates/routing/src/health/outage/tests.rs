@@ -138,6 +138,86 @@ fn one_tenants_silence_moves_only_its_own_requests() {
     assert!(!may_go_to_a(&world, 0, 2) && may_go_to_a(&world, 0, 1));
 }
 
+/// Lets the next probe hang, and returns whether the outage is confirmed then. Without an order, the gateway chooses the probe.
+fn probe_hangs(world: &mut World, after: Duration, tenant: u64, order: &[&str]) -> bool {
+    world.pass(after);
+    let preferences = || Preferences { order: order.iter().map(|slug| (*slug).into()).collect(), ..Preferences::default() }.into();
+    let needs = crate::Needs { buffered: true, ..Default::default() };
+    let mut probe = start(world, Intent { needs, preferences: preferences(), ..intent(world, 0, tenant) });
+    assert!(probe.1.probe);
+    world.pass(Duration::from_secs(3));
+    assert!(matches!(check(world, &mut probe, Progress::Waiting), Check::Overdue(_)));
+    world.health.outage(world.index("a/0"), world.now).is_some_and(|outage| outage.is_confirmed)
+}
+
+#[test]
+fn probes_confirm_one_tenants_outage_and_the_other_tenants_keep_the_provider() {
+    for (order, is_confirmed) in [(&[][..], true), (&["a"], false)] {
+        let mut world = usual();
+        let mut waiting = hang(&mut world, 5, 2);
+        assert!(!probe_hangs(&mut world, FIRST_PROBE, 2, order));
+        assert_eq!(probe_hangs(&mut world, SECOND_PROBE, 2, order), is_confirmed);
+        assert_eq!(check(&world, &mut waiting[0], Progress::Waiting) == Check::Abandon(Abandoned::Outage), is_confirmed);
+        assert!(may_go_to_a(&world, 0, 1));
+        let mut other = hang(&mut world, 1, 1);
+        world.pass(Duration::from_secs(10));
+        assert!(matches!(check(&world, &mut other[0], Progress::Waiting), Check::Overdue(_)));
+        let _second = hang(&mut world, 1, 1);
+        assert_eq!(check(&world, &mut other[0], Progress::Waiting) == Check::Abandon(Abandoned::Outage), is_confirmed);
+    }
+}
+
+#[test]
+fn a_tenant_whose_requests_are_overdue_everywhere_confirms_nothing() {
+    let mut world = usual();
+    let at_b = |world: &World, tenant| Intent {
+        preferences: Preferences { order: vec!["b".into()], ..Preferences::default() }.into(),
+        ..intent(world, 1, tenant)
+    };
+    (0..20).for_each(|_| end(&world, at_b(&world, 1), AttemptEnd::Success));
+    let mut elsewhere = [start(&world, at_b(&world, 2)), start(&world, at_b(&world, 2))];
+    let _waiting = hang(&mut world, 5, 2);
+    elsewhere.iter_mut().for_each(|one| assert!(matches!(check(&world, one, Progress::Waiting), Check::Overdue(_))));
+    end(&world, at_b(&world, 1), AttemptEnd::Success);
+    assert!(!probe_hangs(&mut world, FIRST_PROBE, 2, &[]) && !probe_hangs(&mut world, SECOND_PROBE, 2, &[]));
+    end(&world, at_b(&world, 2), AttemptEnd::Success);
+    assert_eq!([10, 20].map(|seconds| probe_hangs(&mut world, Duration::from_secs(seconds), 2, &[])), [false, true]);
+}
+
+#[test]
+fn one_tenants_outage_needs_more_probes_while_the_provider_serves_others() {
+    let mut world = usual();
+    let _waiting = hang(&mut world, 5, 2);
+    let confirmed = [1, 3, 10, 20, 20].map(|seconds| {
+        end(&world, intent(&world, 1, 1), AttemptEnd::Success);
+        probe_hangs(&mut world, Duration::from_secs(seconds), 2, &[])
+    });
+    assert_eq!(confirmed, [false, false, false, false, true]);
+}
+
+#[test]
+fn a_stream_outlasts_its_usual_timeout_while_a_provider_has_slowed_down() {
+    for (provider, millis, is_abandoned) in [("a", 100, true), ("a", 1_500, false), ("b", 1_500, false)] {
+        let mut world = usual();
+        let at = |world: &World| Intent {
+            preferences: Preferences { order: vec![provider.into()], ..Preferences::default() }.into(),
+            ..intent(world, 1, 1)
+        };
+        (0..20).for_each(|_| end(&world, at(&world), AttemptEnd::Success));
+        let mut stream = start(&world, intent(&world, 0, 1));
+        for _ in 0..3 {
+            let (mut plan, attempt) = start(&world, at(&world));
+            plan.first_token(&world.snapshot, &world.health, &attempt, Duration::from_millis(millis), world.now);
+        }
+        world.pass(Duration::from_secs(6));
+        assert_eq!(
+            check(&world, &mut stream, Progress::Waiting) == Check::Abandon(Abandoned::Timeout),
+            is_abandoned,
+            "{provider} {millis}"
+        );
+    }
+}
+
 #[test]
 fn shortened_timeouts_and_time_in_the_own_queue_are_no_evidence() {
     let mut world = usual();
@@ -181,6 +261,7 @@ fn a_region_needs_a_quorum_of_edges_and_invites_more_of_them_to_probe_over_time(
         let failure = |n| Evidence {
             started: now,
             is_weak: false,
+            is_connect: false,
             attempt: edge * 8 + n,
             at: now,
             reason: OutageReason::Errors,

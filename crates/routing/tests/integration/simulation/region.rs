@@ -1,5 +1,5 @@
-//! Edges and their region in virtual time. Every decision is made by [`Plan`], [`Health`] and [`RegionOutages`]; this file only stands for
-//! sockets and timers. The region's quorum on failure ratios is not part of it.
+//! Edges and their region in virtual time. Every decision is made by [`Plan`], [`Health`], [`SlowEndpoints`] and [`RegionOutages`]; this file
+//! only stands for sockets and timers. The region's quorum on failure ratios is not part of it.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tidegate_routing::{
     AttemptEnd, AttemptPlan, BreakerState, Check, CredentialSpec, EndpointIndex, EndpointSpec, Health, Intent, ModelIndex, ModelSpec,
-    Needs, Next, Outcome, Plan, Price, Progress, ProviderSpec, RegionOutages, Snapshot, SnapshotSpec, Timestamp,
+    Needs, Next, Outcome, Plan, Price, Progress, ProviderSpec, RegionOutages, SlowEndpoints, Snapshot, SnapshotSpec, Timestamp,
 };
 
 use super::traffic::{ALPHA, Behavior, DEADLINE, END, FAULT, MENDED, MODELS, Request, Scenario};
@@ -15,12 +15,12 @@ use super::traffic::{ALPHA, Behavior, DEADLINE, END, FAULT, MENDED, MODELS, Requ
 /// What became of the requests of one run.
 #[derive(Debug, Default)]
 pub(super) struct Results {
-    /// By request: whether an attempt of it went to the faulty provider.
+    /// By request: whether it went to the faulty provider first. A later attempt follows an error, which Envoy's client would have got.
     pub(super) at_alpha: Vec<bool>,
     /// Attempts that were abandoned although their clients still waited.
     pub(super) aborted: usize,
-    /// Whether an outage was confirmed or a breaker opened.
-    pub(super) was_marked_down: bool,
+    /// Seconds from the fault until an outage was confirmed or a breaker opened.
+    pub(super) marked_down_after: Option<f64>,
     /// Seconds from the fault to the first suspicion.
     pub(super) detected_after: Option<f64>,
 }
@@ -29,6 +29,7 @@ pub(super) struct Results {
 enum Event {
     Arrive,
     Report,
+    JudgeSlowness,
     FirstToken,
     Resume,
     End,
@@ -48,6 +49,8 @@ struct Region<'a> {
     requests: &'a [Request],
     snapshot: Snapshot,
     edges: Vec<(String, Health)>,
+    /// By edge.
+    slow: Vec<SlowEndpoints>,
     outages: RegionOutages,
     running: Vec<Option<Box<Running>>>,
     /// Time, event, request, and the number of the attempt that it belongs to.
@@ -62,11 +65,13 @@ pub(super) fn run(scenario: Scenario, requests: &[Request], edges: usize) -> Res
         requests,
         edges: (0..edges).map(|edge| (format!("edge-{edge}"), Health::new(&snapshot, None))).collect(),
         snapshot,
+        slow: (0..edges).map(|_| SlowEndpoints::default()).collect(),
         outages: RegionOutages::default(),
         running: requests.iter().map(|_| None).collect(),
         events: requests.iter().enumerate().map(|(id, request)| Reverse((time(request.at), Event::Arrive, id, 0))).collect(),
         results: Results { at_alpha: vec![false; requests.len()], ..Results::default() },
     };
+    region.events.push(Reverse((time(FAULT), Event::JudgeSlowness, 0, 0)));
     // A single edge is standalone.
     if edges > 1 {
         region.events.push(Reverse((time(FAULT - 30.0), Event::Report, 0, 0)));
@@ -75,6 +80,7 @@ pub(super) fn run(scenario: Scenario, requests: &[Request], edges: usize) -> Res
         match event {
             Event::Arrive => region.arrive(id, now),
             Event::Report => region.report(now),
+            Event::JudgeSlowness => region.judge_slowness(now),
             _ => {
                 if let Some(running) = region.running[id].take_if(|running| running.attempt.number == number) {
                     region.advance(running, event, id, now);
@@ -103,9 +109,10 @@ impl Region<'_> {
         let health = &self.edges[request.edge].1;
         for endpoint in self.snapshot.endpoints_of(intent.models[0]) {
             let outage = health.outage(*endpoint, now);
-            self.results.was_marked_down |=
-                outage.is_some_and(|outage| outage.is_confirmed) || health.breaker(*endpoint, now) != BreakerState::Closed;
-            if outage.is_some() && (FAULT..MENDED).contains(&request.at) {
+            if outage.is_some_and(|outage| outage.is_confirmed) || health.breaker(*endpoint, now) != BreakerState::Closed {
+                self.results.marked_down_after.get_or_insert(request.at - FAULT);
+            }
+            if (outage.is_some() || health.is_slow(*endpoint)) && (FAULT..MENDED).contains(&request.at) {
                 self.results.detected_after.get_or_insert(request.at - FAULT);
             }
         }
@@ -117,7 +124,7 @@ impl Region<'_> {
         let request = &self.requests[id];
         let Next::Attempt(attempt) = plan.next(&self.snapshot, &self.edges[request.edge].1, now) else { return };
         let (provider, started) = (provider_of(attempt.endpoint), seconds(now));
-        self.results.at_alpha[id] |= provider == ALPHA;
+        self.results.at_alpha[id] |= provider == ALPHA && attempt.number == 1;
         let behavior = self.scenario.behavior(request, provider, started);
         let first_token = if request.is_streamed { behavior.first_token } else { f64::INFINITY };
         for (at, event) in [
@@ -171,15 +178,27 @@ impl Region<'_> {
                 }
             }
             Event::End => Some(running.behavior.end),
-            Event::GiveUp | Event::Arrive | Event::Report => Some(AttemptEnd::Cancelled),
+            Event::GiveUp | Event::Arrive | Event::Report | Event::JudgeSlowness => Some(AttemptEnd::Cancelled),
         };
         let Some(end) = end else {
             self.running[id] = Some(running);
             return;
         };
-        let outcome = Outcome { prompt_tokens: request.prompt_tokens, ..Outcome::new(end, elapsed) };
+        let outcome = Outcome {
+            first_token: running.is_streaming.then(|| Duration::from_secs_f64(running.behavior.first_token)),
+            prompt_tokens: request.prompt_tokens,
+            output_tokens: (end == AttemptEnd::Success).then_some(running.behavior.output_tokens),
+            ..Outcome::new(end, elapsed)
+        };
         running.plan.ended(snapshot, health, &attempt, &outcome, now);
         self.attempt(running.plan, id, now);
+    }
+
+    fn judge_slowness(&mut self, now: Timestamp) {
+        self.slow.iter_mut().zip(&self.edges).for_each(|(slow, (_, health))| slow.judge(&self.snapshot, health, now));
+        if now < time(END) {
+            self.events.push(Reverse((now + Duration::from_secs(1), Event::JudgeSlowness, 0, 0)));
+        }
     }
 
     /// Each edge hears what the region knew 250 ms ago, and reports.

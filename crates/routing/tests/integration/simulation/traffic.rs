@@ -22,6 +22,8 @@ pub(super) enum Scenario {
     /// As before, and clients give up after 20 s.
     ClientsGiveUp,
     Stalls,
+    /// Every response begins 4 s later.
+    Slow,
     Healthy,
     /// One tenant sends a fifth of the requests, with a timeout of 0.2 s.
     ShortTimeouts,
@@ -51,6 +53,7 @@ pub(super) struct Behavior {
     pub(super) pause: (f64, f64),
     pub(super) ends_at: f64,
     pub(super) end: AttemptEnd,
+    pub(super) output_tokens: u32,
 }
 
 impl Scenario {
@@ -89,12 +92,18 @@ impl Scenario {
         let slowdown = if is_during && self == Scenario::AllSlow { 3.0 } else { 1.0 };
         // Models differ by a factor of 4.
         let pace = slowdown * (0.5 + 1.5 * Rng::with_seed(request.model as u64).f64());
-        let first_token = pace * log_normal(&mut rng, 0.4) * (0.6 + f64::from(request.prompt_tokens) / 10_000.0);
+        let delay = if is_during && self == Scenario::Slow && provider == ALPHA { 4.0 } else { 0.0 };
+        let first_token = delay + pace * log_normal(&mut rng, 0.4) * (0.6 + f64::from(request.prompt_tokens) / 10_000.0);
         let writing = (pace * 2.5 * log_normal(&mut rng, 1.2)).clamp(0.5, 299.0 - first_token);
         let pause = if request.is_streamed && rng.f64() < 0.02 { 5.0 + 115.0 * rng.f64() } else { 0.0 };
         let paused = first_token + writing / 2.0;
-        let healthy =
-            Behavior { first_token, pause: (paused, paused + pause), ends_at: first_token + writing + pause, end: AttemptEnd::Success };
+        let healthy = Behavior {
+            first_token,
+            pause: (paused, paused + pause),
+            ends_at: first_token + writing + pause,
+            end: AttemptEnd::Success,
+            output_tokens: (writing / pace * 80.0) as u32,
+        };
         let error = Behavior { first_token: f64::INFINITY, ends_at: 0.05, end: AttemptEnd::Server(500), ..healthy };
         match self {
             _ if rng.f64() < 0.005 => error,
@@ -105,7 +114,7 @@ impl Scenario {
                 Behavior { first_token: f64::INFINITY, ends_at: f64::INFINITY, ..healthy }
             }
             Scenario::Stalls => Behavior { pause: (first_token, f64::INFINITY), ends_at: f64::INFINITY, ..healthy },
-            Scenario::Healthy | Scenario::ShortTimeouts | Scenario::HugeRequests | Scenario::AllSlow => healthy,
+            Scenario::Slow | Scenario::Healthy | Scenario::ShortTimeouts | Scenario::HugeRequests | Scenario::AllSlow => healthy,
         }
     }
 }
