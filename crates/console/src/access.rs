@@ -42,9 +42,9 @@ impl Role {
 pub struct Binding {
     /// The role.
     pub role: Role,
-    /// Values of the groups claim.
+    /// Patterns for values of the groups claim.
     pub groups: Vec<String>,
-    /// Values of the `sub` claim.
+    /// Patterns for the `sub` claim.
     pub subjects: Vec<String>,
     /// Restricts the role to an organisation.
     pub organisation: Option<String>,

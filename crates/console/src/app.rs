@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use tidegate_admin::{Role as AdminRole, Token};
+use tidegate_identity::matches_pattern;
 use tidegate_runtime::Clock;
 use tokio::sync::Semaphore;
 
@@ -112,9 +113,12 @@ impl App {
         }
     }
 
-    fn grants(&self, subject: &String, groups: &[String]) -> Vec<(Role, Scope)> {
+    fn grants(&self, subject: &str, groups: &[String]) -> Vec<(Role, Scope)> {
         let catalog = self.source.catalog().ok();
-        let applies = |binding: &&Binding| binding.subjects.contains(subject) || binding.groups.iter().any(|group| groups.contains(group));
+        let applies = |binding: &&Binding| {
+            binding.subjects.iter().any(|pattern| matches_pattern(pattern, subject))
+                || binding.groups.iter().any(|group| groups.contains(group))
+        };
         let grant = |binding: &Binding| {
             let organisation = match &binding.workspace {
                 // A workspace that does not exist gives no role.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::Uri;
-pub use jsonwebtoken::Algorithm as SigningAlgorithm;
 use secrecy::SecretString;
+pub use tidegate_identity::Algorithm as SigningAlgorithm;
 use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 use tidegate_runtime::tls::TlsError;
 
@@ -115,7 +115,7 @@ impl PublicUrl {
 
     /// Whether nobody on the network can read what is sent there: it has TLS, or it is on this machine.
     pub fn is_confidential(&self) -> bool {
-        self.https || self.host == "localhost" || self.host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        tidegate_identity::is_confidential(&self.origin())
     }
 
     pub(crate) fn is_https(&self) -> bool {
@@ -183,14 +183,5 @@ mod tests {
         ] {
             assert!(PublicUrl::parse(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn plain_http_is_confidential_only_on_this_machine() {
-        let confidential = |text| PublicUrl::parse(text).unwrap().is_confidential();
-        assert_eq!(
-            ["https://a", "http://localhost:1", "http://127.0.0.1", "http://[::1]", "http://a"].map(confidential),
-            [true, true, true, true, false]
-        );
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Session {
 /// Who signed in. A fingerprint ends the session when the secret is replaced; it cannot be used as the secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Identity {
-    /// `groups` has only those that a binding names.
+    /// `groups` has the entries of bindings that matched at sign-in, not the groups themselves: one pattern can match hundreds.
     Person {
         issuer: String,
         subject: String,

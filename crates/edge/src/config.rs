@@ -21,7 +21,7 @@ mod storage;
 pub(crate) mod testing;
 
 pub use control_link::{ControlEndpoint, ControlLinkConfig};
-pub use issuer::{ClaimMapping, IssuerConfig, KeySource};
+pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
 pub use key::{KeyConfig, KeyPolicy};
 pub use ledger::{ContentConfig, LedgerConfig};
 pub use limits::Limits;

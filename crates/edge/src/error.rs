@@ -178,9 +178,13 @@ impl EdgeError {
             Self::Auth(failure @ (AuthFailure::Undecided | AuthFailure::KeysPending)) => {
                 Fault { retry_after: Some(UNDECIDED_WAIT), ..Fault::of(ErrorType::ProviderOverloaded, failure.message()) }
             }
-            Self::Auth(failure @ (AuthFailure::Management | AuthFailure::Inference | AuthFailure::Ownerless | AuthFailure::Unmapped)) => {
-                Fault::of(ErrorType::PermissionDenied, failure.message())
-            }
+            Self::Auth(
+                failure @ (AuthFailure::Management
+                | AuthFailure::Inference
+                | AuthFailure::Ownerless
+                | AuthFailure::Unmapped
+                | AuthFailure::Forbidden(_)),
+            ) => Fault::of(ErrorType::PermissionDenied, failure.message()),
             Self::Auth(failure) => Fault::of(ErrorType::Authentication, failure.message()),
             Self::Guessing => Fault {
                 retry_after: Some(WINDOW),

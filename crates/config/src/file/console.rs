@@ -59,7 +59,7 @@ pub(crate) struct Oidc {
     /// The scopes to request. Some providers, such as Okta and Dex, also need `groups`.
     #[serde(default = "scopes")]
     pub(crate) scopes: Vec<String>,
-    /// The claim that lists a person's groups, in the ID token or at the userinfo endpoint.
+    /// The claim that lists a person's groups, in the ID token or at the userinfo endpoint: a name, a dotted path or a JSON pointer.
     #[serde(default = "groups_claim")]
     pub(crate) groups_claim: String,
     /// The accepted signature algorithms of ID tokens. Symmetric ones are not allowed.
@@ -87,10 +87,10 @@ fn algorithms() -> Vec<String> {
 pub(crate) struct Binding {
     /// The role to grant.
     pub(crate) role: ConsoleRole,
-    /// Values of the groups claim.
+    /// Values of the groups claim. `*` stands for any text.
     #[serde(default)]
     pub(crate) groups: Vec<String>,
-    /// Values of the `sub` claim, which is usually not the e-mail address.
+    /// Values of the `sub` claim, which is usually not the e-mail address. `*` stands for any text.
     #[serde(default)]
     pub(crate) subjects: Vec<String>,
     /// Restricts `finance` or `owner` to this organization.

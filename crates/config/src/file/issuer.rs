@@ -28,12 +28,15 @@ pub(crate) struct Issuer {
     pub(crate) mappings: Vec<Mapping>,
 }
 
-/// A public OAuth client of the issuer that allows the device authorization grant.
+/// An OAuth client of the issuer that allows the device authorization grant, or redirects to a loopback address.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Login {
     /// The client's ID.
     pub(crate) client_id: String,
+    /// The client's secret, for issuers that give one to installed applications, as Google does. Edges publish it to everyone, so never use
+    /// the secret of a confidential client here.
+    pub(crate) client_secret: Option<String>,
     /// The scopes to ask for. Default: `[openid, profile, email, offline_access]`.
     pub(crate) scopes: Option<Vec<String>>,
 }
@@ -42,7 +45,7 @@ pub(crate) struct Login {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Mapping {
-    /// Claims by name or JSON pointer, each with a pattern for its value or for one of its elements. All must match. Default: every token.
+    /// Claims by name, dotted path or JSON pointer, each with a pattern for its value, one of its elements or one of its scopes. All must match. Default: every token.
     pub(crate) claims: Named<String>,
     /// Name of the workspace that pays.
     pub(crate) workspace: Option<String>,

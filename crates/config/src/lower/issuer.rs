@@ -1,9 +1,10 @@
 //! Issuers of tokens.
 
-use tidegate_edge::config::{ClaimMapping, IssuerConfig, KeySource};
+use tidegate_edge::config::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
+use tidegate_identity::is_confidential;
 
 use super::{Lowering, Names, Place};
-use crate::file::issuer::{Issuer, Mapping};
+use crate::file::issuer::{Issuer, Login, Mapping};
 use crate::scalar::Named;
 
 impl Lowering<'_> {
@@ -21,7 +22,7 @@ impl Lowering<'_> {
             Some("kubernetes") => (KeySource::Kubernetes, None),
             Some(url) => (KeySource::Url(url.to_owned()), Some(("jwks", url))),
         };
-        if let Some((field, url)) = fetched.filter(|(_, url)| !is_safe_url(url)) {
+        if let Some((field, url)) = fetched.filter(|(_, url)| !is_confidential(url)) {
             self.error(
                 place.get(field),
                 format!("keys cannot be fetched safely from `{url}`"),
@@ -38,7 +39,6 @@ impl Lowering<'_> {
                 "add one, such as `{claims: {groups: ai-users}}`",
             );
         }
-        let usual_scopes = || ["openid", "profile", "email", "offline_access"].map(str::to_owned).into();
         IssuerConfig {
             name: name.to_owned(),
             issuer: raw.issuer.clone(),
@@ -46,13 +46,26 @@ impl Lowering<'_> {
             keys,
             ca: raw.ca.clone(),
             subject_claim: raw.subject_claim.clone().unwrap_or_else(|| "sub".to_owned()),
-            login: raw.login.as_ref().map(|login| (login.client_id.clone(), login.scopes.clone().unwrap_or_else(usual_scopes))),
+            login: raw.login.as_ref().map(|login| self.login(login, place.get("login"))),
             mappings: raw
                 .mappings
                 .iter()
                 .enumerate()
                 .map(|(index, raw)| self.mapping(raw, names, place.get("mappings").item(index)))
                 .collect(),
+        }
+    }
+
+    fn login(&mut self, raw: &Login, place: Place<'_>) -> LoginClient {
+        if raw.client_secret.as_ref().is_some_and(|secret| ["env:", "file:"].iter().any(|prefix| secret.starts_with(prefix))) {
+            let help = "write the value itself if it may be public; otherwise people set TIDEGATE_CLIENT_SECRET for `tidegate login`";
+            self.error(place.get("client_secret"), "edges publish this value, so it cannot refer to a secret", help);
+        }
+        let usual_scopes = || ["openid", "profile", "email", "offline_access"].map(str::to_owned).into();
+        LoginClient {
+            id: raw.client_id.clone(),
+            secret: raw.client_secret.clone(),
+            scopes: raw.scopes.clone().unwrap_or_else(usual_scopes),
         }
     }
 
@@ -65,12 +78,4 @@ impl Lowering<'_> {
         let policy = self.key_policy(&raw.policy, Some(names), place.get("policy"));
         ClaimMapping { claims: raw.claims.0.clone(), workspace: raw.workspace.clone(), policy }
     }
-}
-
-fn is_safe_url(url: &str) -> bool {
-    url.parse::<http::Uri>().is_ok_and(|uri| match uri.scheme_str() {
-        Some("https") => true,
-        Some("http") => matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]")),
-        _ => false,
-    })
 }

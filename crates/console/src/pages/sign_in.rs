@@ -1,5 +1,6 @@
 //! Signing in and out.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::response::{AppendHeaders, IntoResponse, Response};
@@ -75,29 +76,30 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
     let (oidc, config) = (oidc(visit)?, &visit.app.config);
     let sealed = session::cookie(&visit.headers, &session::cookie_name(&config.url, Purpose::SignIn));
     let attempt = sealed.and_then(|sealed| visit.app.sealer.open::<Attempt>(Purpose::SignIn, sealed, visit.now_ms));
-    let attempt = attempt.filter(|attempt| visit.query.get("state") == Some(&attempt.state));
+    let attempt = attempt.filter(|attempt| visit.query.get("state") == Some(&attempt.flow.state));
     let attempt =
         attempt.ok_or_else(|| unauthorized("This sign-in began in another browser, or more than 10 minutes ago. Start again."))?;
     if let Some(error) = visit.query.get("error") {
         let description = visit.query.get("error_description").unwrap_or_default();
         return Err(unauthorized(format!("The identity provider did not sign you in: {error}. {description}")));
     }
-    let person = oidc.finish(&attempt, visit.query.required("code")?, visit.now_ms).await?;
-    let is_bound = |group: &String| config.bindings.iter().any(|binding| binding.groups.contains(group));
-    let groups: Vec<String> = person.groups.iter().flatten().filter(|group| is_bound(group)).cloned().collect();
+    let groups_claim = &oidc.config.groups_claim;
+    let claims = oidc.finish(&attempt, visit.query.required("code")?, &[groups_claim], visit.now_ms).await?;
+    let bound: BTreeSet<&String> = config.bindings.iter().flat_map(|binding| &binding.groups).collect();
+    // Bindings only add roles, so one that is undecided can be left out.
+    let undecided = bound.iter().find_map(|pattern| claims.matches(groups_claim, pattern).err());
+    let groups: Vec<String> = bound.into_iter().filter(|pattern| claims.matches(groups_claim, pattern) == Ok(true)).cloned().collect();
     if groups.iter().map(|group| group.len() + 3).sum::<usize>() > GROUP_BYTES {
         return Err(forbidden(
             "You are in too many groups that have a binding to fit them into a cookie. An operator can bind your subject instead.",
         ));
     }
-    let identity =
-        Identity::Person { issuer: oidc.issuer().to_owned(), subject: person.subject.clone(), name: person.name.clone(), groups };
+    let (subject, name) = (claims.get("sub").as_str().unwrap_or_default(), claims.display_name());
+    let identity = Identity::Person { issuer: oidc.issuer().to_owned(), subject: subject.to_owned(), name: name.clone(), groups };
     if visit.app.viewer(&identity, visit.now_ms).is_none_or(|viewer| viewer.grants.is_empty()) {
-        let cause = match person.groups {
-            None => "The identity provider left your groups out, because there are too many. An operator can restrict the claim, or bind",
-            Some(_) => "Ask an operator to add an entry to `console.bindings` for one of your groups, or for",
-        };
-        return Err(forbidden(format!("{} has no role here. {cause} the subject `{}`.", person.name, person.subject)));
+        let cause = undecided.map(|undecided| format!("{} ", undecided.message())).unwrap_or_default();
+        let help = format!("Ask an operator to add an entry to `console.bindings` for one of your groups, or for the subject `{subject}`.");
+        return Err(forbidden(format!("{name} has no role here. {cause}{help}")));
     }
     let used_up = AppendHeaders([(SET_COOKIE, set_cookie(&config.url, Purpose::SignIn, "", Duration::ZERO))]);
     Ok((used_up, start_session(visit, identity, Some(&attempt.next))).into_response())

@@ -109,6 +109,8 @@ pub(crate) enum AuthFailure {
     Token(&'static str),
     /// A JWT is valid, and no mapping gives its holder access.
     Unmapped,
+    /// A person is known, and has no access for this reason.
+    Forbidden(&'static str),
     /// A JWT's key may exist, and has not been fetched yet.
     KeysPending,
 }
@@ -127,7 +129,7 @@ impl AuthFailure {
             Self::Ownerless => {
                 "The organisation, the workspace or a guardrail of this API key does not exist. Ask an administrator to correct that."
             }
-            Self::Token(reason) => reason,
+            Self::Token(reason) | Self::Forbidden(reason) => reason,
             Self::Unmapped => "The token is valid, but its claims give no access to this gateway. Ask the operator for a mapping.",
             Self::KeysPending => "This edge has not yet fetched the key that signed the token. Try again shortly.",
         }

@@ -5,13 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation};
 use moka::sync::Cache;
-use serde_json::Value;
-use tidegate_quota::matches_pattern;
+use tidegate_identity::{Claims, KeySet, TokenError, Unverified};
 use tidegate_routing::Preferences;
 
 use crate::active_config::auth::{AuthFailure, Caller, Membership, Policy};
@@ -37,7 +33,7 @@ pub(crate) struct Issuer {
 /// The public keys of an issuer. They outlast a reload, and an outage of the issuer.
 #[derive(Default)]
 pub(crate) struct SigningKeys {
-    keys: ArcSwap<Vec<(Option<String>, DecodingKey)>>,
+    keys: ArcSwap<KeySet>,
     /// When the last fetch began, and when the last successful one did, in Unix seconds.
     tried_at: AtomicU64,
     pub(crate) fetched_at: AtomicU64,
@@ -77,36 +73,23 @@ impl Issuers {
             None => self.verify(token, now).inspect(|verified| self.tokens.insert(hash, verified.clone()))?,
         };
         if now >= expires.saturating_add(CLOCK_SKEW) {
-            return Err(AuthFailure::Token("The token has expired. Get a new one, for example with `tidegate token`."));
+            return Err(TokenError::Expired.into());
         }
         Ok(caller)
     }
 
     fn verify(&self, token: &[u8], now: u64) -> Result<(Arc<Caller>, u64), AuthFailure> {
-        let token = str::from_utf8(token).map_err(|_| AuthFailure::Unknown)?;
-        let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
-        let claims: Value = payload.and_then(|json| tidegate_json::from_slice(&json).ok()).ok_or(AuthFailure::Unknown)?;
-        let mut named = self.all.iter().enumerate().filter(|(_, issuer)| claims["iss"] == *issuer.config.issuer).peekable();
+        let token = str::from_utf8(token).ok().and_then(Unverified::parse).ok_or(AuthFailure::Unknown)?;
+        let mut named = self.all.iter().enumerate().filter(|(_, issuer)| *token.claims().get("iss") == *issuer.config.issuer).peekable();
         named.peek().ok_or(AuthFailure::Token("The token's issuer (`iss`) is not one that this gateway accepts."))?;
-        let is_addressed = |issuer: &Issuer| texts(&claims["aud"]).any(|audience| issuer.config.audiences.contains(&audience));
-        let found = named.find(|(_, issuer)| is_addressed(issuer));
+        let found = named.find(|(_, issuer)| token.claims().is_for(&issuer.config.audiences));
         let (number, issuer) = found.ok_or(AuthFailure::Token("The token is for another audience (`aud`) than this gateway."))?;
-        issuer.keys.verify(token, now)?;
-
-        let seconds = |name: &str| claims[name].as_f64().map(|time| time as u64);
-        let expires = seconds("exp").ok_or(AuthFailure::Token("The token has no expiry (`exp`)."))?;
-        if seconds("nbf").is_some_and(|from| from > now + CLOCK_SKEW) {
-            return Err(AuthFailure::Token("The token is not valid yet (`nbf`)."));
-        }
+        let claims = issuer.keys.verify(token, now)?;
+        let expires = claims.check_time(now, CLOCK_SKEW)?;
         let IssuerConfig { name, subject_claim, mappings, .. } = &issuer.config;
-        let is_name = |subject: &&str| (1..=MAX_SUBJECT).contains(&subject.len()) && !subject.contains(char::is_control);
-        let subject = claim(&claims, subject_claim).as_str().filter(is_name);
-        let subject = subject.ok_or(AuthFailure::Token("The token lacks the claim that identifies its holder."))?;
-        if subject_claim == "email" && texts(&claims["email_verified"]).any(|verified| verified == "false") {
-            return Err(AuthFailure::Token("The token's e-mail address is not verified."));
-        }
-        let has = |(name, pattern): &(String, String)| texts(claim(&claims, name)).any(|value| matches_pattern(pattern, &value));
-        let mapping = mappings.iter().position(|mapping| mapping.claims.iter().all(has)).ok_or(AuthFailure::Unmapped)?;
+        let subject = claims.subject(subject_claim)?;
+        let mapping = claims.select(mappings.iter().map(|mapping| &mapping.claims));
+        let mapping = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))?.ok_or(AuthFailure::Unmapped)?;
         let (policy, membership) = issuer.grants[mapping].clone();
         let caller =
             self.people.get_with((number, mapping, subject.to_owned()), || Caller::person(name, subject, policy, membership).into());
@@ -116,32 +99,12 @@ impl Issuers {
 
 impl SigningKeys {
     /// Checks the signature alone.
-    fn verify(&self, token: &str, now: u64) -> Result<(), AuthFailure> {
-        let invalid = AuthFailure::Token("The token's signature is invalid.");
-        let header = jsonwebtoken::decode_header(token).map_err(|_| invalid)?;
-        if header.alg.family() == AlgorithmFamily::Hmac {
-            return Err(AuthFailure::Token("The token is signed with a shared secret (HMAC). Only public-key signatures are accepted."));
-        }
-        let keys = self.keys.load();
-        let mut named = keys.iter().filter(|(id, _)| header.kid.is_none() || *id == header.kid).peekable();
-        if named.peek().is_none() {
-            self.is_wanted.store(true, Ordering::Relaxed);
+    fn verify(&self, token: Unverified<'_>, now: u64) -> Result<Claims, AuthFailure> {
+        token.verify(&self.keys.load()).map_err(|error| {
+            self.is_wanted.fetch_or(error.may_need_new_keys(), Ordering::Relaxed);
             let is_current = now < self.fetched_at.load(Ordering::Relaxed) + RETRY_AFTER;
-            return Err(if is_current {
-                AuthFailure::Token("The token's signing key is not one of its issuer.")
-            } else {
-                AuthFailure::KeysPending
-            });
-        }
-        let mut validation = Validation::new(header.alg);
-        validation.required_spec_claims.clear();
-        (validation.validate_exp, validation.validate_aud) = (false, false);
-        if named.any(|(_, key)| jsonwebtoken::decode::<Value>(token, key, &validation).is_ok()) {
-            return Ok(());
-        }
-        // An issuer that uses no key IDs, or always the same one, may have a new key.
-        self.is_wanted.store(true, Ordering::Relaxed);
-        Err(invalid)
+            if error == TokenError::UnknownKey && !is_current { AuthFailure::KeysPending } else { error.into() }
+        })
     }
 
     /// Whether to fetch them now. If so, the fetch counts as begun.
@@ -159,34 +122,20 @@ impl SigningKeys {
         self.keys.load().is_empty()
     }
 
-    /// Takes a JWK set. Symmetric keys are skipped: whoever can read the set could sign with them.
+    /// Takes a JWK set.
     pub(crate) fn replace(&self, set: &[u8]) -> Result<(), String> {
-        let set: Value = tidegate_json::from_slice(set).map_err(|_| "the key set is not JSON")?;
-        let key = |jwk: &Value| {
-            let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
-            (key.family() != AlgorithmFamily::Hmac && jwk["use"] != "enc").then(|| (jwk["kid"].as_str().map(str::to_owned), key))
-        };
-        let keys: Vec<_> = set["keys"].as_array().into_iter().flatten().filter_map(key).collect();
-        if keys.is_empty() {
-            return Err("the key set has no public signing key".to_owned());
-        }
-        self.keys.store(Arc::new(keys));
+        self.keys.store(Arc::new(KeySet::parse(set)?));
         Ok(())
     }
 }
 
-/// A claim by its name, or by a JSON pointer.
-fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
-    if name.starts_with('/') { claims.pointer(name).unwrap_or(&Value::Null) } else { &claims[name] }
-}
-
-/// A claim's value, or each of its elements, as text.
-fn texts(value: &Value) -> impl Iterator<Item = String> {
-    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter().filter_map(|value| match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => None,
-    })
+impl From<TokenError> for AuthFailure {
+    fn from(error: TokenError) -> Self {
+        Self::Token(match error {
+            TokenError::Expired => "The token has expired. Get a new one, for example with `tidegate token`.",
+            _ => error.message(),
+        })
+    }
 }
 
 const REMEMBERED: u64 = 100_000;
@@ -197,5 +146,3 @@ const CLOCK_SKEW: u64 = 30;
 const REFRESH_AFTER: u64 = 300;
 /// Tokens with made-up key IDs cause no more fetches than this allows.
 const RETRY_AFTER: u64 = 5;
-/// OpenID Connect's limit for `sub`, in bytes.
-const MAX_SUBJECT: usize = 255;

@@ -19,10 +19,21 @@ pub struct IssuerConfig {
     pub ca: Option<PathBuf>,
     /// The claim that identifies a user.
     pub subject_claim: String,
-    /// The client ID and scopes for `tidegate login`.
-    pub login: Option<(String, Vec<String>)>,
+    /// The client for `tidegate login`.
+    pub login: Option<LoginClient>,
     /// The first that matches a token applies.
     pub mappings: Vec<ClaimMapping>,
+}
+
+/// An OAuth client that runs on people's machines. Everything in it is public.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoginClient {
+    /// Its ID at the issuer.
+    pub id: String,
+    /// For issuers that give every client a secret.
+    pub secret: Option<String>,
+    /// What it asks for.
+    pub scopes: Vec<String>,
 }
 
 /// Where an issuer's public keys are.

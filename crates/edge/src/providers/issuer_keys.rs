@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Request;
 use http::header::AUTHORIZATION;
-use serde_json::Value;
+use tidegate_identity::Metadata;
 use tidegate_runtime::http_client::{HttpClient, Limits, Transport};
 use tidegate_runtime::tls::TrustedRoots;
 
@@ -41,11 +41,9 @@ async fn fetch(config: &IssuerConfig) -> Result<Bytes, String> {
     match &config.keys {
         KeySource::Url(url) => get(external()?, url, None).await,
         KeySource::Discovery => {
-            let url = format!("{}/.well-known/openid-configuration", config.issuer.trim_end_matches('/'));
-            let document: Value = tidegate_json::from_slice(&get(external()?, &url, None).await?).unwrap_or_default();
-            let is_safe = |keys: &&str| keys.starts_with("https://") || !url.starts_with("https://");
-            let keys = document["jwks_uri"].as_str().filter(is_safe).ok_or_else(|| format!("{url} has no `jwks_uri` with HTTPS"))?;
-            get(external()?, keys, None).await
+            let url = Metadata::url(&config.issuer);
+            let metadata = Metadata::parse(&config.issuer, &get(external()?, &url, None).await?)?;
+            get(external()?, &metadata.jwks_uri.ok_or_else(|| format!("{url} has no `jwks_uri` with HTTPS"))?, None).await
         }
         KeySource::Kubernetes => {
             let account = Path::new(SERVICE_ACCOUNT);

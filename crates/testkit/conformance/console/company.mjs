@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { API, confirmDevice, newSigningKey, startIdentityProvider } from "./identity-provider.mjs";
+import { API, confirmSignIn, newSigningKey, startIdentityProvider } from "./identity-provider.mjs";
 import { BINARY, freePorts, responds, Sandbox, waitFor } from "./processes.mjs";
 
 export class Company {
@@ -11,6 +11,8 @@ export class Company {
   keys = [newSigningKey("first")];
   /** The grant types of the tokens that were issued. */
   grants = [];
+  /** The forms that the provider has received. */
+  forms = [];
 
   async start() {
     this.port = await freePorts(20);
@@ -23,8 +25,9 @@ export class Company {
       { claims: { groups: "engineer*" }, workspace: "engineering" },
       { claims: { groups: "intern*" }, workspace: "school", policy: intern },
       { claims: { "/kubernetes.io/namespace": "search" }, workspace: "engineering" },
+      { claims: { scp: "llm.use", email: "*@example.org" }, workspace: "engineering" },
     ];
-    const issuer = (audience, client_id) => ({ issuer: this.issuer, audiences: [audience], login: { client_id }, mappings });
+    const issuer = (audience, login) => ({ issuer: this.issuer, audiences: [audience], login, mappings });
     this.config = this.sandbox.write("edge.yaml", {
       listeners: [{ address: at(1) }],
       operations: { address: at(2) },
@@ -35,15 +38,22 @@ export class Company {
       endpoints: ["tidal/harbor", "tidal/small"].map((model) => ({ ...endpoint, model })),
       organisations: { acme: {} },
       workspaces: { engineering: { organisation: "acme" }, school: { organisation: "acme" } },
-      issuers: { company: issuer("cli", "cli"), api: issuer(API, "cli-api") },
+      issuers: {
+        company: issuer("cli", { client_id: "cli" }),
+        api: issuer(API, { client_id: "cli-api" }),
+        desktop: issuer("desktop", { client_id: "desktop", client_secret: "not confidential" }),
+      },
     });
     await this.startProvider();
     await this.startEdge();
-    await waitFor("the edge has the keys", async () => (await this.fetches("fetched")) >= 2);
+    await waitFor("the edge has the keys", async () => (await this.fetches("fetched")) >= 3);
   }
 
   async startProvider() {
-    const onRequest = ({ path, status, oidc }) => path === "/token" && status === 200 && this.grants.push(oidc.params.grant_type);
+    const onRequest = ({ path, status, oidc }) => {
+      if (oidc?.body) this.forms.push(oidc.body);
+      if (path === "/token" && status === 200) this.grants.push(oidc.params.grant_type);
+    };
     this.provider = await startIdentityProvider(this.port + 3, undefined, { keys: this.keys, onRequest });
   }
 
@@ -80,10 +90,10 @@ class Person {
 
   tidegate = (...options) => run(BINARY, options, { HOME: this.home }).ended;
 
-  async login({ issuer = "company", declines = false } = {}) {
-    const { output, ended } = run(BINARY, ["login", `${this.company.url}/v1`, "--issuer", issuer], { HOME: this.home });
+  async login({ issuer = "company", declines = false, options = [], env = {} } = {}) {
+    const { output, ended } = run(BINARY, ["login", `${this.company.url}/v1`, "--issuer", issuer, ...options], { HOME: this.home, ...env });
     const address = await waitFor("the address is shown", () => output.stderr.match(/^ {2}(http\S+)\n/m)?.[1] ?? output.status);
-    if (output.status === undefined) await confirmDevice(address, declines ? undefined : this.name);
+    if (output.status === undefined) await confirmSignIn(address, declines ? undefined : this.name);
     return ended;
   }
 

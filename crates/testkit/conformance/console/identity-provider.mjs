@@ -20,8 +20,15 @@ export async function startIdentityProvider(port, redirectUri, { keys = [newSign
     response_types: [],
   });
   const browser = redirectUri ? [{ client_id: "tidegate", client_secret: "client secret", redirect_uris: [redirectUri] }] : [];
+  const desktop = {
+    client_id: "desktop",
+    client_secret: "not confidential",
+    application_type: "native",
+    token_endpoint_auth_method: "client_secret_post",
+    redirect_uris: ["http://127.0.0.1/callback"],
+  };
   const provider = new Provider(`http://127.0.0.1:${port}`, {
-    clients: [...browser, commandLine("cli"), commandLine("cli-api")],
+    clients: [...browser, commandLine("cli"), commandLine("cli-api"), desktop],
     jwks: { keys },
     pkce: { required: () => true },
     claims: { profile: ["name", "groups"], email: ["email"] },
@@ -47,7 +54,7 @@ export async function startIdentityProvider(port, redirectUri, { keys = [newSign
 }
 
 /** Does what a person does at the address that `tidegate login` prints, without a browser. Without `login`, they decline. */
-export async function confirmDevice(address, login) {
+export async function confirmSignIn(address, login) {
   const cookies = new Map();
   let [url, body] = [address, undefined];
   for (let step = 0; step < 20; step++) {
@@ -55,7 +62,7 @@ export async function confirmDevice(address, login) {
     const response = await fetch(url, { method: body ? "POST" : "GET", body, headers, redirect: "manual" });
     for (const cookie of response.headers.getSetCookie()) cookies.set(...cookie.split(";")[0].split("="));
     const page = await response.text();
-    if (body?.has("abort") || page.includes("Sign-in Success")) return;
+    if (body?.has("abort") || /Sign-in Success|You can close this page/.test(page)) return;
     const next = response.headers.get("location") ?? page.match(/<form[^>]* action="([^"]+)"/)?.[1];
     if (!next) throw new Error(page);
     const hidden = [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map((field) => field.slice(1));

@@ -1,7 +1,7 @@
 // Tokens in place of API keys: `tidegate login`, `token` and `logout`, and an edge's checks, with a real OpenID provider. Needs no browser.
 
 import assert from "node:assert/strict";
-import { createHmac, createPrivateKey, createPublicKey, sign } from "node:crypto";
+import { createHash, createHmac, createPrivateKey, createPublicKey, sign } from "node:crypto";
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { after, before, test } from "node:test";
@@ -60,6 +60,22 @@ test("the token with an accepted audience is sent", async () => {
   assert.deepEqual([part(token, 0).typ, part(token, 1).aud, await ask(token)], ["at+jwt", API, "200"]);
 });
 
+test("the device flow proves its PKCE challenge", () => {
+  const challenges = new Set(company.forms.map((form) => form.code_challenge));
+  const polls = company.forms.filter((form) => form.device_code);
+  assert.ok(polls.length > 0);
+  for (const { code_verifier } of polls) assert.ok(challenges.has(createHash("sha256").update(code_verifier).digest("base64url")));
+});
+
+test("a browser signs in with PKCE and the client's secret", async () => {
+  const [person, browser] = [company.person("engineer-desktop"), { issuer: "desktop", options: ["--browser"] }];
+  const wrong = await person.login({ ...browser, env: { TIDEGATE_CLIENT_SECRET: "another" } });
+  assert.match(wrong.stderr, /refused \(invalid_client.*TIDEGATE_CLIENT_SECRET/);
+  const { status, stderr } = await person.login(browser);
+  assert.equal(status, 0, stderr);
+  assert.equal(await ask(await person.token()), "200");
+});
+
 test("a sign-in that fails says why and stores nothing", async () => {
   assert.match(logins.get(declining).stderr, /refused \(access_denied/);
   assert.match(logins.get(visitor).stderr, /does not accept your token: .*no access/);
@@ -89,6 +105,7 @@ test("invalid tokens are rejected, each with its reason", async () => {
   const publicKey = createPublicKey({ key: company.keys[0], format: "jwk" }).export({ type: "spki", format: "pem" });
   const hmac = (text) => createHmac("sha256", publicKey).update(text).digest("base64url");
   const [header, , signature] = made().split(".");
+  const scoped = { scp: "mcp.use llm.use", email: "ann@example.org" };
   const cases = [
     [made(), /^200$/],
     [made({ aud: "another" }), /^401 .*audience/],
@@ -99,6 +116,9 @@ test("invalid tokens are rejected, each with its reason", async () => {
     [made({ nbf: now() + 600 }), /^401 .*not valid yet/],
     [made({ sub: undefined }), /^401 .*identifies/],
     [made({ groups: ["visitor"] }), /^403 .*no access/],
+    [made({ ...scoped, groups: [] }), /^200$/],
+    [made({ ...scoped, groups: [], email_verified: false }), /^403 .*not verified/],
+    [made({ ...scoped, groups: undefined, _claim_names: { groups: "src1" } }), /^403 .*left out a claim/],
     [made({}, { header: { alg: "none" }, signature: () => "" }), /^401 .*signature/],
     [made({}, { header: { alg: "HS256" }, signature: hmac }), /^401 .*HMAC/],
     [made({}, { header: { alg: "HS256", kid: "unknown" }, signature: hmac }), /^401 .*HMAC/],

@@ -2,6 +2,7 @@
 //!
 //! The gateway only says where to sign in. Tokens come from the identity provider, and the refresh token goes nowhere else.
 
+mod callback;
 mod oauth;
 mod session;
 mod store;
@@ -12,16 +13,19 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueHint};
+use tidegate_identity::{Authorization, Pkce};
 
 use crate::output::{Output, moment};
+use callback::Callback;
 use oauth::{Client, Login, Reply};
-use session::Session;
+use session::{Session, Tokens};
 use store::{Sessions, Store};
 
 /// `tidegate login`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Prints an address to open in a browser on any device, and waits until you have signed in there.
+If the client has a secret that the gateway does not publish, put it into TIDEGATE_CLIENT_SECRET.
 
 Example:
   tidegate login https://llm.example.org")]
@@ -35,6 +39,12 @@ pub(crate) struct LoginArgs {
     /// PEM file of additional CAs for the gateway and the identity provider. `tidegate token` uses it too.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<PathBuf>,
+    /// Sign in with a browser on this machine instead of a device code. The default if the identity provider has no device flow.
+    #[arg(long)]
+    browser: bool,
+    /// The port of the redirect URI `http://127.0.0.1:PORT/callback`. Default: any free port.
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    redirect_port: u16,
 }
 
 /// `tidegate token` and `tidegate logout`.
@@ -49,15 +59,27 @@ pub(super) fn login(args: &LoginArgs, output: &mut Output) -> anyhow::Result<Exi
     let (gateway, store) = (oauth::gateway_url(&args.gateway)?, Store::of_user()?);
     let ca = args.ca.as_deref().map(std::path::absolute).transpose().context("find the file of `--ca`")?;
     let client = Client::new(ca.as_deref())?;
-    let login = choose(client.logins(&gateway)?, args.issuer.as_deref())?;
+    let mut login = choose(client.logins(&gateway)?, args.issuer.as_deref())?;
+    login.client_secret = std::env::var("TIDEGATE_CLIENT_SECRET").ok().filter(|secret| !secret.is_empty()).or(login.client_secret);
     let endpoints = client.discover(&login.issuer)?;
-    let device = client.authorize_device(&login, &endpoints)?;
-    output.note(format_args!("To sign in to {gateway} with your account at {}, open", login.issuer));
-    output.note(format_args!("\n  {}\n", device.verification_uri_complete.as_ref().unwrap_or(&device.verification_uri)));
-    output.note(format_args!("and confirm the code {}", device.user_code));
-
-    let tokens = client.wait_for_tokens(&login, &endpoints, &device)?;
     let mut session = Session::new(login, endpoints, ca);
+    let show = |output: &mut Output, address: &str| {
+        output.note(format_args!(
+            "To sign in to {gateway} with your account at {}, open
+
+  {address}
+",
+            session.login.issuer
+        ));
+    };
+    let tokens = if args.browser || session.endpoints.device_authorization_endpoint.is_none() {
+        in_browser(&client, &session, args.redirect_port, |address| show(output, address))?
+    } else {
+        let device = client.authorize_device(&session.login, &session.endpoints, Pkce::new(random()?))?;
+        show(output, device.verification_uri_complete.as_ref().unwrap_or(&device.verification_uri));
+        output.note(format_args!("and confirm the code {}", device.user_code));
+        client.wait_for_tokens(&session.login, &session.endpoints, &device)?
+    };
     session.accept(tokens, now())?;
     if let Some(reason) = client.rejection(&gateway, &session.token)? {
         bail!("{gateway} does not accept your token: {reason}");
@@ -101,6 +123,13 @@ pub(super) fn logout(args: &SessionArgs, output: &mut Output) -> anyhow::Result<
     }
     output.line(format_args!("Signed out of {gateway}. Copies of the last token work until {}.", moment(session.expires_at)));
     Ok(ExitCode::SUCCESS)
+}
+
+/// The authorization code flow. `show` gets the address to open.
+fn in_browser(client: &Client, session: &Session, port: u16, show: impl FnOnce(&str)) -> anyhow::Result<Tokens> {
+    let (callback, flow) = (Callback::listen(port)?, Authorization::new([random()?, random()?, random()?]));
+    show(&Client::authorization_url(&session.login, &session.endpoints, &flow, &callback.uri)?);
+    client.exchange(session, &flow, &callback.uri, &callback.code(&flow.state)?)
 }
 
 /// Many identity providers end the session when a refresh token is used twice, so one process refreshes and the others take its result.
@@ -159,6 +188,12 @@ fn choose(mut logins: Vec<Login>, name: Option<&str>) -> anyhow::Result<Login> {
         .pop()
         .filter(|_| logins.is_empty())
         .with_context(|| format!("choose the identity provider with `--issuer`: the gateway has {names}"))
+}
+
+fn random() -> anyhow::Result<[u8; 32]> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).context("get randomness from the system")?;
+    Ok(bytes)
 }
 
 fn now() -> u64 {

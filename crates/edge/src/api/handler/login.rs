@@ -12,8 +12,14 @@ pub(super) const PATH: &str = "/.well-known/oauth-protected-resource";
 /// `None` unless an issuer has a `login`.
 pub(super) fn metadata(state: &RoutingState, head: &Head) -> Option<Reply> {
     let logins = state.config.issuers.iter().filter_map(|issuer| {
-        let (client_id, scopes) = issuer.login.as_ref()?;
-        Some(json!({ "name": issuer.name, "issuer": issuer.issuer, "client_id": client_id, "scopes": scopes, "audiences": issuer.audiences }))
+        let client = issuer.login.as_ref()?;
+        let mut login = json!({
+            "name": issuer.name, "issuer": issuer.issuer, "client_id": client.id, "scopes": client.scopes, "audiences": issuer.audiences,
+        });
+        if let Some(secret) = &client.secret {
+            login["client_secret"] = secret.as_str().into();
+        }
+        Some(login)
     });
     let logins: Vec<Value> = logins.collect();
     let servers: Vec<&Value> = logins.iter().map(|login| &login["issuer"]).collect();

@@ -1,20 +1,20 @@
-//! The requests of a public OAuth client: discovery, the device authorization grant (RFC 8628), refresh, and revocation (RFC 7009).
+//! The requests of an OAuth client on a person's machine: discovery, the device authorization grant (RFC 8628), the authorization code flow,
+//! refresh, and revocation (RFC 7009). Both flows use PKCE.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use http::{Request, Response, StatusCode, Uri, header};
+use http::{Request, Response, StatusCode, header, request};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidegate_identity::{Authorization, Metadata, Pkce, SecretIn, is_confidential};
 use tidegate_runtime::http_client::{Limits, Transport};
 
 use super::session::{Session, Tokens};
-use crate::admin_client::encode;
 use crate::blocking_client::BlockingClient;
 
 /// Calls the gateway and the identity provider.
@@ -26,17 +26,9 @@ pub(super) struct Login {
     pub(super) name: String,
     pub(super) issuer: String,
     client_id: String,
+    pub(super) client_secret: Option<String>,
     scopes: Vec<String>,
     pub(super) audiences: Vec<String>,
-}
-
-/// From the identity provider's discovery document.
-#[derive(Clone, Deserialize, Serialize)]
-pub(super) struct Endpoints {
-    issuer: String,
-    token_endpoint: String,
-    device_authorization_endpoint: Option<String>,
-    revocation_endpoint: Option<String>,
 }
 
 /// A sign-in that waits for the user.
@@ -53,6 +45,9 @@ pub(super) struct Device {
     expires_in: Value,
     #[serde(default)]
     interval: Value,
+    /// Absent if the provider refused the challenge.
+    #[serde(skip)]
+    pkce: Option<Pkce>,
 }
 
 /// What an endpoint decided.
@@ -74,7 +69,7 @@ impl Client {
     }
 
     pub(super) fn logins(&self, gateway: &str) -> anyhow::Result<Vec<Login>> {
-        let response = self.send(Request::get("/"), &format!("{gateway}/.well-known/oauth-protected-resource"), Bytes::new())?;
+        let response = self.get(&format!("{gateway}/.well-known/oauth-protected-resource"), Request::get("/"))?;
         let mut metadata: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let logins = metadata.get_mut("tidegate_logins").and_then(|logins| serde_json::from_value(logins.take()).ok());
         logins.with_context(|| {
@@ -82,46 +77,73 @@ impl Client {
         })
     }
 
-    pub(super) fn discover(&self, issuer: &str) -> anyhow::Result<Endpoints> {
-        let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let response = self.send(Request::get("/"), &url, Bytes::new())?;
-        let endpoints: Endpoints =
-            serde_json::from_slice(response.body()).with_context(|| format!("{url} is no OpenID configuration ({})", response.status()))?;
-        ensure!(endpoints.issuer == issuer, "{url} is for the issuer `{}`: the gateway's `issuer` must be exactly that", endpoints.issuer);
-        Ok(endpoints)
+    pub(super) fn discover(&self, issuer: &str) -> anyhow::Result<Metadata> {
+        let url = Metadata::url(issuer);
+        let response = self.get(&url, Request::get("/"))?;
+        ensure!(response.status().is_success(), "{url} responds with {}", response.status());
+        Metadata::parse_exact(issuer, response.body()).map_err(anyhow::Error::msg)
     }
 
-    pub(super) fn authorize_device(&self, login: &Login, endpoints: &Endpoints) -> anyhow::Result<Device> {
-        let url = endpoints.device_authorization_endpoint.as_ref().with_context(|| format!("{} has no device flow", login.issuer))?;
-        match reply(&self.post(url, login, &[("scope", &login.scopes.join(" "))])?)? {
+    /// RFC 8628 has no PKCE. Keycloak can require it, and a provider that rejects its fields is asked again without them.
+    pub(super) fn authorize_device(&self, login: &Login, provider: &Metadata, pkce: Pkce) -> anyhow::Result<Device> {
+        let (scopes, [challenge, method]) = (login.scopes.join(" "), pkce.challenge());
+        let form = [("scope", &*scopes), (challenge.0, &challenge.1), (method.0, &method.1)];
+        let ask = |form| reply::<Device>(&self.post(&provider.device_authorization_endpoint, login.at(provider).post(form))?);
+        let outcome = match ask(&form)? {
+            Reply::Granted(device) => Reply::Granted(Device { pkce: Some(pkce), ..device }),
+            Reply::Refused(refusal) if refusal.error == "invalid_request" => ask(&form[..1])?,
+            refused @ Reply::Refused(_) => refused,
+        };
+        match outcome {
             Reply::Granted(device) => Ok(device),
             Reply::Refused(refusal) => {
+                let Login { issuer, client_id, .. } = login;
                 bail!(
-                    "{} refuses the sign-in ({refusal}): `{}` must be a public client with the device grant",
-                    login.issuer,
-                    login.client_id
+                    "{issuer} refuses the sign-in ({refusal}): `{client_id}` must allow the device grant, or use `--browser`. {SECRET_HELP}"
                 )
             }
         }
     }
 
+    pub(super) fn authorization_url(
+        login: &Login,
+        provider: &Metadata,
+        flow: &Authorization,
+        redirect_uri: &str,
+    ) -> anyhow::Result<String> {
+        let url = login.at(provider).authorization_url(flow, redirect_uri, &login.scopes);
+        url.with_context(|| format!("{} has no authorization endpoint with HTTPS", login.issuer))
+    }
+
+    /// The tokens for the code that the browser has brought to `redirect_uri`.
+    pub(super) fn exchange(&self, session: &Session, flow: &Authorization, redirect_uri: &str, code: &str) -> anyhow::Result<Tokens> {
+        let request = session.login.at(&session.endpoints).exchange(flow, redirect_uri, code);
+        match reply(&self.post(&session.endpoints.token_endpoint, request)?)? {
+            Reply::Granted(tokens) => Ok(tokens),
+            Reply::Refused(refusal) => Err(refusal.into_error()),
+        }
+    }
+
     /// Polls until the user has decided, or the code has expired. Network errors and server errors slow the polling down.
-    pub(super) fn wait_for_tokens(&self, login: &Login, endpoints: &Endpoints, device: &Device) -> anyhow::Result<Tokens> {
+    pub(super) fn wait_for_tokens(&self, login: &Login, provider: &Metadata, device: &Device) -> anyhow::Result<Tokens> {
         let deadline = Instant::now() + seconds(&device.expires_in).unwrap_or(LONGEST_WAIT).min(LONGEST_WAIT);
         let mut interval = seconds(&device.interval).unwrap_or(INTERVAL).clamp(Duration::from_secs(1), LONGEST_WAIT);
-        let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", &device.device_code)];
-        check_url(&endpoints.token_endpoint)?;
+        let mut form = vec![("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", &device.device_code)];
+        form.extend(device.pkce.as_ref().map(Pkce::proof));
+        check_url(provider.token_endpoint.as_ref().context(NO_ENDPOINT)?)?;
         let mut failure = None;
         while Instant::now() + interval <= deadline {
             std::thread::sleep(interval);
             failure = None;
-            match self.post(&endpoints.token_endpoint, login, &form).and_then(|response| reply(&response)) {
+            match self.post(&provider.token_endpoint, login.at(provider).post(&form)).and_then(|response| reply(&response)) {
                 Ok(Reply::Granted(tokens)) => return Ok(tokens),
                 Ok(Reply::Refused(refusal)) => match &*refusal.error {
                     "authorization_pending" => {}
                     "slow_down" => interval += INTERVAL,
                     "expired_token" => break,
-                    _ => bail!("the sign-in was refused ({refusal})"),
+                    // Google rejects a verifier for which it has stored no challenge.
+                    "invalid_grant" | "invalid_request" if form.len() > 2 && refusal.names("verifier") => drop(form.pop()),
+                    _ => return Err(refusal.into_error()),
                 },
                 Err(error) => (failure, interval) = (Some(error), interval * 2),
             }
@@ -134,7 +156,7 @@ impl Client {
     /// Why the gateway rejects a token, if it does.
     pub(super) fn rejection(&self, gateway: &str, token: &str) -> anyhow::Result<Option<String>> {
         let request = Request::get("/").header(header::AUTHORIZATION, format!("Bearer {token}"));
-        let response = self.send(request, &format!("{gateway}/v1/key"), Bytes::new())?;
+        let response = self.get(&format!("{gateway}/v1/key"), request)?;
         let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let is_rejected = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status());
         Ok(is_rejected.then(|| body["error"]["message"].as_str().unwrap_or("it gives no reason").to_owned()))
@@ -144,26 +166,48 @@ impl Client {
     pub(super) fn refresh(&self, session: &Session) -> anyhow::Result<Option<Reply<Tokens>>> {
         let Some(token) = &session.refresh_token else { return Ok(None) };
         let form = [("grant_type", "refresh_token"), ("refresh_token", token)];
-        reply(&self.post(&session.endpoints.token_endpoint, &session.login, &form)?).map(Some)
+        reply(&self.post(&session.endpoints.token_endpoint, session.login.at(&session.endpoints).post(&form))?).map(Some)
     }
 
     pub(super) fn revoke(&self, session: &Session) -> anyhow::Result<()> {
         let Some(token) = &session.refresh_token else { return Ok(()) };
-        let url = session.endpoints.revocation_endpoint.as_ref().context("the identity provider has no revocation endpoint")?;
-        let status = self.post(url, &session.login, &[("token", token), ("token_type_hint", "refresh_token")])?.status();
+        let url = &session.endpoints.revocation_endpoint;
+        ensure!(url.is_some(), "the identity provider has no revocation endpoint");
+        let form = [("token", &**token), ("token_type_hint", "refresh_token")];
+        let status = self.post(url, session.login.at(&session.endpoints).post(&form))?.status();
         ensure!(status.is_success(), "the identity provider responds with {status}");
         Ok(())
     }
 
-    fn post(&self, url: &str, login: &Login, form: &[(&str, &str)]) -> anyhow::Result<Response<Bytes>> {
-        let fields: String = form.iter().map(|(name, value)| format!("&{name}={}", encode(value))).collect();
-        let request = Request::post("/").header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-        self.send(request, url, format!("client_id={}{fields}", encode(&login.client_id)).into())
+    fn get(&self, url: &str, request: request::Builder) -> anyhow::Result<Response<Bytes>> {
+        self.send(url, request.header(header::ACCEPT, "application/json"), Bytes::new())
     }
 
-    fn send(&self, request: http::request::Builder, url: &str, body: Bytes) -> anyhow::Result<Response<Bytes>> {
+    fn post(&self, endpoint: &Option<String>, (request, form): (request::Builder, Bytes)) -> anyhow::Result<Response<Bytes>> {
+        self.send(endpoint.as_ref().context(NO_ENDPOINT)?, request, form)
+    }
+
+    fn send(&self, url: &str, request: request::Builder, body: Bytes) -> anyhow::Result<Response<Bytes>> {
         check_url(url)?;
-        self.0.send(request.header(header::ACCEPT, "application/json").header(header::USER_AGENT, "tidegate"), url, body)
+        self.0.send(request.header(header::USER_AGENT, "tidegate"), url, body)
+    }
+}
+
+impl Login {
+    /// Google documents the secret as a field of the form.
+    fn at<'a>(&'a self, provider: &'a Metadata) -> tidegate_identity::Client<'a> {
+        tidegate_identity::Client { provider, id: &self.client_id, secret: self.client_secret.as_deref(), secret_in: SecretIn::Form }
+    }
+}
+
+impl Refusal {
+    fn names(&self, word: &str) -> bool {
+        self.error_description.as_ref().is_some_and(|description| description.contains(word))
+    }
+
+    fn into_error(self) -> anyhow::Error {
+        let help = if self.error == "invalid_client" || self.names("client_secret") { format!(". {SECRET_HELP}") } else { String::new() };
+        anyhow::anyhow!("the sign-in was refused ({self}){help}")
     }
 }
 
@@ -184,11 +228,7 @@ pub(super) fn gateway_url(text: &str) -> anyhow::Result<String> {
 
 /// Tokens travel over TLS, or stay on this machine.
 fn check_url(url: &str) -> anyhow::Result<()> {
-    let uri: Uri = url.parse().with_context(|| format!("`{url}` is not a URL"))?;
-    let host = uri.host().unwrap_or_default();
-    let is_loopback = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-    let is_safe = uri.scheme_str() == Some("https") || (uri.scheme_str() == Some("http") && is_loopback);
-    ensure!(is_safe, "`{url}` must begin with `https://`; plain HTTP is for loopback only");
+    ensure!(is_confidential(url), "`{url}` must begin with `https://`; plain HTTP is for loopback only");
     Ok(())
 }
 
@@ -206,6 +246,8 @@ fn seconds(value: &Value) -> Option<Duration> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok()).map(Duration::from_secs)
 }
 
+const NO_ENDPOINT: &str = "the identity provider publishes no such endpoint with HTTPS";
+const SECRET_HELP: &str = "If the client has a secret, set TIDEGATE_CLIENT_SECRET, or ask the operator to set `login.client_secret`";
 const LIMITS: Limits = Limits { timeout: Duration::from_secs(10), max_response_bytes: 1 << 20 };
 /// RFC 8628's default polling interval, and its step for `slow_down`.
 const INTERVAL: Duration = Duration::from_secs(5);

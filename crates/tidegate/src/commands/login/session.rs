@@ -3,18 +3,16 @@
 use std::path::PathBuf;
 
 use anyhow::{bail, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use tidegate_identity::{Metadata, Unverified};
 
-use super::oauth::{Endpoints, Login};
+use super::oauth::Login;
 
 /// What is stored of a sign-in. It has no `Debug`, because it holds secrets.
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) struct Session {
     pub(super) login: Login,
-    pub(super) endpoints: Endpoints,
+    pub(super) endpoints: Metadata,
     pub(super) ca: Option<PathBuf>,
     pub(super) token: String,
     /// Unix seconds, as is the next.
@@ -33,7 +31,7 @@ pub(super) struct Tokens {
 
 impl Session {
     /// A session that has no token yet.
-    pub(super) fn new(login: Login, endpoints: Endpoints, ca: Option<PathBuf>) -> Session {
+    pub(super) fn new(login: Login, endpoints: Metadata, ca: Option<PathBuf>) -> Session {
         Session { login, endpoints, ca, token: String::new(), expires_at: 0, refresh_at: 0, refresh_token: None }
     }
 
@@ -42,14 +40,13 @@ impl Session {
         self.refresh_token = tokens.refresh_token.or(self.refresh_token.take());
         let mut seen = Vec::new();
         for token in std::iter::once(tokens.access_token).chain(tokens.id_token) {
-            let Some(claims) = claims(&token) else { continue };
-            let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-            let is_addressed = audiences.iter().any(|audience| self.login.audiences.iter().any(|accepted| audience == accepted));
-            if !is_addressed || claims["iss"] != self.login.issuer {
-                seen.push(format!("one for {} from {}", claims["aud"], claims["iss"]));
+            let Some(unverified) = Unverified::parse(&token) else { continue };
+            let claims = unverified.claims();
+            if !claims.is_for(&self.login.audiences) || *claims.get("iss") != self.login.issuer {
+                seen.push(format!("one for {} from {}", claims.get("aud"), claims.get("iss")));
                 continue;
             }
-            let expires_at = claims["exp"].as_f64().unwrap_or(0.0) as u64;
+            let expires_at = claims.expires_at().unwrap_or(0);
             ensure!(expires_at > now, "the new token has expired already: check the clock of this machine");
             (self.token, self.expires_at, self.refresh_at) = (token, expires_at, expires_at - MARGIN.min((expires_at - now).div_ceil(2)));
             return Ok(());
@@ -60,11 +57,6 @@ impl Session {
             self.login.audiences
         )
     }
-}
-
-/// `None` for an opaque token.
-fn claims(token: &str) -> Option<Value> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }
 
 /// Seconds before its expiry at which a token is refreshed, at most half its life. Coding agents keep a token for 5 minutes.

@@ -1,0 +1,76 @@
+use serde_json::json;
+
+use super::*;
+
+fn mappings(lists: &[&[(&str, &str)]]) -> Vec<Vec<(String, String)>> {
+    lists.iter().map(|list| list.iter().map(|(claim, pattern)| ((*claim).to_owned(), (*pattern).to_owned())).collect()).collect()
+}
+
+#[test]
+fn a_claim_matches_by_value_element_or_scope() {
+    let roles = json!({ "realm_access": { "roles": ["sre"] } });
+    let unverified = json!({ "email": "a@corp.test", "email_verified": false });
+    for (claims, claim, pattern, expected) in [
+        (json!({ "groups": ["a", "engineering-search"] }), "groups", "engineering-*", Ok(true)),
+        (json!({ "groups": "Domain Admins" }), "groups", "Admins", Ok(false)),
+        (json!({ "level": 3, "staff": true }), "staff", "true", Ok(true)),
+        (json!({}), "groups", "*", Ok(false)),
+        (json!({ "scp": "mcp.use llm.use" }), "scp", "llm.use", Ok(true)),
+        (json!({ "scp": "mcp.use llm.use" }), "/scp", "mcp.use llm.use", Ok(true)),
+        (json!({ "scp": ["mcp.use", "llm.use"] }), "scp", "llm.use", Ok(true)),
+        (json!({ "scope": "openid llm.user" }), "scope", "llm.use", Ok(false)),
+        (roles.clone(), "/realm_access/roles", "sre", Ok(true)),
+        (roles.clone(), "realm_access.roles", "sre", Ok(true)),
+        (roles, "realm_access", "*", Ok(false)),
+        (json!({ "a.b": "own", "a": { "b": "nested" } }), "a.b", "nested", Ok(false)),
+        (json!({ "https://corp.test/groups": ["a"] }), "https://corp.test/groups", "a", Ok(true)),
+        (json!({ "_claim_names": { "groups": "src1" } }), "groups", "a", Err(Undecided::Omitted)),
+        (json!({ "_claim_names": { "groups": "src1" } }), "/groups", "a", Err(Undecided::Omitted)),
+        (json!({ "_claim_names": { "groups": "src1" } }), "roles", "a", Ok(false)),
+        (json!({ "hasgroups": true }), "groups", "a", Err(Undecided::Omitted)),
+        (json!({ "email": "a@corp.test" }), "email", "*@corp.test", Ok(true)),
+        (unverified.clone(), "email", "*@corp.test", Err(Undecided::UnverifiedEmail)),
+        (unverified.clone(), "/email", "*@corp.test", Err(Undecided::UnverifiedEmail)),
+        (unverified, "email", "*@other.test", Ok(false)),
+        (json!({ "email": "a@corp.test", "email_verified": "False" }), "email", "*", Err(Undecided::UnverifiedEmail)),
+        (json!({ "email": "a@corp.test", "xms_edov": false }), "email", "*", Err(Undecided::UnverifiedEmail)),
+    ] {
+        assert_eq!(Claims(claims.clone()).matches(claim, pattern), expected, "{claim}: {pattern} in {claims}");
+    }
+}
+
+#[test]
+fn an_undecided_mapping_is_not_skipped_unless_another_condition_rules_it_out() {
+    let omitted = Claims(json!({ "tid": "t1", "_claim_names": { "groups": "src1" } }));
+    let (contractors, tenant) = (("groups", "contractors"), ("tid", "t1"));
+    assert_eq!(omitted.select(&mappings(&[&[contractors], &[tenant]])), Err(Undecided::Omitted));
+    assert_eq!(omitted.select(&mappings(&[&[tenant], &[contractors]])), Ok(Some(0)));
+    assert_eq!(omitted.select(&mappings(&[&[contractors, ("tid", "t2")], &[]])), Ok(Some(1)));
+    assert_eq!(omitted.select(&mappings(&[&[("tid", "t2")]])), Ok(None));
+}
+
+#[test]
+fn an_unverified_address_neither_identifies_nor_names_a_person() {
+    let claims = Claims(json!({ "sub": "1", "name": "<Ann>", "email": "boss@corp.test", "email_verified": false }));
+    assert_eq!(["email", "/email"].map(|claim| claims.subject(claim)), [Err(TokenError::UnverifiedEmail); 2]);
+    assert_eq!((claims.subject("sub"), claims.subject("oid")), (Ok("1"), Err(TokenError::NoSubject)));
+    assert_eq!(claims.display_name(), "Ann");
+}
+
+#[test]
+fn userinfo_only_fills_gaps_and_its_failure_leaves_them_undecided() {
+    let mut claims = Claims(json!({ "sub": "1", "groups": ["a"], "email_verified": true }));
+    assert!(!claims.add_userinfo(Claims(json!({ "sub": "2", "roles": ["admin"] }))));
+    assert!(claims.add_userinfo(Claims(json!({ "sub": "1", "groups": ["b"], "email": "a@corp.test", "email_verified": false }))));
+    assert_eq!(claims.0, json!({ "sub": "1", "groups": ["a"], "email": "a@corp.test", "email_verified": false }));
+    claims.mark_incomplete();
+    assert_eq!((claims.matches("groups", "b"), claims.matches("roles", "admin")), (Ok(false), Err(Undecided::Unavailable)));
+}
+
+#[test]
+fn times_have_an_allowance_for_clocks() {
+    let claims = Claims(json!({ "nbf": 100, "exp": 200.5 }));
+    let at = |now| claims.check_time(now, 30);
+    assert_eq!([at(69), at(70), at(229), at(230)], [Err(TokenError::NotYetValid), Ok(200), Ok(200), Err(TokenError::Expired)]);
+    assert_eq!(Claims(json!({})).check_time(0, 30), Err(TokenError::NoExpiry));
+}

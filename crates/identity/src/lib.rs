@@ -1,0 +1,19 @@
+//! OpenID Connect and claim matching, for the edge, the console and `tidegate login`.
+//!
+//! It builds requests and reads responses, and sends nothing: each of the three has its own HTTP client, caching and retries. Time and
+//! randomness are arguments.
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod claims;
+mod client;
+mod discovery;
+mod token;
+
+pub use claims::{Claims, Undecided};
+pub use client::{Authorization, Client, Pkce, SecretIn};
+pub use discovery::{Metadata, is_confidential};
+pub use jsonwebtoken::Algorithm;
+pub use tidegate_quota::matches_pattern;
+pub use token::{KeySet, TokenError, Unverified};
