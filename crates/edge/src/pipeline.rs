@@ -30,6 +30,7 @@ pub(crate) mod admission;
 pub(crate) mod attempt;
 pub(crate) mod authentication;
 mod burst;
+pub(crate) mod effective_policy;
 pub(crate) mod explain;
 pub(crate) mod generation;
 pub(crate) mod guarding;

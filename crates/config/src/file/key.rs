@@ -18,7 +18,7 @@ pub(crate) struct Key {
     pub(crate) disabled: bool,
     /// When the key stops working, as in RFC 3339: `2027-01-31T00:00:00Z`, or `2027-01-31` for the start of that UTC day.
     pub(crate) expires_at: Option<String>,
-    /// Slugs of models this key may use. Default: all.
+    /// Models this key may use, within those of its workspace and organization: slugs, or patterns with `*`. Default: all.
     #[serde(default)]
     pub(crate) allowed_models: Vec<String>,
     /// Preferences that apply to every request of this key; requests can only tighten them.
@@ -61,7 +61,7 @@ pub(crate) struct Key {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct KeyPolicy {
-    /// Slugs of models this key may use. Default: all.
+    /// Models this key may use, within those of its workspace and organization: slugs, or patterns with `*`. Default: all.
     pub(crate) allowed_models: Vec<String>,
     /// Preferences that apply to every request of this key; requests can only tighten them.
     pub(crate) preferences: Preferences,

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::Preferences;
 use super::policy::Rules;
 use crate::scalar::Decimal;
 
@@ -15,6 +16,10 @@ pub(crate) struct Organisation {
     /// Total credits ever purchased, in US dollars. Spend counts against it, with no overdraft. Raise it to top up. If unset, the organization is not
     /// prepaid.
     pub(crate) credits: Option<Decimal>,
+    /// Models that its keys and people may use: slugs, or patterns with `*`. Workspaces and keys can only narrow the list. Default: all.
+    pub(crate) allowed_models: Vec<String>,
+    /// Provider preferences of all its requests, such as `data_region` and `zdr`. Lower levels can only tighten them.
+    pub(crate) preferences: Preferences,
     /// Limits shared by all keys of the organization.
     pub(crate) limits: Vec<Limit>,
     /// Guardrails, alerts and other features for all keys of the organization.
@@ -37,6 +42,12 @@ pub(crate) struct Fee {
 pub(crate) struct Workspace {
     /// Name of the workspace's organization.
     pub(crate) organisation: String,
+    /// Models that its keys and people may use, within those of the organization: slugs, or patterns with `*`. Default: all.
+    #[serde(default)]
+    pub(crate) allowed_models: Vec<String>,
+    /// Provider preferences of all its requests, such as `data_region` and `zdr`. Lower levels can only tighten them.
+    #[serde(default)]
+    pub(crate) preferences: Preferences,
     /// Limits shared by all keys of the workspace.
     #[serde(default)]
     pub(crate) limits: Vec<Limit>,

@@ -47,9 +47,7 @@ impl Lowering<'_> {
                 self.error(place.get("expires_at"), format!("`{text}` is not a moment"), "write `2027-01-31` or `2027-01-31T18:00:00Z`");
             }
         }
-        for (index, slug) in raw.allowed_models.iter().enumerate() {
-            self.known_model_or_class(slug, names, place.get("allowed_models").item(index));
-        }
+        self.allowed_models(&raw.allowed_models, names, place.get("allowed_models"));
         let preferences = self.preferences(&raw.preferences, place.get("preferences"));
         let limits = self.owner_limits(&raw.limits, Scope::Key, Some(names), place.get("limits"));
         let rules = self.rules(&raw.rules, Some(names), place.get("rules"));
@@ -84,8 +82,8 @@ impl Lowering<'_> {
 
     /// Without `names`, references are not looked up: a key of the control plane may be there before its models are.
     pub(super) fn key_policy(&mut self, raw: &file::KeyPolicy, names: Option<&Names>, place: Place<'_>) -> KeyPolicy {
-        for (index, (slug, names)) in raw.allowed_models.iter().zip(names.into_iter().cycle()).enumerate() {
-            self.known_model_or_class(slug, names, place.get("allowed_models").item(index));
+        if let Some(names) = names {
+            self.allowed_models(&raw.allowed_models, names, place.get("allowed_models"));
         }
         KeyPolicy {
             allowed_models: raw.allowed_models.clone(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tidegate_edge::config::{OrganisationConfig, WorkspaceConfig};
+use tidegate_edge::config::{OrganisationConfig, OwnerPolicy, WorkspaceConfig};
 use tidegate_ledger::{Fee, Money};
 use tidegate_quota::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window, matches_pattern};
 
@@ -24,7 +24,8 @@ impl Lowering<'_> {
                 own_key_ppm: self.percent(organisation.fee.own_key_percent.as_ref(), place.get("fee").get("own_key_percent")),
             };
             let rules = self.rules(&organisation.rules, Some(names), place.get("rules"));
-            configs.push(OrganisationConfig { name: name.clone(), fee, limits, credits, rules });
+            let policy = self.owner_policy(&organisation.allowed_models, &organisation.preferences, names, place);
+            configs.push(OrganisationConfig { name: name.clone(), fee, limits, credits, rules, policy });
         }
         configs
     }
@@ -70,9 +71,30 @@ impl Lowering<'_> {
             }
             let limits = self.owner_limits(&workspace.limits, Scope::Workspace, Some(names), place.get("limits"));
             let rules = self.rules(&workspace.rules, Some(names), place.get("rules"));
-            configs.push(WorkspaceConfig { name: name.clone(), organisation: workspace.organisation.clone(), limits, rules });
+            let policy = self.owner_policy(&workspace.allowed_models, &workspace.preferences, names, place);
+            configs.push(WorkspaceConfig { name: name.clone(), organisation: workspace.organisation.clone(), limits, rules, policy });
         }
         configs
+    }
+
+    fn owner_policy(&mut self, models: &[String], preferences: &file::Preferences, names: &Names, place: Place<'_>) -> OwnerPolicy {
+        self.allowed_models(models, names, place.get("allowed_models"));
+        OwnerPolicy { allowed_models: models.to_vec(), preferences: self.preferences(preferences, place.get("preferences")) }
+    }
+
+    /// A name that is unknown is an error. A pattern that matches nothing is a warning: it may be meant for models to come.
+    pub(super) fn allowed_models(&mut self, entries: &[String], names: &Names, place: Place<'_>) {
+        for (index, entry) in entries.iter().enumerate() {
+            let classes = || names.classes.iter().map(|class| format!("auto/{class}")).filter(|_| entry.starts_with("auto/"));
+            if !entry.contains('*') {
+                self.known_model_or_class(entry, names, place.item(index));
+            } else if !names.models.values().any(|slug| matches_pattern(entry, slug))
+                && !classes().any(|class| matches_pattern(entry, &class))
+                && !names.servers.iter().any(|server| server.may_discover(entry))
+            {
+                self.warning(place.item(index), format!("`{entry}` matches nothing yet"), "patterns match whole slugs, not aliases");
+            }
+        }
     }
 
     /// The limits of one scope. A wrong limit is reported and left out. Without `names`, models are not looked up.

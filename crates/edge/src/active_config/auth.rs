@@ -9,6 +9,7 @@ mod contact;
 mod keys;
 mod limiter;
 mod policy;
+mod restrictions;
 mod revoked;
 
 use std::sync::Arc;
@@ -21,11 +22,11 @@ use secrecy::SecretString;
 use subtle::ConstantTimeEq;
 use tidegate_http::Fields;
 use tidegate_quota::{Limit, StoreDown};
-use tidegate_routing::{Mode, Preferences};
+use tidegate_routing::Mode;
 use tidegate_runtime::api_key::Digester;
 
 use crate::active_config::hash;
-use crate::config::{Defaults, KeyConfig, KeyPolicy};
+use crate::config::{KeyConfig, KeyPolicy};
 use account::Own;
 pub(crate) use account::{Account, Membership, Owners};
 pub use account::{UnknownKey, limits_of};
@@ -34,6 +35,7 @@ pub(crate) use keys::Keys;
 pub(crate) use limiter::{FailureLimiter, WINDOW};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};
+pub(crate) use restrictions::Restrictions;
 pub(crate) use revoked::RevokedKeys;
 
 /// The digest by which a key is known: BLAKE3 in keyed mode when a pepper is given (its own BLAKE3 hash is the key), plain otherwise.
@@ -138,11 +140,11 @@ impl AuthFailure {
 
 impl Caller {
     /// A key of a file. `previous` lends its policy when it is the same.
-    fn of_config(key: &KeyConfig, previous: Option<&Caller>, defaults: &Defaults) -> Self {
+    fn of_config(key: &KeyConfig, previous: Option<&Caller>) -> Self {
         let own = KeyPolicy::of(key);
         let policy = match previous {
             Some(previous) if previous.policy.own == own => Arc::clone(&previous.policy),
-            _ => Policy::new(own, &defaults.preferences, Bytes::new()),
+            _ => Policy::new(own, Bytes::new()),
         };
         let name: Arc<str> = key.name.as_str().into();
         let membership = Membership::of_config(key);
@@ -168,12 +170,12 @@ impl Caller {
         }
     }
 
-    fn anonymous(defaults: &Defaults) -> Self {
+    fn anonymous() -> Self {
         Self {
             name: "anonymous".into(),
             public_id: "".into(),
             salt: 0,
-            policy: Policy::new(KeyPolicy::default(), &defaults.preferences, Bytes::new()),
+            policy: Policy::new(KeyPolicy::default(), Bytes::new()),
             first: Secret::default(),
             second: None,
             expires_at: 0,
@@ -194,8 +196,8 @@ impl Caller {
             name: tidegate_ledger::PROBES_KEY.into(),
             public_id: tidegate_ledger::PROBES_KEY.into(),
             salt: hash::of(&[tidegate_ledger::PROBES_KEY.as_bytes()]),
-            policy: Policy::new(own, &Preferences::default(), Bytes::new()),
-            ..Self::anonymous(&Defaults::default())
+            policy: Policy::new(own, Bytes::new()),
+            ..Self::anonymous()
         }
     }
 
@@ -203,7 +205,7 @@ impl Caller {
     pub(crate) fn person(issuer: &str, subject: &str, policy: Arc<Policy>, membership: Arc<Membership>) -> Self {
         let id: Arc<str> = format!("{PERSON}{issuer}:{subject}").into();
         let salt = hash::of(&[id.as_bytes()]);
-        Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, ..Self::anonymous(&Defaults::default()) }
+        Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, ..Self::anonymous() }
     }
 
     /// Whether it has a token and no key.
@@ -336,8 +338,7 @@ impl Caller {
     }
 
     fn own(&self) -> Own<'_> {
-        let KeyPolicy { limits, on_store_down, rules, .. } = &self.policy.own;
-        Own { key: self.counted_as(), membership: &self.membership, limits, on_store_down: *on_store_down, rules: Some(rules), user: None }
+        Own { key: self.counted_as(), membership: &self.membership, policy: &self.policy, user: None }
     }
 
     /// The account as last put together.
@@ -350,19 +351,9 @@ impl Caller {
         self.policy.own.store_content
     }
 
-    /// The preferences that hold for every request; requests can only tighten them.
-    pub(crate) fn preferences(&self) -> Arc<Preferences> {
-        self.policy.preferences()
-    }
-
     /// Strategy of this key's requests, unless they say otherwise.
     pub(crate) fn mode(&self) -> Option<Mode> {
         self.policy.own.mode
-    }
-
-    /// The models this key may name; empty means all.
-    pub(crate) fn allowed_models(&self) -> &[String] {
-        &self.policy.own.allowed_models
     }
 
     /// Hex digest, shown by `GET /key`; empty for anonymous callers.

@@ -8,7 +8,6 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use moka::sync::Cache;
 use tidegate_identity::{Claims, KeySet, TokenError, Unverified};
-use tidegate_routing::Preferences;
 
 use crate::active_config::auth::{AuthFailure, Caller, Membership, Policy};
 use crate::config::IssuerConfig;
@@ -16,7 +15,6 @@ use crate::config::IssuerConfig;
 /// The issuers of one configuration.
 pub(crate) struct Issuers {
     pub(crate) all: Vec<Issuer>,
-    defaults: Preferences,
     /// Verified tokens by their hash, with their expiry: a signature is checked once.
     tokens: Cache<[u8; 32], (Arc<Caller>, u64)>,
     /// By issuer, mapping and subject. The next token of a person finds the same caller, with its account.
@@ -43,8 +41,8 @@ pub(crate) struct SigningKeys {
 
 impl Issuers {
     /// `None` without any. `previous` lends its keys, and itself if nothing has changed.
-    pub(crate) fn of(configs: &[IssuerConfig], defaults: &Preferences, previous: Option<&Arc<Self>>) -> Option<Arc<Self>> {
-        let is_same = |known: &&Arc<Self>| known.defaults == *defaults && known.all.iter().map(|issuer| &issuer.config).eq(configs);
+    pub(crate) fn of(configs: &[IssuerConfig], previous: Option<&Arc<Self>>) -> Option<Arc<Self>> {
+        let is_same = |known: &&Arc<Self>| known.all.iter().map(|issuer| &issuer.config).eq(configs);
         if configs.is_empty() || previous.is_some_and(|known| is_same(&known)) {
             return previous.filter(is_same).cloned();
         }
@@ -53,13 +51,12 @@ impl Issuers {
             let same = earlier.find(|known| (&known.config.issuer, &known.config.keys) == (&config.issuer, &config.keys));
             let grants = config.mappings.iter().map(|mapping| {
                 let membership = Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) };
-                (Policy::new(mapping.policy.clone(), defaults, Bytes::new()), Arc::new(membership))
+                (Policy::new(mapping.policy.clone(), Bytes::new()), Arc::new(membership))
             });
             Issuer { config: config.clone(), keys: same.map(|known| Arc::clone(&known.keys)).unwrap_or_default(), grants: grants.collect() }
         };
         Some(Arc::new(Self {
             all: configs.iter().map(issuer).collect(),
-            defaults: defaults.clone(),
             tokens: Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
             people: Cache::new(REMEMBERED),
         }))

@@ -337,7 +337,7 @@ impl RoutingState {
         }
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
-        let issuers = Issuers::of(&config.issuers, &config.defaults.preferences, previous.and_then(|previous| previous.issuers.as_ref()));
+        let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
         Ok(Self {
             services,
             issuers,

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
-    ACCESS_CONTROL_MAX_AGE, ALLOW,
+    ACCESS_CONTROL_MAX_AGE, ALLOW, CACHE_CONTROL,
 };
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::Value;
@@ -34,7 +34,7 @@ use account::Account;
 pub(crate) use detect_api::GOOGLES_VERSION;
 use responses::Stored;
 
-use crate::active_config::auth::AuthFailure;
+use crate::active_config::auth::{AuthFailure, Caller, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::api::openapi;
 use crate::api::openapi::Operation;
@@ -89,6 +89,8 @@ pub(crate) struct Reading<'a> {
     pub(crate) api: Api,
     pub(crate) fields: &'a Fields,
     pub(crate) query: Query<'a>,
+    /// Those of the caller, on a route that needs no key and got one.
+    pub(crate) restrictions: Option<Arc<Restrictions>>,
     /// What the `{…}` segments matched.
     pub(crate) segments: Vec<&'a str>,
 }
@@ -318,11 +320,16 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
         Action::Read(_) | Action::Account(_) | Action::Stored(_) => {
             let state = shared.state.load_full();
             let (api, fields, query) = (arrived.api, &request.head.fields, Query(request.head.query()));
-            let reading = Reading { shared, state: &state, connection, api, fields, query, segments };
+            let reading = Reading { shared, state: &state, connection, api, fields, query, restrictions: None, segments };
             let reply = match action {
                 Action::Read(read) => {
-                    check_key(&reading)?;
-                    read(&reading)?
+                    let restrictions = check_key(&reading)?.map(|caller| Arc::clone(&caller.resolve(&state.owners).restrictions));
+                    let is_own = restrictions.as_ref().is_some_and(|restrictions| restrictions.is_any());
+                    let mut reply = read(&Reading { restrictions: restrictions.filter(|_| is_own), ..reading })?;
+                    if is_own {
+                        reply.headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, max-age=30"));
+                    }
+                    reply
                 }
                 Action::Stored(asked) => Box::pin(responses::answer(asked, &reading)).await?,
                 Action::Account(which) => Box::pin(account::answer(which, &reading)).await?,
@@ -432,9 +439,10 @@ fn meant(path: &str) -> Option<String> {
 
 /// Public answers need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is wrong, it
 /// answers all the same.
-fn check_key(reading: &Reading<'_>) -> Result<(), EdgeError> {
+fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Caller>>, EdgeError> {
     match authenticate(reading.shared, reading.connection, reading.fields, reading.now()) {
-        Ok(_) | Err(EdgeError::Auth(AuthFailure::Missing | AuthFailure::Undecided)) => Ok(()),
+        Ok(caller) => Ok(Some(caller)),
+        Err(EdgeError::Auth(AuthFailure::Missing | AuthFailure::Undecided)) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -2,6 +2,7 @@
 
 use tidegate_ledger::Fee;
 use tidegate_quota::Limit;
+use tidegate_routing::Preferences;
 
 use super::Rules;
 
@@ -18,13 +19,22 @@ pub struct OrganisationConfig {
     pub credits: Option<u64>,
     /// Rules for all its keys.
     pub rules: Rules,
+    /// What all its keys are held to.
+    pub policy: OwnerPolicy,
 }
 
 impl OrganisationConfig {
     /// An organisation without limits and fees.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into(), fee: Fee::default(), limits: Vec::new(), credits: None, rules: Rules::default() }
+        Self {
+            name: name.into(),
+            fee: Fee::default(),
+            limits: Vec::new(),
+            credits: None,
+            rules: Rules::default(),
+            policy: OwnerPolicy::default(),
+        }
     }
 }
 
@@ -39,12 +49,29 @@ pub struct WorkspaceConfig {
     pub limits: Vec<Limit>,
     /// Rules for all its keys.
     pub rules: Rules,
+    /// What all its keys are held to.
+    pub policy: OwnerPolicy,
 }
 
 impl WorkspaceConfig {
     /// A workspace without limits.
     #[must_use]
     pub fn new(name: impl Into<String>, organisation: impl Into<String>) -> Self {
-        Self { name: name.into(), organisation: organisation.into(), limits: Vec::new(), rules: Rules::default() }
+        Self {
+            name: name.into(),
+            organisation: organisation.into(),
+            limits: Vec::new(),
+            rules: Rules::default(),
+            policy: OwnerPolicy::default(),
+        }
     }
+}
+
+/// The models and providers of an organization or a workspace. Lower levels can only narrow them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct OwnerPolicy {
+    /// As in a [`ModelList`](super::ModelList); empty means all.
+    pub allowed_models: Vec<String>,
+    /// Residency, retention and the other provider preferences.
+    pub preferences: Preferences,
 }

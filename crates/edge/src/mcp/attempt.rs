@@ -154,7 +154,7 @@ pub(super) enum Responded {
 
 /// Of the key's provider preferences, those about data apply. The others choose among the providers of a model.
 fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
-    let (state, own) = (&client.state, client.caller.preferences());
+    let (state, own) = (&client.state, &client.account.restrictions.preferences);
     let preferences = Preferences {
         data_regions: own.data_regions.clone(),
         zdr: own.zdr,

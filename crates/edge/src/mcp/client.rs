@@ -83,7 +83,7 @@ impl Client {
 
     pub(super) fn access(&self) -> Access<'_> {
         let lists = self.account.rules.as_ref().map_or(&[][..], |rules| &rules.mcp_tools);
-        if lists.is_empty() && !self.caller.allowed_models().is_empty() { Access::Nothing } else { Access::Lists(lists) }
+        if lists.is_empty() && self.account.restrictions.limits_models() { Access::Nothing } else { Access::Lists(lists) }
     }
 
     /// The servers of which the caller may use anything.

@@ -1,8 +1,7 @@
-//! Model names as callers write them: their parts, which of them a key may use, and suggestions for unknown ones.
+//! Model names as callers write them: their parts, and suggestions for unknown ones.
 
 use tidegate_routing::{ModelIndex, SortBy};
 
-use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 
 /// A model name taken apart: `author/name:nitro@preset/slug`.
@@ -42,12 +41,6 @@ impl<'a> ModelName<'a> {
         }
         Self { slug, sort, preset }
     }
-}
-
-/// Whether the key may use this model. A key names its models by slug or alias.
-pub(crate) fn may_use(caller: &Caller, state: &RoutingState, model: ModelIndex) -> bool {
-    let allowed = caller.allowed_models();
-    allowed.is_empty() || allowed.iter().any(|slug| state.snapshot.model(slug) == Some(model))
 }
 
 /// Known slugs that look like the unknown one, best first.

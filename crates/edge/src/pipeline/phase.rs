@@ -19,7 +19,7 @@ use std::time::Duration;
 use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_http::Head;
-use tidegate_routing::{ModelIndex, Plan, Preferences, SortBy, Timestamp};
+use tidegate_routing::{ModelIndex, Plan, SortBy, Timestamp};
 use tidegate_wire::Call;
 
 use self::filter::ResponseFilter;
@@ -32,6 +32,7 @@ use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admission::Admitted;
 use crate::pipeline::attempt::AttemptInput;
+use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::relay::Attempts;
@@ -57,6 +58,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) hints: Hints,
     /// The parsed body, with its preset merged in. Providers receive what this holds when the attempts start.
     pub(super) call: Call,
+    pub(super) policy: EffectivePolicy,
     /// The model as the caller wrote it; kept only for router metadata.
     pub(super) requested: Option<Box<str>>,
     pub(super) preset: Option<Arc<str>>,
@@ -74,8 +76,6 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) models: SmallVec<[ModelIndex; 2]>,
     /// The sort order that a model variant such as `:nitro` selects.
     pub(super) variant_sort: Option<SortBy>,
-    /// Provider preferences of key and request together; `None` when those of the key apply unchanged.
-    pub(super) preferences: Option<Arc<Preferences>>,
     /// Value of the response header that lists unknown fields.
     pub(super) unknown: Option<HeaderValue>,
 

@@ -100,7 +100,7 @@ impl<'a> Conversations<'a> {
             [&account.organisation, &account.workspace].map(|name| name.as_deref().unwrap_or_default().as_bytes());
         let tenant = shared.storage.derive(&[b"tenant", organisation, workspace, caller.counted_as().as_bytes()]);
         let owner = shared.storage.owner(Kind::Response, account.workspace.as_deref(), caller.counted_as());
-        Self { shared, tenant, owner, is_zdr: caller.preferences().zdr }
+        Self { shared, tenant, owner, is_zdr: account.restrictions.preferences.zdr }
     }
 
     /// The request without anything stored in it, and what to do with its response.

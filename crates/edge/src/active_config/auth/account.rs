@@ -6,13 +6,15 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Once};
 
+use bytes::Bytes;
+use parking_lot::Mutex;
 use tidegate_ledger::Fee;
-use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject};
+use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, Subject};
 
-use super::Keys;
+use super::{Keys, Policy, Restrictions};
 use crate::active_config::hash;
 use crate::active_config::rules::{ActiveRules, RuleBook};
-use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
+use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, WorkspaceConfig};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
 #[derive(Debug, Default)]
@@ -27,6 +29,10 @@ pub(crate) struct Owners {
     /// Names of counters that many keys have in common.
     names: CommonNames,
     rules: RuleBook,
+    /// Those of the defaults.
+    restrictions: Arc<Restrictions>,
+    /// With those of an organization, or of a workspace and its organization. Made when they are first needed.
+    of_owner: Mutex<HashMap<Membership, Arc<Restrictions>>>,
 }
 
 impl PartialEq for Owners {
@@ -35,6 +41,7 @@ impl PartialEq for Owners {
             && self.workspaces == other.workspaces
             && self.regions == other.regions
             && self.rules == other.rules
+            && self.restrictions == other.restrictions
     }
 }
 
@@ -59,6 +66,8 @@ pub(crate) struct Account {
     pub(crate) limits: Option<Arc<LimitSet>>,
     /// Credits that its organisation has bought, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
+    /// The models and providers that it may use.
+    pub(crate) restrictions: Arc<Restrictions>,
     /// `None` if neither the key nor anything above it has rules.
     pub(crate) rules: Option<Arc<ActiveRules>>,
     /// `None` when its owners are there, and its limits can be counted.
@@ -80,9 +89,7 @@ pub(super) struct Own<'a> {
     /// The name by which its use is counted.
     pub(super) key: &'a str,
     pub(super) membership: &'a Membership,
-    pub(super) limits: &'a [Limit],
-    pub(super) on_store_down: StoreDown,
-    pub(super) rules: Option<&'a Rules>,
+    pub(super) policy: &'a Policy,
     /// The end user whom limits per user count.
     pub(super) user: Option<&'a str>,
 }
@@ -90,7 +97,11 @@ pub(super) struct Own<'a> {
 impl Owners {
     pub(crate) fn of_config(config: &MeshConfig) -> Self {
         let rules = RuleBook::new(&config.defaults.rules, &config.policies.guardrails);
-        Self { rules, ..Self::of(&config.organisations, &config.workspaces) }
+        Self {
+            rules,
+            restrictions: Restrictions::of_defaults(&config.defaults.preferences),
+            ..Self::of(&config.organisations, &config.workspaces)
+        }
     }
 
     fn of(organisations: &[OrganisationConfig], workspaces: &[WorkspaceConfig]) -> Self {
@@ -99,6 +110,11 @@ impl Owners {
             workspaces: workspaces.iter().map(|one| (one.name.clone(), one.clone())).collect(),
             ..Self::default()
         }
+    }
+
+    fn restrictions(&self, owner: &Membership, levels: [Option<&OwnerPolicy>; 2]) -> Arc<Restrictions> {
+        let narrowed = || levels.into_iter().flatten().fold(Arc::clone(&self.restrictions), |above, level| above.with_owner(level));
+        Arc::clone(self.of_owner.lock().entry(owner.clone()).or_insert_with(narrowed))
     }
 
     /// Shares global limits among these `regions`. `own` is this edge's region, and `shares` are its shares.
@@ -135,25 +151,15 @@ impl Account {
     /// An owner that does not exist, or limits that cannot be counted.
     pub(crate) fn of_config(key: &KeyConfig, owners: &Arc<Owners>) -> Result<Self, String> {
         let membership = Membership::of_config(key);
-        let own = Own {
-            key: &key.name,
-            membership: &membership,
-            limits: &key.limits,
-            on_store_down: key.on_store_down,
-            rules: Some(&key.rules),
-            user: None,
-        };
-        Self::of(&own, owners)
+        let policy = Policy::new(KeyPolicy::of(key), Bytes::new());
+        Self::of(&Own { key: &key.name, membership: &membership, policy: &policy, user: None }, owners)
     }
 
     /// The account of any holder of a token that this mapping applies to.
     pub(crate) fn of_mapping(mapping: &ClaimMapping, owners: &Arc<Owners>) -> Result<Self, String> {
         let membership = Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) };
-        let KeyPolicy { limits, on_store_down, rules, .. } = &mapping.policy;
-        Self::of(
-            &Own { key: "a token", membership: &membership, limits, on_store_down: *on_store_down, rules: Some(rules), user: None },
-            owners,
-        )
+        let policy = Policy::new(mapping.policy.clone(), Bytes::new());
+        Self::of(&Own { key: "a token", membership: &membership, policy: &policy, user: None }, owners)
     }
 
     /// The account of a key that has no limits of its own, to look at those of its owners.
@@ -161,7 +167,7 @@ impl Account {
     /// # Errors
     /// As for [`Self::of_config`].
     pub(crate) fn of_membership(membership: &Membership, owners: &Arc<Owners>) -> Result<Self, String> {
-        Self::of(&Own { key: "-", membership, limits: &[], on_store_down: StoreDown::default(), rules: None, user: None }, owners)
+        Self::of(&Own { key: "-", membership, policy: &Policy::new(KeyPolicy::default(), Bytes::new()), user: None }, owners)
     }
 
     pub(super) fn of(own: &Own<'_>, owners: &Arc<Owners>) -> Result<Self, String> {
@@ -182,7 +188,7 @@ impl Account {
             Some(name) => Some(owners.organisations.get(name).ok_or_else(|| format!("there is no organisation `{name}`"))?),
         };
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
-        let limits: Vec<Limit> = own.limits.iter().chain(shared).cloned().collect();
+        let limits: Vec<Limit> = own.policy.own.limits.iter().chain(shared).cloned().collect();
         let subject = Subject {
             // A key without an organisation counts by itself.
             organisation: organisation.map_or_else(|| format!("key:{}", own.key).into(), |one| one.name.as_str().into()),
@@ -192,7 +198,7 @@ impl Account {
         let limits = match limits.is_empty() {
             true => None,
             false => {
-                let limits = LimitSet::compile_for(subject, own.user, &limits, own.on_store_down)
+                let limits = LimitSet::compile_for(subject, own.user, &limits, own.policy.own.on_store_down)
                     .map_err(|error| error.to_string())?
                     .naming(&owners.names);
                 Some(Arc::new(if owners.is_shared() {
@@ -202,13 +208,19 @@ impl Account {
                 }))
             }
         };
+        let of_owner = owners.restrictions(own.membership, [organisation.map(|one| &one.policy), workspace.map(|one| &one.policy)]);
         Ok(Self {
+            restrictions: own.policy.narrow(&of_owner),
             organisation: organisation.map(|organisation| organisation.name.as_str().into()),
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
             tenant: hash::of(&[workspace.map_or(own.key, |workspace| workspace.name.as_str()).as_bytes()]),
             fee: organisation.map(|organisation| organisation.fee).unwrap_or_default(),
             credits: organisation.and_then(|organisation| organisation.credits),
-            rules: owners.rules.combine([organisation.map(|one| &one.rules), workspace.map(|one| &one.rules), own.rules])?,
+            rules: owners.rules.combine([
+                organisation.map(|one| &one.rules),
+                workspace.map(|one| &one.rules),
+                Some(&own.policy.own.rules),
+            ])?,
             limits,
             refusal: None,
             owners: Arc::clone(owners),
@@ -224,6 +236,7 @@ impl Account {
             fee: Fee::default(),
             limits: None,
             credits: None,
+            restrictions: Arc::clone(&owners.restrictions),
             rules: None,
             refusal: None,
             owners: Arc::clone(owners),

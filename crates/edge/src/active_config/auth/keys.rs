@@ -45,7 +45,7 @@ impl Keys {
         table.set_anonymous(defaults);
         let mut previous: Option<Arc<Caller>> = None;
         for key in keys {
-            let caller = Arc::new(Caller::of_config(key, previous.as_deref(), defaults));
+            let caller = Arc::new(Caller::of_config(key, previous.as_deref()));
             table.put(&caller);
             previous = Some(caller);
         }
@@ -54,7 +54,7 @@ impl Keys {
 
     /// Sets whether callers without a key are served, as the defaults say.
     pub(crate) fn set_anonymous(&mut self, defaults: &Defaults) {
-        self.anonymous = defaults.anonymous.then(|| Arc::new(Caller::anonymous(defaults)));
+        self.anonymous = defaults.anonymous.then(|| Arc::new(Caller::anonymous()));
     }
 
     /// Adds or replaces a key. False when a secret of this key belongs to another one; the earlier version of this key is then gone too.

@@ -3,32 +3,35 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use tidegate_routing::Preferences;
 
-use super::Membership;
+use super::{Membership, Restrictions};
 use crate::config::KeyPolicy;
 
-/// A key's policy, with the mesh's defaults merged in.
+/// A key's policy.
 #[derive(Debug)]
 pub(crate) struct Policy {
     pub(crate) own: KeyPolicy,
-    /// Replaced when the defaults change, for all keys that share the policy at once.
-    merged: ArcSwap<Preferences>,
+    /// The last argument and result of [`Policy::narrow`], so that the keys of one owner share the result.
+    narrowed: ArcSwapOption<[Arc<Restrictions>; 2]>,
     /// What it was made from; empty for a key of a file.
     pub(crate) source: Bytes,
 }
 
 impl Policy {
-    pub(crate) fn new(own: KeyPolicy, defaults: &Preferences, source: Bytes) -> Arc<Self> {
-        let merged = ArcSwap::from_pointee(Preferences::merge(defaults, own.preferences.clone()));
-        Arc::new(Self { own, merged, source })
+    pub(crate) fn new(own: KeyPolicy, source: Bytes) -> Arc<Self> {
+        Arc::new(Self { own, narrowed: ArcSwapOption::empty(), source })
     }
 
-    /// The preferences that hold for every request; requests can only tighten them.
-    pub(crate) fn preferences(&self) -> Arc<Preferences> {
-        self.merged.load_full()
+    /// What is left of `above` under this policy.
+    pub(super) fn narrow(&self, above: &Arc<Restrictions>) -> Arc<Restrictions> {
+        if let Some(last) = self.narrowed.load().as_ref().filter(|last| Arc::ptr_eq(&last[0], above)) {
+            return Arc::clone(&last[1]);
+        }
+        let narrowed = above.with_policy(&self.own);
+        self.narrowed.store(Some(Arc::new([Arc::clone(above), Arc::clone(&narrowed)])));
+        narrowed
     }
 }
 
@@ -40,12 +43,11 @@ pub(crate) struct Policies {
     read: ReadPolicy,
     by_source: HashMap<Bytes, Arc<Policy>>,
     memberships: HashSet<Arc<Membership>>,
-    defaults: Preferences,
 }
 
 impl Policies {
     pub(crate) fn new(read: ReadPolicy) -> Self {
-        Self { read, by_source: HashMap::new(), memberships: HashSet::new(), defaults: Preferences::default() }
+        Self { read, by_source: HashMap::new(), memberships: HashSet::new() }
     }
 
     /// The policy of this text.
@@ -59,7 +61,7 @@ impl Policies {
         let own = if source.is_empty() { KeyPolicy::default() } else { (self.read)(source)? };
         // Copied, because a slice would keep the whole message in memory.
         let source = Bytes::copy_from_slice(source);
-        let policy = Policy::new(own, &self.defaults, source.clone());
+        let policy = Policy::new(own, source.clone());
         self.by_source.insert(source, Arc::clone(&policy));
         Ok(policy)
     }
@@ -77,17 +79,6 @@ impl Policies {
         let membership = Arc::new(membership);
         self.memberships.insert(Arc::clone(&membership));
         membership
-    }
-
-    /// Merges other defaults into every policy.
-    pub(crate) fn rebase(&mut self, defaults: &Preferences) {
-        if self.defaults == *defaults {
-            return;
-        }
-        self.defaults = defaults.clone();
-        for policy in self.by_source.values() {
-            policy.merged.store(Arc::new(Preferences::merge(defaults, policy.own.preferences.clone())));
-        }
     }
 }
 

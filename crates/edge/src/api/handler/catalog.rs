@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use serde_json::{Value, json};
 use tidegate_ledger::UnixMillis;
-use tidegate_routing::{Intent, ModalitySet, ModelIndex, ParameterSet, Plan, Timestamp};
+use tidegate_routing::{ModalitySet, ModelIndex, ParameterSet, Timestamp};
 
 use tidegate_wire::Task;
 
@@ -14,7 +14,7 @@ use crate::api::handler::endpoints;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::model_name::{may_use, similar};
+use crate::pipeline::model_name::similar;
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
@@ -35,12 +35,8 @@ pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
 pub(super) fn of_caller(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
-    let state = reading.state;
-    let mut found = admitted(reading)?;
-    found.retain(|(index, _)| {
-        let intent = Intent { preferences: caller.preferences(), ..Intent::new(*index, Timestamp(u64::MAX), 0) };
-        may_use(&caller, state, *index) && Plan::new(&state.snapshot, intent).is_ok()
-    });
+    let (account, mut found) = (caller.resolve(&reading.state.owners), admitted(reading)?);
+    found.retain(|(index, _)| account.restrictions.can_reach(&reading.state.snapshot, *index));
     Ok(value_answer(&list(reading, found)))
 }
 
@@ -62,7 +58,7 @@ fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     }
 }
 
-/// Every model that the query admits.
+/// Every model that the query admits, and that the caller may use.
 pub(super) fn admitted<'a>(reading: &Reading<'a>) -> Result<Vec<(ModelIndex, &'a ModelFacts)>, EdgeError> {
     Ok(admitted_by(reading, &Filter::of(&reading.query)?))
 }
@@ -71,7 +67,8 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
     let state = reading.state;
     let now = reading.shared.clock.unix_seconds();
     let listed = (0u32..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.config.retires.is_none_or(|day| day > now));
-    listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(state, *index, model)).collect()
+    let is_usable = |index| reading.restrictions.as_ref().is_none_or(|restrictions| restrictions.can_reach(&state.snapshot, index));
+    listed.filter(|(index, model)| model.task != Task::Tools && filter.admits(state, *index, model) && is_usable(*index)).collect()
 }
 
 fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {

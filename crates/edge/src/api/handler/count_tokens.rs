@@ -15,7 +15,7 @@ use tidegate_routing::{Intent, Plan, Timestamp};
 use tidegate_wire::Api;
 
 use super::value_answer;
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::Restrictions;
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
@@ -27,7 +27,6 @@ use crate::net::request::Request;
 use crate::pipeline::admission::read_body;
 use crate::pipeline::arrive;
 use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::model_name::may_use;
 use crate::worker::Worker;
 
 pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, api: Api, request: Request) -> Result<Reply, EdgeError> {
@@ -49,7 +48,7 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
         .and_then(|name| state.named(name))
         .map_or(ForModel { slug: "", is_free: false }, |model| state.model(model).as_limited());
     shared.quotas.count_request(&caller, &account, model, &arrive(shared, api).id).await?;
-    let counted = if api == Api::Messages { by_server(worker, &state, &caller, call.model(), &body).await } else { None };
+    let counted = if api == Api::Messages { by_server(worker, &state, &account.restrictions, call.model(), &body).await } else { None };
     let tokens = counted.unwrap_or(tokens.into());
     Ok(value_answer(&match api {
         Api::Gemini => json!({ "totalTokens": tokens }),
@@ -60,13 +59,14 @@ pub(super) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, ap
 }
 
 /// The count of the model's inference server, if the key may send its prompts there and the server responds.
-async fn by_server(worker: &Worker, state: &RoutingState, caller: &Caller, model: Option<&str>, body: &Bytes) -> Option<u64> {
-    let model = state.named(model?).filter(|model| may_use(caller, state, *model))?;
+async fn by_server(worker: &Worker, state: &RoutingState, restrictions: &Restrictions, model: Option<&str>, body: &Bytes) -> Option<u64> {
+    let model = state.named(model?).filter(|model| restrictions.allows(&state.snapshot, *model))?;
     // With one endpoint, a plan says that the key's policies admit this very server.
     let &[endpoint] = state.snapshot.endpoints_of(model) else { return None };
     let target = state.target(endpoint);
     target.provider.server.as_ref().filter(|server| server.config.count_tokens)?;
-    Plan::new(&state.snapshot, Intent { preferences: caller.preferences(), ..Intent::new(model, Timestamp(u64::MAX), 0) }).ok()?;
+    Plan::new(&state.snapshot, Intent { preferences: Arc::clone(&restrictions.preferences), ..Intent::new(model, Timestamp(u64::MAX), 0) })
+        .ok()?;
     let upstream_model = to_raw_value(&*target.upstream_model).ok()?;
     let mut request: BTreeMap<String, &RawValue> = tidegate_json::from_slice(body).ok()?;
     request.insert("model".to_owned(), &upstream_model);

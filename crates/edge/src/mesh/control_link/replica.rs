@@ -153,8 +153,8 @@ impl Replica {
         &self.keys.table
     }
 
-    pub(crate) fn keys_mut(&mut self) -> (&mut Keys, &mut Policies) {
-        (&mut self.keys.table, &mut self.policies)
+    pub(crate) fn keys_mut(&mut self) -> &mut Keys {
+        &mut self.keys.table
     }
 
     /// Whether a request with this key would be let in; for measurements.

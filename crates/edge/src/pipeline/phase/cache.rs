@@ -63,13 +63,12 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit
         return Ok(None);
     }
     let ttl = ttl.map_or(Ok(DEFAULT_TTL), |text| seconds(&text))?;
-    let preferences = request.preferences.clone().unwrap_or_else(|| request.caller.preferences());
-    if mode == CacheMode::Off || preferences.zdr || !request.call.api().is_cacheable() {
+    if mode == CacheMode::Off || request.policy.preferences().zdr || !request.call.api().is_cacheable() {
         report(request, "BYPASS", "it is off for this key, for this API, or under zero data retention");
         return Ok(None);
     }
 
-    let naming = name_of(request, format!("{preferences:?}"));
+    let naming = name_of(request, format!("{:?}", request.policy));
     let (worker, name) = (request.worker, naming.await);
     let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
     let done = loop {

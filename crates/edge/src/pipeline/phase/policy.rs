@@ -5,43 +5,39 @@
 mod class;
 mod paid;
 
-use std::sync::Arc;
-
 use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_routing::{ModelIndex, Preferences, SortBy};
 use tidegate_wire::{Call, RequestError, Task};
 
 use super::ModelRequest;
-use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
-use crate::pipeline::model_name::{ModelName, may_use, similar};
+use crate::pipeline::effective_policy::EffectivePolicy;
+use crate::pipeline::model_name::{ModelName, similar};
 
 /// Rejects a request that names an unknown or forbidden model, tier or tool, has invalid preferences, or has unknown fields where those are refused.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     request.unknown = unknown(&request.call, &request.state)?;
-    request.preferences = request.call.provider().map(|raw| merged_preferences(raw, &request.caller)).transpose()?;
     if request.state.config.policies.classes.is_empty() || !class::choose(request)? {
-        let ModelRequest { call, caller, state, .. } = request;
-        (request.models, request.variant_sort) = models_of(main_model(call, state)?, call, caller, state)?;
+        let ModelRequest { call, policy, state, .. } = request;
+        (request.models, request.variant_sort) = models_of(main_model(call, state)?, call, policy, state)?;
     }
-    let ModelRequest { call, caller, state, .. } = request;
+    let ModelRequest { call, policy, state, .. } = request;
     if !state.config.policies.fallbacks.is_empty() && call.api().task() == Task::Converse {
-        add_fallbacks(&mut request.models, caller, state);
+        add_fallbacks(&mut request.models, policy, state);
     }
     if let Some(asked) = call.paid_options() {
-        paid::check(asked, caller, state)?;
+        paid::check(asked, policy, state)?;
     }
-    if caller.policy.own.deny_premium_tiers {
+    if policy.restrictions.deny_premium_tiers {
         let tags = paid::premium_endpoints(&request.models, state);
         if !tags.is_empty() {
-            Arc::make_mut(request.preferences.get_or_insert_with(|| caller.preferences())).ignore.extend(tags);
+            policy.narrow(Preferences { ignore: tags, ..Preferences::default() });
         }
     }
     if let Some(wanted) = call.for_routers() {
-        let preferences = request.preferences.get_or_insert_with(|| caller.preferences());
-        Arc::make_mut(preferences).only.push(routers(state, &request.models, wanted)?);
+        policy.narrow(Preferences { only: vec![routers(state, &request.models, wanted)?], ..Preferences::default() });
     }
     Ok(())
 }
@@ -77,10 +73,10 @@ fn main_model<'a>(call: &'a Call, state: &'a RoutingState) -> Result<Option<&'a 
 }
 
 /// Appends the configured fallbacks of the first model, as far as the key may use them.
-fn add_fallbacks(models: &mut Models, caller: &Caller, state: &RoutingState) {
+fn add_fallbacks(models: &mut Models, policy: &EffectivePolicy, state: &RoutingState) {
     let of_first = state.config.policies.fallbacks.iter().find(|(slug, _)| **slug == *state.model(models[0]).slug);
     for model in of_first.into_iter().flat_map(|(_, slugs)| slugs).filter_map(|slug| state.snapshot.model(slug)) {
-        if !models.contains(&model) && may_use(caller, state, model) && state.model(model).serves(Task::Converse) {
+        if !models.contains(&model) && policy.allows(state, model) && state.model(model).serves(Task::Converse) {
             models.push(model);
         }
     }
@@ -89,7 +85,12 @@ fn add_fallbacks(models: &mut Models, caller: &Caller, state: &RoutingState) {
 type Models = SmallVec<[ModelIndex; 2]>;
 
 /// Looks up `main` and the call's `models`, and the sort order of the first name that has a routing variant.
-fn models_of(main: Option<&str>, call: &Call, caller: &Caller, state: &RoutingState) -> Result<(Models, Option<SortBy>), EdgeError> {
+fn models_of(
+    main: Option<&str>,
+    call: &Call,
+    policy: &EffectivePolicy,
+    state: &RoutingState,
+) -> Result<(Models, Option<SortBy>), EdgeError> {
     let task = call.api().task();
     let mut sort = None;
     let mut found = SmallVec::new();
@@ -103,7 +104,7 @@ fn models_of(main: Option<&str>, call: &Call, caller: &Caller, state: &RoutingSt
             });
         };
         let model = state.model(index);
-        if !may_use(caller, state, index) {
+        if !policy.allows(state, index) {
             return Err(EdgeError::ModelNotAllowed { model: model.slug.to_string() });
         }
         if model.is_retired
@@ -141,13 +142,6 @@ fn also_serves(state: &RoutingState, model: ModelIndex, task: Task) -> bool {
     }
 }
 
-/// Merges the request's `provider` object into the preferences of the key.
-fn merged_preferences(raw: &str, caller: &Caller) -> Result<Arc<Preferences>, EdgeError> {
-    let requested: Preferences =
-        tidegate_json::from_str(raw).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
-    Ok(Arc::new(Preferences::merge(&caller.preferences(), requested)))
-}
-
 /// The providers of these models that are aggregators, for a feature that only an aggregator runs.
 fn routers(state: &RoutingState, models: &[ModelIndex], (field, name): (&str, &str)) -> Result<Vec<String>, EdgeError> {
     let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model));
@@ -161,15 +155,6 @@ fn routers(state: &RoutingState, models: &[ModelIndex], (field, name): (&str, &s
         return Err(RequestError::invalid(field, message).into());
     }
     Ok(found)
-}
-
-/// serde counts lines within the `provider` object alone, which would only mislead.
-fn without_position(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    match text.rfind(" at line ") {
-        Some(at) => text[..at].to_owned(),
-        None => text,
-    }
 }
 
 /// Most bytes of unknown field names in the response header.

@@ -16,6 +16,7 @@ use crate::hints::Hints;
 use crate::net::offload::{LARGE_DOCUMENT, offload, offload_if_large};
 use crate::net::request::{Request, RequestBody};
 use crate::pipeline::admission::{Admitted, read_body, read_files};
+use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::stored::Conversations;
 use crate::worker::Worker;
@@ -75,6 +76,8 @@ pub(crate) async fn run(
     let call = call.map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let (call, preset) = with_preset(call, &state).map_err(rejected)?;
+    let mut policy = EffectivePolicy::of(&account);
+    call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
     Ok(ModelRequest {
         timeout: hints.timeout(state.config.defaults.deadline),
         worker,
@@ -87,6 +90,7 @@ pub(crate) async fn run(
         head,
         hints,
         call,
+        policy,
         requested,
         preset,
         request_bytes,
@@ -95,7 +99,6 @@ pub(crate) async fn run(
         place,
         models: SmallVec::new(),
         variant_sort: None,
-        preferences: None,
         unknown: None,
         held: None,
         limit_headers: None,

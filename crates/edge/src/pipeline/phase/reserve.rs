@@ -7,7 +7,6 @@ use tidegate_wire::Task;
 
 use super::ModelRequest;
 use crate::error::EdgeError;
-use crate::pipeline::model_name::may_use;
 use crate::spend::quota::{self, Demand, Refused, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
@@ -38,7 +37,7 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refu
         let Some(bucket) = bucket.filter(|_| refused.refusal.kind != RefusalKind::Unavailable) else { break };
         let fallback = bucket.limit.fallback.as_deref().and_then(|slug| state.snapshot.model(slug)).filter(|model| {
             let is_usable = request.call.api().task() == Task::Converse && state.model(*model).serves(Task::Converse);
-            is_usable && may_use(&request.caller, &state, *model) && !request.models.contains(model)
+            is_usable && request.policy.allows(&state, *model) && !request.models.contains(model)
         });
         full.push(Arc::clone(&bucket));
         request.models.extend(fallback);

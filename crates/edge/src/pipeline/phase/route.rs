@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tidegate_routing::{
-    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, Preferences, TierChoice,
+    Affinity, EndpointIndex, Exclusion, Intent, ModalitySet, ModelIndex, Needs, NoRoute, ParameterSet, Plan, TierChoice,
 };
 use tidegate_wire::{Call, RequestError, RequiredFeatures, Task};
 
@@ -28,28 +28,27 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
             format!("the guardrails of this API key cannot check a transcript with this `{field}`. Ask for JSON with whole segments");
         return Err(RequestError::invalid(field, message).into());
     }
-    let preferences = request.preferences.take().unwrap_or_else(|| request.caller.preferences());
-    match Plan::new(&request.state.snapshot, intent(request, Arc::clone(&preferences))?) {
+    match Plan::new(&request.state.snapshot, intent(request)?) {
         Ok(plan) => Ok(Box::new(plan)),
-        Err(why) => with_lower_output(request, preferences, why),
+        Err(why) => with_lower_output(request, why),
     }
 }
 
 /// Plans again if only the output limit excluded some endpoints. Agents send one limit for every model; each attempt lowers it to its own.
 #[cold]
-fn with_lower_output(request: &ModelRequest<'_>, preferences: Arc<Preferences>, why: NoRoute) -> Result<Box<Plan>, EdgeError> {
+fn with_lower_output(request: &ModelRequest<'_>, why: NoRoute) -> Result<Box<Plan>, EdgeError> {
     let too_short = why.excluded.iter().filter(|one| one.reason == Exclusion::OutputLength);
     let limits: Vec<(EndpointIndex, u32)> =
         too_short.filter_map(|one| Some((one.endpoint, request.state.endpoint(one.endpoint).max_output?))).collect();
     let Some(highest) = limits.iter().map(|(_, limit)| *limit).max() else { return Err(no_route(request, why)) };
-    let mut intent = intent(request, preferences)?;
+    let mut intent = intent(request)?;
     intent.needs.max_output = limits.iter().map(|(_, limit)| *limit).min();
     intent.only_nearly.extend(limits.iter().filter(|(_, limit)| *limit < highest).map(|(endpoint, _)| *endpoint));
     Plan::new(&request.state.snapshot, intent).map(Box::new).map_err(|why| no_route(request, why))
 }
 
 #[inline(always)]
-fn intent(request: &ModelRequest<'_>, preferences: Arc<Preferences>) -> Result<Intent, EdgeError> {
+fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     let ModelRequest { worker, state, call, models, variant_sort, .. } = request;
     let defaults = &state.config.defaults;
     let sticky_endpoint = |key| worker.shared.affinity.get(key).and_then(|id| state.endpoint_by_id(id));
@@ -61,7 +60,7 @@ fn intent(request: &ModelRequest<'_>, preferences: Arc<Preferences>) -> Result<I
     Ok(Intent {
         models: models.clone(),
         variant_sort: *variant_sort,
-        preferences,
+        preferences: Arc::clone(request.policy.preferences()),
         needs: needs_of(call),
         only_nearly: RequiredFeatures::of(call).map(|asked| only_nearly(state, models, asked)).unwrap_or_default(),
         refusing,

@@ -7,9 +7,11 @@ use tidegate_admin::read::UsageScope;
 use tidegate_ledger::{Filter, Money, Period as SumPeriod, Row, UnixMillis, UsageTotals};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, Window};
+use tidegate_routing::ModelIndex;
 
 use super::{Reading, of_key, totals};
-use crate::active_config::auth::Caller;
+use crate::active_config::auth::{Caller, Restrictions};
+use crate::active_config::state::RoutingState;
 use crate::api::handler::value_answer;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
@@ -21,6 +23,7 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
     let now_ms = shared.clock.unix_millis();
     let used = Used::read(shared, caller, now_ms).await?;
     let account = caller.account();
+    let preferences = &account.restrictions.preferences;
     // A store that gives no answer leaves out what is left; what was used comes from the ledger.
     let limits = match &account.limits {
         Some(limits) => shared.quotas.gate().snapshot(limits, limits.select_all()).await.ok().map(|snapshot| snapshot.limits),
@@ -61,25 +64,51 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
         "workspace_id": account.workspace.as_deref(),
         "effective_budget": null,
         "budgets": [],
-        "allowed_data_regions": [],
+        "allowed_data_regions": preferences.data_regions,
         "free_model_daily_requests": {
             "limit": free.map_or(0, |limit| limit.amount),
             "remaining": free_left.unwrap_or(0),
             "used": free.map_or(0, |limit| limit.amount.saturating_sub(free_left.unwrap_or(limit.amount))),
         },
         "expires_at": (caller.expires_at != 0).then(|| UnixMillis(caller.expires_at.saturating_mul(1000)).to_string()),
-        "allowed_models": caller.allowed_models(),
+        "allowed_models": allowed_models(&account.restrictions, reading.state),
         "rate_limit": match per_minute {
             Some(limit) => json!({ "requests": limit.amount, "interval": "1m", "note": "Requests per minute." }),
             None => json!({ "requests": -1, "interval": "10s", "note": "No limit is set." }),
         },
         "tidegate": {
             "usage_scope": used.scope,
+            "restricts_models": account.restrictions.limits_models(),
+            "zdr": preferences.zdr,
+            "spend_remaining": limits.as_deref().and_then(spend_remaining),
             "limits": limits.map(|limits| limits.iter().map(|limit| shown(limit, now_ms)).collect::<Vec<Value>>()),
             "on_store_down": account.limits.as_ref().map(|limits| limits.on_store_down()),
             "stores_content": caller.stores_content() && shared.content.is_on(),
         },
     }})))
+}
+
+/// A single list as it was written; of several, the models and classes that all of them allow.
+fn allowed_models(restrictions: &Restrictions, state: &RoutingState) -> Vec<String> {
+    if let Some(list) = restrictions.only_list() {
+        return list.entries().to_vec();
+    }
+    if !restrictions.limits_models() {
+        return Vec::new();
+    }
+    let models = (0..).map(ModelIndex::new).zip(state.models()).filter(|(index, _)| restrictions.allows(&state.snapshot, *index));
+    let classes = state.config.policies.classes.iter().filter_map(|(name, members)| {
+        let (class, mut members) = (format!("auto/{name}"), members.iter().filter_map(|slug| state.snapshot.model(slug)));
+        members.any(|model| restrictions.allows_in_class(&state.snapshot, model, &class)).then_some(class)
+    });
+    models.map(|(_, model)| model.slug.to_string()).chain(classes).collect()
+}
+
+/// The least that is left of any budget which counts all requests, at any level.
+fn spend_remaining(limits: &[Remaining]) -> Option<Money> {
+    let counts_all = |limit: &Limit| limit.dimension.is_spend() && limit.model.is_none() && limit.provider.is_none() && !limit.shadow;
+    let least = limits.iter().filter(|one| counts_all(&one.bucket.limit)).map(|one| one.remaining).min()?;
+    Some(usd(u64::try_from(least).unwrap_or(0)))
 }
 
 /// What a key has used, by period.

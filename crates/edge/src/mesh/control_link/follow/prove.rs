@@ -169,9 +169,7 @@ impl Link {
         let shared = Arc::clone(self.shared());
         let defaults = state.config.defaults.clone();
         shared.route_by(state);
-        let (keys, policies) = self.replica.keys_mut();
-        policies.rebase(&defaults.preferences);
-        keys.set_anonymous(&defaults);
+        self.replica.keys_mut().set_anonymous(&defaults);
         self.publish_keys();
         self.routed.mesh = mesh;
         self.routed.index = index;

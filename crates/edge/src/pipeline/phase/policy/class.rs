@@ -7,7 +7,7 @@ use tidegate_wire::{RequestError, Task};
 
 use super::{Models, main_model, models_of};
 use crate::error::EdgeError;
-use crate::pipeline::model_name::{ModelName, may_use, slugs};
+use crate::pipeline::model_name::{ModelName, slugs};
 use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::phase::route::needs_of;
 
@@ -31,7 +31,7 @@ pub(super) fn choose(request: &mut ModelRequest<'_>) -> Result<bool, EdgeError> 
     request.note(format!("class {class}: {} ({reason})", slugs(&state, &models).join(", ")));
     request.worker.shared.metrics.policy("class", name, &state.model(models[0]).slug);
 
-    let (fallbacks, _) = models_of(None, &request.call, &request.caller, &state)?;
+    let (fallbacks, _) = models_of(None, &request.call, &request.policy, &state)?;
     models.extend(fallbacks.into_iter().filter(|model| !models.contains(model)).collect::<Models>());
     (request.models, request.variant_sort, request.is_of_class) = (models, sort, true);
     Ok(true)
@@ -39,13 +39,12 @@ pub(super) fn choose(request: &mut ModelRequest<'_>) -> Result<bool, EdgeError> 
 
 /// The members that the key may use and that have what the request needs; at least one.
 fn capable(request: &ModelRequest<'_>, class: &str, members: &[String]) -> Result<Models, EdgeError> {
-    let ModelRequest { state, caller, call, .. } = request;
+    let ModelRequest { state, policy, call, .. } = request;
     if call.api().task() != Task::Converse {
         return Err(EdgeError::OtherTask { model: class.to_owned(), task: Task::Converse });
     }
-    let may_use_all = caller.allowed_models().iter().any(|allowed| allowed == class);
     let known = members.iter().filter_map(|slug| state.snapshot.model(slug)).filter(|model| state.model(*model).serves(Task::Converse));
-    let mut models: Models = known.filter(|model| may_use_all || may_use(caller, state, *model)).collect();
+    let mut models: Models = known.filter(|model| policy.restrictions.allows_in_class(&state.snapshot, *model, class)).collect();
     if models.is_empty() {
         return Err(EdgeError::ModelNotAllowed { model: class.to_owned() });
     }
@@ -59,9 +58,8 @@ fn capable(request: &ModelRequest<'_>, class: &str, members: &[String]) -> Resul
         let needed = essential.names().collect::<Vec<_>>().join(" and ");
         return Err(RequestError::invalid("model", format!("no model of `{class}` that this API key may use supports {needed}")).into());
     }
-    let preferences = request.preferences.clone().unwrap_or_else(|| caller.preferences());
     let routable = models.iter().copied().filter(|model| {
-        let (preferences, needs) = (Arc::clone(&preferences), Needs { max_output: None, ..needs_of(call) });
+        let (preferences, needs) = (Arc::clone(policy.preferences()), Needs { max_output: None, ..needs_of(call) });
         Plan::new(&state.snapshot, Intent { preferences, needs, ..Intent::new(*model, request.received + request.timeout, 0) }).is_ok()
     });
     let routable: Models = routable.collect();

@@ -3,14 +3,13 @@
 use tidegate_routing::{ModelIndex, Tier};
 use tidegate_wire::{ErrorType, PaidOptions, RequestError, ServerTool, ToolCost};
 
-use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
-use crate::pipeline::model_name::may_use;
+use crate::pipeline::effective_policy::EffectivePolicy;
 
 /// Rejects the options and tools that the key may not use.
-pub(super) fn check(asked: &PaidOptions, caller: &Caller, state: &RoutingState) -> Result<(), EdgeError> {
-    if caller.policy.own.deny_premium_tiers {
+pub(super) fn check(asked: &PaidOptions, policy: &EffectivePolicy, state: &RoutingState) -> Result<(), EdgeError> {
+    if policy.restrictions.deny_premium_tiers {
         if let Some(tier) = asked.service_tier.as_ref().filter(|tier| *tier != "flex") {
             return Err(denied("service_tier", format!("This API key may not use the service tier `{tier}`. Leave `service_tier` out.")));
         }
@@ -21,12 +20,12 @@ pub(super) fn check(asked: &PaidOptions, caller: &Caller, state: &RoutingState) 
     if asked.tools.len() > MAX_SERVER_TOOLS {
         return Err(RequestError::invalid("tools", format!("the request has more than {MAX_SERVER_TOOLS} server tools. Send fewer")).into());
     }
-    asked.tools.iter().try_for_each(|tool| check_tool(tool, caller, state))
+    asked.tools.iter().try_for_each(|tool| check_tool(tool, policy, state))
 }
 
-fn check_tool(tool: &ServerTool, caller: &Caller, state: &RoutingState) -> Result<(), EdgeError> {
-    let (name, denies_paid) = (&tool.name, caller.policy.own.deny_paid_tools);
-    let restricts_models = !caller.allowed_models().is_empty();
+fn check_tool(tool: &ServerTool, policy: &EffectivePolicy, state: &RoutingState) -> Result<(), EdgeError> {
+    let (name, denies_paid) = (&tool.name, policy.restrictions.deny_paid_tools);
+    let restricts_models = policy.restrictions.limits_models();
     match tool.cost {
         ToolCost::Unknown if denies_paid || restricts_models => {
             let reason = "this gateway does not know it, so it cannot check the tool against the key's policy";
@@ -45,7 +44,7 @@ fn check_tool(tool: &ServerTool, caller: &Caller, state: &RoutingState) -> Resul
     // A tool names its model as the provider does.
     let by_upstream_name = state.targets().iter().filter(|target| *target.upstream_model == *model);
     let mut candidates = state.named(model).into_iter().chain(by_upstream_name.filter_map(|target| state.snapshot.model(&target.model)));
-    if candidates.any(|index| may_use(caller, state, index)) { Ok(()) } else { Err(EdgeError::ModelNotAllowed { model: model.to_owned() }) }
+    if candidates.any(|index| policy.allows(state, index)) { Ok(()) } else { Err(EdgeError::ModelNotAllowed { model: model.to_owned() }) }
 }
 
 /// The tags of the priority endpoints of `models`, which `:nitro` or `provider.order` would select.

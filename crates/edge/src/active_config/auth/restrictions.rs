@@ -1,0 +1,96 @@
+//! The models and providers that a caller may use. Each level narrows what the levels above it allow: defaults, organization, workspace, key.
+
+use std::sync::Arc;
+
+use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Snapshot, TierChoice, Timestamp};
+
+use crate::config::{KeyPolicy, ModelList, OwnerPolicy};
+
+/// All levels together. Keys that add nothing share the value of their owner.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Restrictions {
+    /// A model must be on each. None is empty.
+    model_lists: Vec<ModelList>,
+    /// Residency, retention and the other provider preferences.
+    pub(crate) preferences: Arc<Preferences>,
+    pub(crate) deny_premium_tiers: bool,
+    pub(crate) deny_paid_tools: bool,
+}
+
+impl Restrictions {
+    /// The top level.
+    pub(crate) fn of_defaults(preferences: &Preferences) -> Arc<Self> {
+        Arc::new(Self { preferences: Arc::new(preferences.clone()), ..Self::default() })
+    }
+
+    /// With the level of an organization or a workspace.
+    pub(crate) fn with_owner(self: &Arc<Self>, owner: &OwnerPolicy) -> Arc<Self> {
+        self.with(&owner.allowed_models, &owner.preferences, [false; 2])
+    }
+
+    /// With the level of a key or a person.
+    pub(crate) fn with_policy(self: &Arc<Self>, policy: &KeyPolicy) -> Arc<Self> {
+        self.with(&policy.allowed_models, &policy.preferences, [policy.deny_premium_tiers, policy.deny_paid_tools])
+    }
+
+    fn with(self: &Arc<Self>, models: &[String], preferences: &Preferences, [tiers, tools]: [bool; 2]) -> Arc<Self> {
+        let mut next = Self::clone(self);
+        let list = ModelList::new(models);
+        next.model_lists.extend((!models.is_empty() && !self.model_lists.contains(&list)).then_some(list));
+        if *preferences != Preferences::default() {
+            next.preferences = Arc::new(Preferences::merge(&self.preferences, preferences.clone()));
+        }
+        next.deny_premium_tiers |= tiers;
+        next.deny_paid_tools |= tools;
+        if next == **self { Arc::clone(self) } else { Arc::new(next) }
+    }
+
+    /// Whether any level has a list of models.
+    pub(crate) fn limits_models(&self) -> bool {
+        !self.model_lists.is_empty()
+    }
+
+    /// Whether a model may be out of reach.
+    pub(crate) fn is_any(&self) -> bool {
+        self.limits_models() || *self.preferences != Preferences::default()
+    }
+
+    /// Whether the model is allowed, and has an endpoint that the preferences leave in some service tier.
+    pub(crate) fn can_reach(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+        let routes = |tier| {
+            let (preferences, eligible_tiers) = (Arc::clone(&self.preferences), TierChoice::resolve(tier, None));
+            Plan::new(snapshot, Intent { preferences, eligible_tiers, ..Intent::new(model, Timestamp(u64::MAX), 0) }).is_ok()
+        };
+        self.allows(snapshot, model) && [None, Some("flex")].into_iter().any(routes)
+    }
+
+    #[inline]
+    pub(crate) fn allows(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+        self.model_lists.iter().all(|list| list.contains(snapshot, model))
+    }
+
+    /// The same for a member of `class`. A list that names the class allows its members, but only through the class.
+    pub(crate) fn allows_in_class(&self, snapshot: &Snapshot, model: ModelIndex, class: &str) -> bool {
+        self.model_lists.iter().all(|list| list.contains_class(class) || list.contains(snapshot, model))
+    }
+
+    /// The list, if only one level has one.
+    pub(crate) fn only_list(&self) -> Option<&ModelList> {
+        self.model_lists.first().filter(|_| self.model_lists.len() == 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_level_cannot_lift_a_restriction() {
+        let owner = |json| OwnerPolicy { preferences: Preferences::parse(json).unwrap(), ..OwnerPolicy::default() };
+        let organization = Restrictions::of_defaults(&Preferences::default()).with_owner(&owner(r#"{"zdr":true,"data_region":"eu"}"#));
+        let workspace = organization.with_owner(&owner(r#"{"zdr":false,"data_region":"us"}"#));
+        assert!(workspace.preferences.zdr);
+        assert_eq!(workspace.preferences.data_regions, ["eu", "us"]);
+        assert!(Arc::ptr_eq(&workspace, &workspace.with_policy(&KeyPolicy::default())), "a key that adds nothing takes no memory");
+    }
+}

@@ -1,0 +1,57 @@
+//! The policy of one request: what its account is held to, narrowed by its preset and by its own `provider` object.
+//!
+//! It is computed once, when the request has been read. Routing, the cache, stored responses and aggregators all read this value, and never a
+//! key's or a request's own settings.
+
+use std::sync::Arc;
+
+use tidegate_routing::{ModelIndex, Preferences};
+
+use crate::active_config::auth::{Account, Restrictions};
+use crate::active_config::state::RoutingState;
+use crate::error::EdgeError;
+
+#[derive(Debug)]
+pub(crate) struct EffectivePolicy {
+    pub(crate) restrictions: Arc<Restrictions>,
+    /// `None` while those of `restrictions` apply unchanged.
+    narrowed: Option<Arc<Preferences>>,
+}
+
+impl EffectivePolicy {
+    /// For a request that says nothing about providers.
+    #[inline]
+    pub(crate) fn of(account: &Account) -> Self {
+        Self { restrictions: Arc::clone(&account.restrictions), narrowed: None }
+    }
+
+    /// Adds a `provider` object.
+    pub(crate) fn narrow_by_json(&mut self, provider: &str) -> Result<(), EdgeError> {
+        let asked = tidegate_json::from_str(provider).map_err(|error| EdgeError::BadPreferences { reason: without_position(&error) })?;
+        self.narrow(asked);
+        Ok(())
+    }
+
+    pub(crate) fn narrow(&mut self, asked: Preferences) {
+        self.narrowed = Some(Arc::new(Preferences::merge(self.preferences(), asked)));
+    }
+
+    #[inline]
+    pub(crate) fn preferences(&self) -> &Arc<Preferences> {
+        self.narrowed.as_ref().unwrap_or(&self.restrictions.preferences)
+    }
+
+    #[inline]
+    pub(crate) fn allows(&self, state: &RoutingState, model: ModelIndex) -> bool {
+        self.restrictions.allows(&state.snapshot, model)
+    }
+}
+
+/// serde counts lines within the `provider` object alone, which would only mislead.
+fn without_position(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    match text.rfind(" at line ") {
+        Some(at) => text[..at].to_owned(),
+        None => text,
+    }
+}
