@@ -84,13 +84,20 @@ fn sentence(observer: &str, provider: &str, region: &str, verdict: &str) -> Stri
     }
 }
 
-/// The worst verdict about any endpoint of each provider in each region, as far as it is not healthy.
+/// The worst verdict about any endpoint of each provider in each region, as far as it is not healthy. Outages and slowness cause no
+/// verdict, so they stand in for one.
 fn worst(table: &Value) -> BTreeMap<(String, String), String> {
-    let rank = |verdict: &str| ["degraded", "probing", "ejected"].iter().position(|known| *known == verdict);
+    let rank =
+        |verdict: &str| ["slow", "down", "not responding", "degraded", "probing", "ejected"].iter().position(|known| *known == verdict);
     let mut worst: BTreeMap<(String, String), String> = BTreeMap::new();
     for row in table["rows"].as_array().into_iter().flatten() {
         let text = |field: &str| row[field].as_str().unwrap_or_default();
-        let verdict = text("verdict");
+        let verdict = match (text("verdict"), text("state"), text("reason")) {
+            ("healthy", "down", "not_responding") => "not responding",
+            ("healthy", "down", _) => "down",
+            ("healthy", _, "slow") => "slow",
+            (verdict, _, _) => verdict,
+        };
         let before = worst.get(&(text("provider").to_owned(), text("region").to_owned())).and_then(|before| rank(before));
         if rank(verdict) > before {
             worst.insert((text("provider").to_owned(), text("region").to_owned()), verdict.to_owned());
@@ -113,9 +120,11 @@ mod tests {
             row("a", "eu", "degraded"),
             row("a", "us", "degraded"),
             row("b", "eu", "healthy"),
+            serde_json::json!({ "provider": "b", "region": "us", "verdict": "healthy", "state": "down", "reason": "not_responding" }),
         ];
         let found = worst(&serde_json::json!({ "rows": rows }));
         let of = |provider: &str, region: &str| found.get(&(provider.to_owned(), region.to_owned())).map(String::as_str);
         assert_eq!((of("a", "eu"), of("a", "us"), of("b", "eu")), (Some("ejected"), Some("degraded"), None));
+        assert_eq!(of("b", "us"), Some("not responding"));
     }
 }
