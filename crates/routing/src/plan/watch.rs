@@ -266,8 +266,8 @@ impl Plan {
         alternative
     }
 
-    /// Whether a silent probe says something about the provider. If only one tenant meets the silence, its own requests may be the cause. So the
-    /// gateway must have chosen the probe from among requests that do well elsewhere, and it waits longer if the provider serves others meanwhile.
+    /// Whether a silent probe says something about the provider. If only one tenant meets the silence, its own requests may be the cause. So they
+    /// must do well elsewhere. The probe counts later if the provider serves others meanwhile, or if an order has kept the requests from moving.
     fn is_fair_probe(&self, health: &Health, scopes: &Scopes<'_>, alternative: Alternative, now: Timestamp) -> bool {
         let Some(outage) = scopes.both().into_iter().find_map(|scope| scope.outage_of_one_tenant(now)) else { return true };
         let serves_others = !scopes.pool.is_silent_since(&outage, now);
@@ -277,10 +277,12 @@ impl Plan {
             .filter_map(|one| Some(health.scopes(one.endpoint)?.pool))
             .filter(|pool| !std::ptr::eq(*pool, scopes.pool));
         let waits_elsewhere = others.any(|pool| pool.is_overdue_for(self.intent.tenant, outage.phase, now));
-        alternative == Alternative::Healthy
-            && !waits_elsewhere
-            && !self.has_fixed_order()
-            && (!serves_others || now.since(outage.since) >= TENANT_DOUBT)
+        let is_certain = (!serves_others && !self.has_fixed_order()) || now.since(outage.since) >= TENANT_DOUBT;
+        match alternative {
+            Alternative::Healthy => is_certain && !waits_elsewhere,
+            Alternative::Troubled => false,
+            Alternative::None => !serves_others,
+        }
     }
 
     fn count_silence(&self, scopes: &Scopes<'_>, evidence: Evidence, settings: &Settings) {

@@ -382,5 +382,5 @@ const MAX_OVERDUE: usize = 16;
 const OVERDUE_MEMORY: Duration = Duration::from_secs(30);
 /// One late response outweighs this many punctual ones.
 const LATE_STEP: u8 = 4;
-/// Reached by 3 responses beyond their p95, or 7 beyond their median. By chance, that is the case about 3% of the time.
+/// Reached by 3 responses beyond their p95, or 7 beyond their median. Chance does that now and then, which only delays a timeout.
 const SLOWED_DOWN: u8 = 7;

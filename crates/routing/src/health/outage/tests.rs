@@ -185,14 +185,18 @@ fn a_tenant_whose_requests_are_overdue_everywhere_confirms_nothing() {
 }
 
 #[test]
-fn one_tenants_outage_needs_more_probes_while_the_provider_serves_others() {
-    let mut world = usual();
-    let _waiting = hang(&mut world, 5, 2);
-    let confirmed = [1, 3, 10, 20, 20].map(|seconds| {
-        end(&world, intent(&world, 1, 1), AttemptEnd::Success);
-        probe_hangs(&mut world, Duration::from_secs(seconds), 2, &[])
-    });
-    assert_eq!(confirmed, [false, false, false, false, true]);
+fn one_tenants_outage_needs_more_probes_with_an_order_or_while_the_provider_serves_others() {
+    for order in [&[][..], &["a"]] {
+        let mut world = usual();
+        let _waiting = hang(&mut world, 5, 2);
+        let confirmed = [1, 3, 10, 20, 20].map(|seconds| {
+            if order.is_empty() {
+                end(&world, intent(&world, 1, 1), AttemptEnd::Success);
+            }
+            probe_hangs(&mut world, Duration::from_secs(seconds), 2, order)
+        });
+        assert_eq!(confirmed, [false, false, false, false, true], "{order:?}");
+    }
 }
 
 #[test]
