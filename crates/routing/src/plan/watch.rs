@@ -184,10 +184,11 @@ impl Plan {
         // baseline is another model's.
         let is_trusted = watch.baseline.is_some_and(|baseline| !baseline.is_inherited) || outage.is_some();
         let mut pools = self.candidates.iter().filter_map(|one| Some(health.scopes(one.endpoint)?.pool));
-        let multiple = if pools.any(Scope::has_slowed_down) {
+        let has_slowed_down = pools.any(Scope::has_slowed_down);
+        let multiple = if has_slowed_down && outage.is_none() {
             // The baseline is out of date, or the alternative is no faster.
             SLOWDOWN_MULTIPLE
-        } else if scopes.pool.has_several_late(now) {
+        } else if has_slowed_down || scopes.pool.has_several_late(now) {
             // That may turn out to be slowness.
             2
         } else {
