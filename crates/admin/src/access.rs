@@ -203,6 +203,11 @@ mod tests {
     }
 
     #[test]
+    fn the_certificate_of_an_edge_has_no_role() {
+        assert_eq!(caller(Some("spiffe://mesh/region/eu/edge/ann"), None).unwrap_err().status, StatusCode::UNAUTHORIZED);
+    }
+
+    #[test]
     fn a_wrong_token_is_refused_even_over_a_good_certificate() {
         let ann = Some("spiffe://mesh/region/eu/admin/ann");
         assert_eq!(caller(ann, Some("Bearer guess")).unwrap_err().status, StatusCode::UNAUTHORIZED);

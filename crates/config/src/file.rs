@@ -26,6 +26,7 @@ pub(crate) mod storage;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use tidegate_proto::Kind;
 
 pub(crate) use control::Control;
 pub(crate) use endpoint::{
@@ -38,7 +39,7 @@ pub(crate) use owner::{Limit, Organisation, StoreDownName, Workspace};
 pub(crate) use preferences::{ModeName, Preferences};
 pub use process::LogFormatName;
 pub(crate) use process::{AccessLog, Certificate, Generations, Listener, Log, Operations, Runtime, RuntimeModelName, Telemetry};
-pub(crate) use provider::{Auth, Credential, DialectName, Provider, RateLimitsName, ServiceName, UpstreamHttpName};
+pub(crate) use provider::{Auth, Credential, DialectName, Provider, ProviderTls, RateLimitsName, ServiceName, UpstreamHttpName};
 pub(crate) use quota::{Quota, Redis, RedisTls};
 pub(crate) use settings::Routing;
 
@@ -181,4 +182,25 @@ pub(crate) struct Defaults {
     pub(crate) anonymous: bool,
     /// Guardrails, alerts and other features for every request.
     pub(crate) rules: policy::Rules,
+}
+
+/// Section of the file that holds a kind.
+pub(crate) fn section_of(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Defaults => "defaults",
+        Kind::Routing => "routing",
+        Kind::Provider => "providers",
+        Kind::Model => "models",
+        Kind::Endpoint => "endpoints",
+        Kind::Preset => "presets",
+        Kind::Class => "classes",
+        Kind::Guardrail => "guardrails",
+        Kind::Issuer => "issuers",
+        Kind::Organisation => "organisations",
+        Kind::Workspace => "workspaces",
+        Kind::Key => "keys",
+        // These two are never in files.
+        Kind::Credential => "credentials",
+        Kind::Override => "overrides",
+    }
 }

@@ -13,6 +13,7 @@ pub mod import;
 pub mod lower;
 mod mapping;
 mod mask;
+mod permissive;
 pub mod problem;
 mod read;
 pub mod resources;

@@ -9,6 +9,8 @@ mod control;
 mod control_node;
 pub(crate) mod credential;
 mod endpoint;
+mod exposure;
+mod files;
 mod issuer;
 mod key;
 mod ledger;
@@ -44,10 +46,11 @@ use crate::catalog::Catalog;
 pub use control::ControlFiles;
 pub use control_node::ControlNode;
 pub(crate) use control_node::control_node;
+pub use exposure::inspect;
+use files::Files;
 use place::Place;
 pub use process::ProcessConfig;
-pub(crate) use replicated::section_of;
-pub use replicated::{CompileOptions, check_resources, compile_resources, key_policy, shared_limits};
+pub use replicated::{CompileOptions, EdgeOptions, check_resources, compile_resources, key_policy, shared_limits};
 pub use time::unix_seconds;
 
 /// How seriously missing secrets and files are taken.
@@ -96,6 +99,7 @@ fn lower_as(reading: Reading, environment: &Environment, secrets: Secrets, is_pa
     let endpoints = tree.take_items("endpoints");
     let mut lowering = Lowering::new(environment, secrets, Sealed::Nowhere, report, Place::of(whole.as_ref().unwrap_or(&tree)));
     lowering.is_part = is_part;
+    crate::permissive::warn(&tree, whole.as_ref(), &mut lowering.report);
     let root = Place::within(&tree, whole.as_ref());
 
     let (process, edge) = lowering.process(&file, root);
@@ -143,6 +147,9 @@ struct Lowering<'a> {
     environment: &'a Environment,
     secrets: Secrets,
     sealed: Sealed<'a>,
+    files: Files<'a>,
+    /// Credentials that an edge goes without.
+    disabled: Vec<credential::Disabled>,
     report: Report,
     /// The file with the values that could not be read.
     whole: Place<'a>,
@@ -154,7 +161,11 @@ struct Lowering<'a> {
 
 impl<'a> Lowering<'a> {
     fn new(environment: &'a Environment, secrets: Secrets, sealed: Sealed<'a>, report: Report, whole: Place<'a>) -> Self {
-        Self { environment, secrets, sealed, report, whole, dangling: HashMap::new(), is_part: false }
+        let files = match sealed {
+            Sealed::Nowhere => Files::Any,
+            Sealed::Unopened | Sealed::Open(_) => Files::Unread,
+        };
+        Self { environment, secrets, sealed, files, disabled: Vec::new(), report, whole, dangling: HashMap::new(), is_part: false }
     }
 }
 

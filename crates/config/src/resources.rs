@@ -14,15 +14,15 @@ use tidegate_proto::Kind;
 use tidegate_runtime::text_file;
 use tidegate_wire::{AuthScheme, ProviderCatalog};
 
+use super::lower;
 use super::lower::credential::{default_name, well_known};
-use super::lower::{self, section_of};
 use super::problem::{Problem, Report};
 use super::read::{self, Environment};
 use super::scalar::SecretRef;
 use super::text_of;
 use super::tree::{Node, Value};
 use crate::catalog::{self, Selection};
-use crate::file::File;
+use crate::file::{File, section_of};
 
 /// What a file declares.
 #[derive(Debug, Default)]

@@ -13,6 +13,7 @@ mod history;
 mod keys;
 mod management;
 mod overrides;
+mod privileges;
 mod read;
 mod request;
 mod rollouts;
@@ -39,6 +40,7 @@ use tidegate_runtime::{Clock, Tasks};
 use tokio::time::timeout;
 
 pub use history::audit_entry;
+pub use privileges::{Inspect, Inspection};
 pub use routes::openapi_document;
 pub use tidegate_admin::{Access, Certificate, Role, Token};
 pub use validation::Proposal;
@@ -83,6 +85,8 @@ pub struct AdminParts {
     pub validate: Validate,
     /// Rules of keys.
     pub validate_policy: ValidatePolicy,
+    /// Reads what a resource does with secrets, and what it leaves unrestricted.
+    pub inspect: Inspect,
     /// Seals providers' credentials; without it none can be put.
     pub keyring: Option<PublicKeyring>,
     /// The secret with which callers' keys are hashed; edges have the same.

@@ -89,7 +89,7 @@ impl Node {
         services: NodeServices,
         wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
     ) -> Result<Node, NodeError> {
-        let NodeServices { registry, validate, validate_policy, read_limits, build } = services;
+        let NodeServices { registry, validate, validate_policy, inspect, read_limits, build } = services;
         let (clock, tasks, admin_tasks) = (Clock::start(), Tasks::new(), Tasks::new());
         let metrics = MeshMetrics::register(&registry)?;
         let mut connections = Connections::open(config.identity.clone(), metrics, clock, &tasks)?;
@@ -173,6 +173,7 @@ impl Node {
             access: config.access.clone().advertised_as(&config.admin_address),
             validate,
             validate_policy,
+            inspect,
             keyring: config.keyring.clone(),
             pepper: config.pepper.clone(),
             build: build.clone(),
@@ -209,6 +210,7 @@ impl Node {
         let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
         let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };
         tasks.spawn("feature-level", upgrades.clone().maintain(upgrade_config, tasks.shutdown().clone()));
+        tasks.spawn("bind-credentials", api.clone().bind_credentials_once_finalized(tasks.shutdown().clone()));
 
         let (waits, waits_for) = watch::channel(String::new());
         if let Some(wish) = config.auto_join {

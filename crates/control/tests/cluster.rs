@@ -67,6 +67,7 @@ async fn start(config: ControlConfig) -> Node {
     let services = NodeServices {
         registry: prometheus::Registry::new(),
         validate: Arc::new(|_| Ok(())),
+        inspect: Arc::new(|_, _| Default::default()),
         validate_policy: Arc::new(|_| Ok(())),
         read_limits: Arc::new(read_limits),
         build: "test".into(),

@@ -6,8 +6,8 @@
 
 use std::fmt;
 
-use crate::v1::Command;
 use crate::v1::command::Body;
+use crate::v1::{Command, SealedCredential};
 
 /// A feature level. It may be higher than [`Self::NEWEST`] when a newer peer reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +54,8 @@ impl Command {
     pub fn required_level(&self) -> FeatureLevel {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
+            Some(Body::Change(change)) if !change.bindings.is_empty() || change.credentials.iter().any(is_bound) => FeatureLevel::V4,
+            Some(Body::PutCredential(put)) if put.credential.iter().any(is_bound) => FeatureLevel::V4,
             Some(Body::Packed(_)) => FeatureLevel::V2,
             Some(Body::PutOverride(put)) if put.value.as_ref().is_some_and(|value| value.started_at != 0) => FeatureLevel::V2,
             Some(Body::HealthBatch(batch)) => {
@@ -73,9 +75,18 @@ impl Command {
 
     /// Clears the fields above `level` that the command works without. What it cannot do without stays, and shows in [`Self::required_level`].
     pub fn clear_fields_above(&mut self, level: FeatureLevel) {
-        if let Some(Body::HealthBatch(batch)) = self.body.as_mut().filter(|_| level < FeatureLevel::V4) {
-            batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| (cell.reason, cell.outage) = (0, 0));
-            batch.shares.iter_mut().flat_map(|share| &mut share.counts).for_each(|count| count.down_reason = 0);
+        match self.body.as_mut().filter(|_| level < FeatureLevel::V4) {
+            Some(Body::HealthBatch(batch)) => {
+                batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| (cell.reason, cell.outage) = (0, 0));
+                batch.shares.iter_mut().flat_map(|share| &mut share.counts).for_each(|count| count.down_reason = 0);
+            }
+            // Without stored destinations, a secret is bound to those that use it.
+            Some(Body::Change(change)) => {
+                change.bindings.clear();
+                change.credentials.iter_mut().for_each(|sealed| sealed.destinations.clear());
+            }
+            Some(Body::PutCredential(put)) => put.credential.iter_mut().for_each(|sealed| sealed.destinations.clear()),
+            _ => {}
         }
         if level >= FeatureLevel::V2 {
             return;
@@ -95,6 +106,10 @@ impl Command {
             _ => {}
         }
     }
+}
+
+fn is_bound(sealed: &SealedCredential) -> bool {
+    !sealed.destinations.is_empty()
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@
 
 #[path = "architecture/imports.rs"]
 mod imports;
+#[path = "architecture/threat_model.rs"]
+mod threat_model;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -33,6 +33,8 @@ pub(crate) struct Control {
     /// Former name of `kek_timeout`, which takes precedence.
     // A field and not a serde alias, so that the JSON Schema accepts it too.
     pub(crate) kek_patience: Option<Span>,
+    /// Files and directories of this edge that the control plane's configuration may name. If unset, it may name CA files, but no `file:` secret.
+    pub(crate) allowed_files: Option<Vec<PathBuf>>,
     /// How long known API keys are accepted without contact to the control plane. After that, requests get 503, never 401. This bounds how long a
     /// revoked key works on a partitioned edge. A key can override it. Default: `24h`.
     pub(crate) key_grace: Option<Span>,

@@ -167,9 +167,9 @@ pub(crate) enum RoleName {
     Viewer,
     /// Applies and rolls back configuration, sets overrides, and changes the cluster.
     Operator,
-    /// Manages API keys.
+    /// Manages API keys. With `operator`, also issuers.
     KeyAdmin,
-    /// Sets provider credentials.
+    /// Sets provider credentials. With `operator`, also their destinations.
     SecretAdmin,
 }
 

@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor, value::MapAccessDeserializer};
+use serde::{Deserialize, Serialize};
 use tidegate_wire::Corrections;
 
 use super::cloud::{Deployment, Identity};
@@ -88,7 +88,7 @@ pub(crate) struct Provider {
 }
 
 /// The protocol of a service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ServiceName {
     /// LiteLLM's generic guardrail API. The credential is sent as `x-api-key`.
@@ -155,7 +155,7 @@ pub(crate) struct ProviderTls {
 }
 
 /// API shape of a provider.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum DialectName {
     /// `POST /chat/completions` as OpenAI defined it.

@@ -1,5 +1,6 @@
 //! How an edge follows the control plane.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tidegate_edge::config::{ControlEndpoint, ControlLinkConfig};
@@ -17,6 +18,8 @@ pub struct ControlFiles {
     pub identity: Option<IdentityFiles>,
     /// Opens sealed credentials.
     pub kek: Option<KekSource>,
+    /// `control.allowed_files`.
+    pub allowed: Option<Vec<PathBuf>>,
 }
 
 /// Sections that come from the control plane instead of the file.
@@ -96,7 +99,14 @@ impl Lowering<'_> {
             pair: CertificateFiles { cert: identity.cert.clone(), key: identity.key.clone() },
             authorities: vec![identity.ca.clone()],
         });
-        ControlFiles { identity, kek: self.kek(raw, place) }
+        for (index, _) in raw.allowed_files.iter().flatten().enumerate().filter(|(_, path)| path.file_name().is_none()) {
+            self.error(
+                place.get("allowed_files").item(index),
+                "this names no file or directory",
+                "write a path such as `/run/secrets/llm`",
+            );
+        }
+        ControlFiles { identity, kek: self.kek(raw, place), allowed: raw.allowed_files.clone() }
     }
 
     fn kek(&mut self, raw: &Control, place: Place<'_>) -> Option<KekSource> {

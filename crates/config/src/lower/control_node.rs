@@ -46,6 +46,7 @@ pub(crate) fn control_node(
     let taken: Vec<SocketAddr> = [node.raft_listen, node.sync_listen, node.admin_listen].into_iter().chain(node.operations).collect();
     let console = file.console.as_ref().and_then(|raw| lowering.console(raw, &taken, Place::within(&tree, whole.as_ref()).get("console")));
     let mut report = lowering.report;
+    crate::permissive::warn(&tree, whole.as_ref(), &mut report);
     report.tidy();
     let control = (!report.has_errors()).then(|| ControlNode { node, log: log(&file.log), console });
     (control, report)

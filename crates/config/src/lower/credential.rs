@@ -8,10 +8,18 @@ use tidegate_edge::config::CredentialConfig;
 use tidegate_runtime::text_file;
 use tidegate_wire::{AuthScheme, ProviderInfo};
 
+use super::files::{Files, not_allowed};
 use super::{Lowering, Place, Sealed, Secrets};
 use crate::file::{Credential, Provider};
 use crate::read::Environment;
 use crate::scalar::SecretRef;
+
+/// A replicated credential that an edge cannot use. The rest of the revision is used.
+pub(super) struct Disabled {
+    pub(super) provider: String,
+    pub(super) credential: String,
+    pub(super) reason: String,
+}
 
 impl Lowering<'_> {
     /// At least one credential; `None` is a reported problem that leaves the provider unusable.
@@ -52,7 +60,8 @@ impl Lowering<'_> {
 
     fn credential(&mut self, provider: &str, name: String, raw: &Credential, is_sent: bool, place: Place<'_>) -> CredentialConfig {
         let place = if place.has("secret") { place.get("secret") } else { place };
-        let secret = match raw.secret {
+        let reported = self.report.problems.len();
+        let mut secret = match raw.secret {
             SecretRef::Sealed => Some(self.sealed(provider, &name, place)),
             SecretRef::Env(_) | SecretRef::File(_) | SecretRef::None => self.secret(&raw.secret, place),
         };
@@ -60,6 +69,14 @@ impl Lowering<'_> {
             && http::HeaderValue::try_from(secrecy::ExposeSecret::expose_secret(secret)).is_err()
         {
             self.error(place, "the secret holds characters that no key has", "check for line breaks or quotes around it");
+        }
+        // A file differs from edge to edge, so the control plane could not reject the revision.
+        if matches!((self.files, &raw.secret), (Files::Allowed(_), SecretRef::File(_)))
+            && let Some(problem) = self.report.problems.drain(reported..).next()
+        {
+            let reason = [problem.message].into_iter().chain(problem.help).collect::<Vec<_>>().join("; ");
+            self.disabled.push(Disabled { provider: provider.to_owned(), credential: name.clone(), reason });
+            secret = Some(placeholder());
         }
         CredentialConfig { name, weight: raw.weight.unwrap_or(1), secret, own_key: raw.own_key.unwrap_or(false) }
     }
@@ -118,6 +135,10 @@ impl Lowering<'_> {
                     return Some(placeholder());
                 }
             },
+            SecretRef::File(path) if !self.files.allows_secret(path) => {
+                self.missing(place, not_allowed(path), "store the secret with `tidegate apply`, or add the path there");
+                return Some(placeholder());
+            }
             SecretRef::File(path) => match read(path) {
                 Ok(text) => text,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {

@@ -44,7 +44,7 @@ impl Lowering<'_> {
             issuer: raw.issuer.clone(),
             audiences: raw.audiences.clone(),
             keys,
-            ca: raw.ca.clone(),
+            ca: raw.ca.as_ref().and_then(|path| self.ca_file(path, place.get("ca"))),
             subject_claim: raw.subject_claim.clone().unwrap_or_else(|| "sub".to_owned()),
             login: raw.login.as_ref().map(|login| self.login(login, place.get("login"))),
             mappings: raw

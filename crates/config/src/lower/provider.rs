@@ -9,7 +9,7 @@ use tidegate_wire::{
 };
 
 use super::credential::well_known;
-use super::{Lowering, Place, SLUG_HELP, is_slug};
+use super::{Files, Lowering, Place, SLUG_HELP, is_slug};
 use crate::file::{Auth, DialectName, Provider, RateLimitsName, ServiceName, UpstreamHttpName};
 use crate::read::Environment;
 use crate::scalar::Named;
@@ -119,8 +119,10 @@ impl Lowering<'_> {
             }
             None => (None, self.credentials(raw, &info, place)?),
         };
+        let mut extra_roots = Vec::new();
         for (index, path) in raw.tls.extra_roots.iter().enumerate() {
-            self.file_exists(path, place.get("tls").get("extra_roots").item(index));
+            let place = place.get("tls").get("extra_roots").item(index);
+            extra_roots.extend(self.ca_file(path, place).inspect(|path| self.file_exists(path, place)));
         }
         if raw.tls.only_extra_roots && raw.tls.extra_roots.is_empty() {
             self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
@@ -130,8 +132,9 @@ impl Lowering<'_> {
             server: self.server(raw, &info, place.get("server")),
             prices_updated: self.date(raw.prices_updated.as_deref(), place.get("prices_updated")),
             proxy: self.proxy(raw, &info.base_url, place.get("proxy")),
-            extra_roots: raw.tls.extra_roots.clone(),
-            only_extra_roots: raw.tls.only_extra_roots,
+            // A control node has no CA files, and connects to no provider.
+            only_extra_roots: raw.tls.only_extra_roots && !matches!(self.files, Files::Unread),
+            extra_roots,
             allow_plain_http: raw.allow_plain_http || loopback,
             allow_private_addresses: raw.allow_private_addresses || loopback,
             http: match raw.http {

@@ -4,19 +4,21 @@
 //! and goes through the same steps as any other. The place of a problem is then a resource and a key path inside it.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::path::PathBuf;
 
 use secrecy::SecretString;
 use tidegate_control::admin::Proposal;
 use tidegate_control::shares::Declared as SharedLimits;
-use tidegate_edge::config::{EndpointConfig, KeyPolicy, MeshConfig, ProviderConfig};
+use tidegate_edge::config::{CredentialConfig, EndpointConfig, KeyPolicy, MeshConfig, ProviderConfig};
 use tidegate_edge::control_link::check_revision;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem};
 use tidegate_quota::Scope;
 
-use super::credential::placeholder;
+use super::credential::{Disabled, placeholder};
+use super::{Files, exposure};
 use super::{Lowering, OpenSealed, Place, Sealed, Secrets};
-use crate::file::{self, File};
+use crate::file::{self, File, section_of};
 use crate::problem::{self, Report, Severity};
 use crate::read::{Environment, read_structure};
 use crate::tree::{Entry, Node, Span, Value};
@@ -31,6 +33,17 @@ pub struct CompileOptions<'a> {
     pub open: Option<OpenSealed<'a>>,
     /// Secret of the digest function.
     pub pepper: Option<SecretString>,
+    /// `None` where the result serves no requests: no file is read then.
+    pub edge: Option<EdgeOptions<'a>>,
+}
+
+/// What only an edge brings to a compilation.
+#[derive(Clone, Copy)]
+pub struct EdgeOptions<'a> {
+    /// `control.allowed_files`.
+    pub allowed_files: Option<&'a [PathBuf]>,
+    /// Called for each credential that the edge goes without.
+    pub warn: &'a dyn Fn(String),
 }
 
 /// Compiles a set of resources. Keys are not part of it: an edge holds them in a table of its own.
@@ -42,13 +55,14 @@ pub fn compile_resources<'r>(
     options: CompileOptions<'_>,
 ) -> Result<MeshConfig, Vec<Problem>> {
     let mut assembly = Assembly::default();
-    let mut overrides = Vec::new();
+    let (mut overrides, mut credentials) = (Vec::new(), Vec::new());
     for resource in resources {
         let Some(id) = &resource.id else { continue };
         match id.kind.parse() {
             Ok(Kind::Override) => overrides.extend(prost::Message::decode(resource.body.clone()).ok()),
-            // Credentials are looked up where a provider names them. Kinds that only a newer version knows are skipped.
-            Ok(Kind::Key | Kind::Credential) | Err(_) => {}
+            Ok(Kind::Credential) => credentials.extend(prost::Message::decode(resource.body.clone()).ok()),
+            // Kinds that only a newer version knows are skipped.
+            Ok(Kind::Key) | Err(_) => {}
             Ok(kind) => assembly.add(kind, id, &resource.body),
         }
     }
@@ -64,7 +78,17 @@ pub fn compile_resources<'r>(
     let sealed = options.open.map_or(Sealed::Unopened, Sealed::Open);
     let mut lowering = Lowering::new(&environment, Secrets::Optional, sealed, report, Place::of(whole.as_ref().unwrap_or(&tree)));
     let root = Place::within(&tree, whole.as_ref());
+    if let Some(edge) = options.edge {
+        lowering.files = Files::Allowed(edge.allowed_files);
+    }
     let mut mesh = lowering.mesh(&file, endpoints, root, whole.as_ref());
+    if let Some(edge) = options.edge {
+        exposure::unread_variables(&file).for_each(edge.warn);
+        for disabled in lowering.disabled.drain(..).chain(exposure::misdirected(&file, &credentials)) {
+            (edge.warn)(format!("provider `{}`: credential `{}` is disabled: {}", disabled.provider, disabled.credential, disabled.reason));
+            disable(&mut mesh, &disabled);
+        }
+    }
     if mesh.defaults.anonymous {
         let help = "anonymous access cannot be applied to a mesh: create API keys, or run a standalone edge on a loopback address";
         lowering.error(root.get("defaults").get("anonymous"), "requests without a key", help);
@@ -112,8 +136,11 @@ pub fn check_resources(Proposal { resources, secrets, serving, regions }: &Propo
         distinct.insert("");
     }
     distinct.into_iter().map(Some).try_for_each(|region| {
-        let config = compile_resources(resources.iter(), CompileOptions { revision: 1, region, open: Some(&open), pepper: None })?;
-        let before = || compile_resources(serving.as_ref()?.iter(), CompileOptions { revision: 1, region, open: None, pepper: None }).ok();
+        let config =
+            compile_resources(resources.iter(), CompileOptions { revision: 1, region, open: Some(&open), pepper: None, edge: None })?;
+        let before = || {
+            compile_resources(serving.as_ref()?.iter(), CompileOptions { revision: 1, region, open: None, pepper: None, edge: None }).ok()
+        };
         check_revision(resources, config, before).map_err(|problem| vec![problem])
     })
 }
@@ -178,7 +205,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
 }
 
 /// Reads one resource's body by the rules of its section.
-fn lowered<R, T>(body: &[u8], lower: impl for<'a> FnOnce(&mut Lowering<'a>, &R, Place<'a>) -> T) -> Option<T>
+pub(super) fn lowered<R, T>(body: &[u8], lower: impl for<'a> FnOnce(&mut Lowering<'a>, &R, Place<'a>) -> T) -> Option<T>
 where
     R: serde::de::DeserializeOwned,
 {
@@ -190,6 +217,18 @@ where
     let environment = Environment::default();
     let mut lowering = Lowering::new(&environment, Secrets::Optional, Sealed::Unopened, report, Place::of(&tree));
     Some(lower(&mut lowering, &raw, Place::of(&tree)))
+}
+
+/// Takes a credential from its provider. Without any that has a weight, its endpoints are drained: to remove them could reject the revision.
+fn disable(mesh: &mut MeshConfig, disabled: &Disabled) {
+    let services = mesh.policies.services.iter_mut().map(|service| &mut service.provider);
+    let Some(provider) = mesh.providers.iter_mut().chain(services).find(|provider| provider.info.slug == disabled.provider) else { return };
+    provider.credentials.retain(|credential| credential.name != disabled.credential);
+    if provider.credentials.iter().all(|credential| credential.weight == 0) {
+        provider.credentials = vec![CredentialConfig { name: "none".to_owned(), weight: 1, secret: None, own_key: false }];
+        provider.identity = None;
+        mesh.endpoints.iter_mut().filter(|endpoint| endpoint.provider == disabled.provider).for_each(|endpoint| endpoint.drained = true);
+    }
 }
 
 /// Applies operators' overrides, which win over what is declared.
@@ -263,27 +302,6 @@ impl Sections {
         entries.extend(self.mappings.drain().map(|(section, below)| entry(section, node(Value::Mapping(below.into())))));
         entries.push(entry("endpoints", node(Value::Sequence(std::mem::take(&mut self.endpoints).into()))));
         node(Value::Mapping(entries.into()))
-    }
-}
-
-/// Section of the file that holds a kind.
-pub(crate) fn section_of(kind: Kind) -> &'static str {
-    match kind {
-        Kind::Defaults => "defaults",
-        Kind::Routing => "routing",
-        Kind::Provider => "providers",
-        Kind::Model => "models",
-        Kind::Endpoint => "endpoints",
-        Kind::Preset => "presets",
-        Kind::Class => "classes",
-        Kind::Guardrail => "guardrails",
-        Kind::Issuer => "issuers",
-        Kind::Organisation => "organisations",
-        Kind::Workspace => "workspaces",
-        Kind::Key => "keys",
-        // These two are never in files.
-        Kind::Credential => "credentials",
-        Kind::Override => "overrides",
     }
 }
 

@@ -42,7 +42,7 @@ fn resources(declared: &ResourceFile) -> Vec<Resource> {
 }
 
 fn options<'a>() -> CompileOptions<'a> {
-    CompileOptions { revision: 7, region: Some("eu"), open: None, pepper: None }
+    CompileOptions { revision: 7, region: Some("eu"), open: None, pepper: None, edge: None }
 }
 
 #[test]

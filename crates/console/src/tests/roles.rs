@@ -150,3 +150,14 @@ async fn a_members_key_expires_and_has_only_the_settings_of_the_form() {
         json!({ "name": "n", "organisation": "acme", "workspace": "search", "expires_at": expires_at, "policy": policy, "reason": "r" });
     assert_eq!(*console.source.changes.lock(), [("/admin/v1/keys".to_owned(), expected)]);
 }
+
+#[tokio::test]
+async fn no_form_changes_a_provider() {
+    let console = Harness::new();
+    let query = "organisation=acme&kind=provider&name=p";
+    let form = "reason=r&nonce=n&revision=1&kind=provider&base_url=http://b.test&spend_per_day=2";
+    console.post(&console.cookie_of("operator"), &format!("/team/apply?{query}"), form).await;
+    let changes = console.source.changes.lock();
+    let [(_, change)] = &changes[..] else { panic!("{changes:?}") };
+    assert!(change["upserts"][0]["kind"] == "organisation" && !change.to_string().contains("b.test"), "{change}");
+}

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tidegate_admin::{AdminError, Download, Json, Query, Result};
+use tidegate_admin::{AdminError, Download, Json, Permission, Query, Result, Role};
 use tidegate_consensus::{BackupError, Consensus, InitError};
 use tidegate_proto::v1::{ClusterChange, Note, ReplaceMember, cluster_change, cluster_changed, command};
 use tokio::time::timeout;
@@ -209,6 +209,9 @@ pub(super) async fn restore(
     Query(query): Query<RestoreQuery>,
     Write(context, BackupFile(backup)): Write<BackupFile>,
 ) -> Result<Json<Restored>> {
+    // Whoever has a backup can edit it, and it brings API keys, issuers and the destinations of secrets.
+    context.principal.may(Permission::Needs(Role::SecretAdmin))?;
+    context.principal.may(Permission::Needs(Role::KeyAdmin))?;
     context.needs_reason()?;
     let Some(cluster_id) = query.cluster_id.filter(|id| !id.trim().is_empty()) else {
         return Err(AdminError::bad_request("a restored cluster is a new one: name it, `?cluster_id=…`"));

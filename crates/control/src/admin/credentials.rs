@@ -1,5 +1,8 @@
 //! Providers' credentials: put and counted, never shown. Sealing happens in this node's memory; the log has ciphertext only.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::StatusCode;
 use prost::Message;
@@ -7,19 +10,23 @@ use schemars::JsonSchema;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use tidegate_admin::{AdminError, Json, Result};
-use tidegate_proto::Kind;
-use tidegate_proto::v1::{PutCredential, RefusalCode, RewrapCredentials, RewrappedKey, SealedCredential, command};
+use tidegate_proto::v1::{Change, Command, PutCredential, RefusalCode, RewrapCredentials, RewrappedKey, SealedCredential, command};
+use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_runtime::Shutdown;
 use tidegate_runtime::sealing::Binding;
 
+use super::privileges::{Review, Staging};
 use super::request::{Consistency, Write};
-use super::validation::{Configured, Secrets};
+use super::validation::{Changes, Configured, Secrets};
 use super::views::{ResourceView, Written, hex, unhex};
 use super::{Admin, AdminParts};
 use crate::proposer::SubmitError;
-use crate::state::State;
+use crate::state::{Id, State};
 
 /// How often a secret is sealed again because another version was put meanwhile.
 const ATTEMPTS: usize = 3;
+/// How often a node looks whether it has to store destinations. Nothing waits for that, because the rules hold without them.
+const MIGRATION_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct CredentialList {
@@ -51,6 +58,8 @@ pub(super) struct CredentialWritten {
     #[serde(flatten)]
     configured: Configured,
     version: u32,
+    /// The addresses that the secret is bound to. Empty below feature level 4.
+    destinations: Vec<String>,
 }
 
 pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>) -> Result<Json<CredentialWritten>> {
@@ -61,12 +70,14 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewCredential>
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
         admin.validate_secrets((&state, &edges), &secrets).await?;
-        let sealed = seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)?;
-        let version = sealed.version;
+        let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &Changes::new(), secrets: &secrets };
+        let destinations = review.destinations_of_new(&body.provider, &body.credential, Staging::Staged);
+        let sealed = SealedCredential { destinations, ..seal(&admin.parts, &state, &body.provider, &body.credential, &body.secret)? };
+        let (version, destinations) = (sealed.version, sealed.destinations.iter().map(|one| one.address.clone()).collect());
         match admin.write(&context, command::Body::PutCredential(PutCredential { credential: Some(sealed) })).await {
             Ok(applied) => {
                 let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };
-                return Ok(Json(CredentialWritten { configured, version }));
+                return Ok(Json(CredentialWritten { configured, version, destinations }));
             }
             Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict => refusal = Some(refused),
             Err(error) => return Err(error.into()),
@@ -148,7 +159,49 @@ pub(super) async fn rewrap(admin: Admin, Write(context, body): Write<Rewrap>) ->
     Ok(Json((&applied).into()))
 }
 
-/// Seals a secret as the next version of a credential.
+impl Admin {
+    /// Stores the destinations of the secrets from before feature level 4. Ends when that is done, or with `shutdown`.
+    pub(crate) async fn bind_credentials_once_finalized(self, shutdown: Shutdown) {
+        let migrate = async {
+            loop {
+                tokio::time::sleep(MIGRATION_INTERVAL).await;
+                // Only the leader, so that nodes do not conflict with each other. Any node may become it.
+                let is_leader = self.parts.proposer.agreement().status().role == tidegate_consensus::Role::Leader;
+                if is_leader && self.parts.published.load().feature_level() >= FeatureLevel::V4 && self.bind_credentials().await.is_ok() {
+                    return;
+                }
+            }
+        };
+        // Dropping the loop is safe: its only effect is one log entry, which any node can make again.
+        tokio::select! {
+            () = shutdown.requested() => {}
+            () = migrate => {}
+        }
+    }
+
+    /// Binds each secret without stored destinations to those that use it. Nothing is decrypted.
+    pub(super) async fn bind_credentials(&self) -> Result<()> {
+        let state = self.read(Consistency { min_index: None, stale: false }).await?;
+        let stored = state.newest().of_kind(Kind::Credential).filter_map(|(_, one)| SealedCredential::decode(one.body.clone()).ok());
+        let unbound = stored.filter(|sealed| sealed.destinations.is_empty());
+        let providers: BTreeSet<Id> = unbound.map(|sealed| Id::new(Kind::Provider, &sealed.provider)).collect();
+        let review = Review { inspect: &self.parts.inspect, state: &state, changes: &Changes::new(), secrets: &Secrets::new() };
+        let bindings = review.bindings(providers.iter(), Staging::Staged);
+        if bindings.is_empty() {
+            return Ok(());
+        }
+        let command = Command {
+            actor: "system/upgrade".to_owned(),
+            reason: "store the destinations of credentials".to_owned(),
+            body: Some(command::Body::Change(Change { bindings, ..state.change_to(Changes::new(), false) })),
+            ..Command::default()
+        };
+        self.parts.proposer.submit(command).await?;
+        Ok(())
+    }
+}
+
+/// Seals a secret as the next version of a credential, still without destinations.
 pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential: &str, secret: &SecretString) -> Result<SealedCredential> {
     let Some(kek) = parts.keyring.as_ref().and_then(|keyring| keyring.current()) else {
         let help = "make a pair with `tidegate kek new` and name its public file as `sealing.key_file` in the control node's configuration";
@@ -177,6 +230,7 @@ pub(super) fn seal(parts: &AdminParts, state: &State, provider: &str, credential
         ciphertext: sealed.ciphertext.into(),
         fingerprint: fingerprint(&status.cluster_id, &name, secret),
         cluster: status.cluster_id,
+        destinations: Vec::new(),
     })
 }
 

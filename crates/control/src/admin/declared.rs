@@ -14,6 +14,7 @@ use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
 use super::credentials::{fingerprint, seal};
+use super::privileges::{NeededRole, Review, Staging, authorize};
 use super::request::{Consistency, Write, WriteContext};
 use super::validation::{RejectingEdge, Secrets};
 use super::views::{ChangeView, IdView, ResourceView, Written};
@@ -141,6 +142,8 @@ pub(super) struct PlanView {
     pub(super) changes: Vec<ChangeView>,
     /// Organisations and workspaces that would be removed, but stay because keys belong to them.
     pub(super) kept: Vec<UsedOwner>,
+    /// The roles that it needs besides `operator`.
+    pub(super) needs: Vec<NeededRole>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -159,6 +162,9 @@ pub(super) struct ChangeResponse {
     orphaned: Vec<UsedOwner>,
     /// Secrets that are new or changed.
     secrets: Vec<CredentialName>,
+    /// Why all edges get the change at once although `immediate` is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_staged: Option<String>,
     /// Edges that rejected their configuration before this change. It takes effect there only if it removes the cause.
     rejecting_edges: Vec<RejectingEdge>,
     /// Absent in a dry run.
@@ -190,26 +196,28 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
     let mut refusal = None;
     for _ in 0..ATTEMPTS {
         let state = admin.read(context.consistency).await?;
-        if let Some(expected) = request.expected_revision.filter(|expected| *expected != state.revision()) {
-            let message = format!("revision {expected} was expected, the state is at revision {}", state.revision());
-            return Err(AdminError::new(http::StatusCode::CONFLICT, "conflict", message));
-        }
+        expect_revision(&state, request.expected_revision)?;
         let plan = planned(&state, &wanted, &request)?;
         let secrets = plan.secrets.iter().map(|position| &request.secrets[*position]);
         let secrets: Secrets =
             secrets.filter_map(|new| Some((format!("{}/{}", new.provider, new.credential), new.secret.clone()?))).collect();
-        admin.validate((&state, &edges), &plan.changes, &secrets, plan.immediate).await?;
-        let rejecting_edges = edges.rejecting.clone();
-        let described = |written| ChangeResponse { written, rejecting_edges, ..described(&state, &plan, &request) };
+        let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
+        let moved = if plan.immediate { None } else { review.moves_with_new_secret() };
+        let immediate = plan.immediate || moved.is_some();
+        admin.validate((&state, &edges), &plan.changes, &secrets, immediate).await?;
+        admin.reject_permissive(&state, &plan.changes)?;
+        let response = ChangeResponse {
+            not_staged: moved.map(|id| format!("the new secret of {id} must not reach its old destination")),
+            rejecting_edges: edges.rejecting.clone(),
+            ..described(&state, &plan, &request, review.needed_roles())
+        };
         if request.dry_run {
-            return Ok(Json(described(None)));
+            return Ok(Json(response));
         }
-        if !plan.secrets.is_empty() {
-            context.principal.may(Permission::Needs(Role::SecretAdmin))?;
-        }
-        let change = admin.change(&state, &plan, &request)?;
+        authorize(&context.principal, &response.plan.needs)?;
+        let change = admin.change(review, &plan, &request, immediate)?;
         match admin.write(&context, command::Body::Change(change)).await {
-            Ok(applied) => return Ok(Json(described(Some((&applied).into())))),
+            Ok(applied) => return Ok(Json(ChangeResponse { written: Some((&applied).into()), ..response })),
             // Another change came first: plan again on the new state.
             Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict && request.expected_revision.is_none() => {
                 refusal = Some(refused);
@@ -220,12 +228,22 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest) -> Res
     Err(refusal.unwrap_or_default().into())
 }
 
+/// A change is checked against this state, so it must not be written for another revision.
+pub(super) fn expect_revision(state: &State, expected: Option<u64>) -> Result<()> {
+    let Some(expected) = expected.filter(|expected| *expected != state.revision()) else { return Ok(()) };
+    let message = format!("revision {expected} was expected, the state is at revision {}", state.revision());
+    Err(AdminError::new(http::StatusCode::CONFLICT, "conflict", message))
+}
+
 impl Admin {
-    fn change(&self, state: &State, plan: &Plan, request: &ChangeRequest) -> Result<Change> {
-        let mut change = state.change_to(plan.changes.clone(), plan.immediate);
+    fn change(&self, review: Review<'_>, plan: &Plan, request: &ChangeRequest, immediate: bool) -> Result<Change> {
+        let (state, staging) = (review.state, Staging::of(immediate));
+        let mut change =
+            Change { bindings: review.bindings(plan.changes.keys(), staging), ..state.change_to(plan.changes.clone(), immediate) };
         for position in &plan.secrets {
             let SecretInput { provider, credential, secret: Some(secret), .. } = &request.secrets[*position] else { continue };
-            change.credentials.push(seal(&self.parts, state, provider, credential, secret)?);
+            let destinations = review.destinations_of_new(provider, credential, staging);
+            change.credentials.push(SealedCredential { destinations, ..seal(&self.parts, state, provider, credential, secret)? });
         }
         Ok(change)
     }
@@ -294,7 +312,7 @@ fn planned(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>, request: &Change
     Ok(Plan { changes, kept, secrets, immediate })
 }
 
-fn described(state: &State, plan: &Plan, request: &ChangeRequest) -> ChangeResponse {
+fn described(state: &State, plan: &Plan, request: &ChangeRequest, needs: Vec<NeededRole>) -> ChangeResponse {
     let secrets = plan.secrets.iter().map(|position| &request.secrets[*position]);
     ChangeResponse {
         plan: PlanView {
@@ -302,11 +320,13 @@ fn described(state: &State, plan: &Plan, request: &ChangeRequest) -> ChangeRespo
             dry_run: request.dry_run,
             changes: changes(state.newest(), &plan.changes),
             kept: with_keys(&plan.kept),
+            needs,
         },
         orphaned: with_keys(&state.keys_of_removed_owners(&plan.changes)),
         secrets: secrets
             .map(|secret| CredentialName { provider: secret.provider.clone(), credential: secret.credential.clone() })
             .collect(),
+        not_staged: None,
         rejecting_edges: Vec::new(),
         written: None,
     }

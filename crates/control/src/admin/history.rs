@@ -12,7 +12,8 @@ use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, 
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::declared::{PlanView, changes, parse_kind, with_keys};
+use super::declared::{PlanView, changes, expect_revision, parse_kind, with_keys};
+use super::privileges::{Review, Staging, authorize};
 use super::request::{Consistency, Write};
 use super::validation::{RejectingEdge, Secrets};
 use super::views::{ChangeAction, ChangeView, IdView, Spec, Written, hex, unhex};
@@ -261,11 +262,12 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
     if !missing.is_empty() {
         return Err(AdminError::invalid(missing));
     }
-    let plan = PlanView {
+    let mut plan = PlanView {
         base_revision: state.revision(),
         dry_run: request.dry_run,
         changes: changes(state.newest(), &wanted),
         kept: with_keys(&stay),
+        needs: Vec::new(),
     };
     let mut completed = false;
     if let Err(problems) = admin.validate((&state, &edges), &wanted, &Secrets::new(), !request.staged).await {
@@ -280,15 +282,23 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
         admin.validate((&state, &edges), &wanted, &Secrets::new(), true).await?;
         completed = true;
     }
+    let review = Review { inspect: &admin.parts.inspect, state: &state, changes: &wanted, secrets: &Secrets::new() };
+    plan.needs = review.needed_roles();
     let rejecting_edges = edges.rejecting;
     if request.dry_run {
         return Ok(Json(RollbackResponse { plan, rejecting_edges, written: None }));
     }
+    authorize(&context.principal, &plan.needs)?;
+    let bindings = review.bindings(wanted.keys(), Staging::of(!request.staged));
+    // The roles were checked against this state, so no other may be changed. With an older revision, this may be a repeated request.
+    if request.expected_revision > Some(state.revision()) {
+        expect_revision(&state, request.expected_revision)?;
+    }
     let expected_revision = request.expected_revision.or(Some(state.revision()));
-    let rollback = match stay.is_empty() && !completed {
+    let rollback = match stay.is_empty() && !completed && bindings.is_empty() {
         true => command::Body::Rollback(Rollback { to: request.to, expected_revision, staged: request.staged }),
         // A `Rollback` undoes exactly what has changed since. Here something is left out or added, so the changes are named.
-        false => command::Body::Change(Change { expected_revision, ..state.change_to(wanted, !request.staged) }),
+        false => command::Body::Change(Change { expected_revision, bindings, ..state.change_to(wanted, !request.staged) }),
     };
     let applied = admin.write(&context, rollback).await?;
     Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))

@@ -158,6 +158,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         return Err(AdminError::bad_request("a key has a `name`, for logs and bills"));
     }
     let policy = admin.policy(body.policy).await?;
+    admin.reject_permissive_policy(&[], &policy)?;
     let state = admin.read(context.consistency).await?;
     belongs(&state, &body.organisation, &body.workspace)?;
     let imported = body.digest.as_deref().map(|digest| imported_secret(digest, &state)).transpose()?;
@@ -241,6 +242,7 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
     };
     let state = admin.read(context.consistency).await?;
     let (key, _) = present(&state, &path.id)?;
+    admin.reject_permissive_policy(&key.policy, policy.as_deref().unwrap_or_default())?;
     let organisation = body.organisation.as_ref().unwrap_or(&key.organisation);
     belongs(&state, organisation, body.workspace.as_ref().unwrap_or(&key.workspace))?;
     let edit = EditKey {

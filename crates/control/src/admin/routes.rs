@@ -33,7 +33,7 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/cluster/transfer-leader", cluster::transfer, OPERATOR.to("transferLeader", "Transfer leadership"))
         .post("/cluster/finalize", feature_level::finalize, OPERATOR.to("finalizeUpgrade", "Raise the feature level after an upgrade"))
         .get("/cluster/backup", cluster::backup, OPERATOR.to("backup", "Download the state and the usage. Secrets stay encrypted"))
-        .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap a new cluster from a backup, on an empty node"))
+        .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap an empty node from a backup. Needs all roles"))
         .get("/resources", declared::list, READ.to("listResources", "List resources"))
         .get("/resources/{kind}/{*name}", declared::get, READ.to("getResource", "One resource"))
         .post("/plan", declared::plan, READ.to("plan", "Validate a change and show what it would do"))

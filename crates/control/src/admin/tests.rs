@@ -11,6 +11,7 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tidegate_proto::Problem;
+use tidegate_proto::v1::Destination;
 use tidegate_runtime::mesh::{PlainDialer, PlainListener};
 use tidegate_runtime::sealing::{Kek, Keyring};
 use tidegate_runtime::{Clock, Tasks};
@@ -54,6 +55,13 @@ fn no_bad_models(Proposal { resources, .. }: &Proposal) -> Result<(), Vec<Proble
     if problems.is_empty() { Ok(()) } else { Err(problems) }
 }
 
+/// In these tests, every field that is `null` is an empty restriction.
+fn nulls(body: &[u8]) -> Vec<Problem> {
+    let fields: serde_json::Map<String, Value> = serde_json::from_slice(body).unwrap_or_default();
+    let nulls = fields.into_iter().filter(|(_, value)| value.is_null());
+    nulls.map(|(path, _)| Problem { resource: None, path, message: "it is empty".into(), help: Vec::new() }).collect()
+}
+
 impl Api {
     async fn start() -> Api {
         Api::start_with_anonymous(&[]).await
@@ -91,6 +99,11 @@ impl Api {
                 ..Access::default()
             },
             validate: Arc::new(no_bad_models),
+            inspect: Arc::new(|_, body| Inspection {
+                permissive: nulls(body),
+                destination: Destination { address: "https://a.test".into(), digest: "a".into() },
+                ..Inspection::default()
+            }),
             validate_policy: Arc::new(|policy| {
                 let problem = Problem { resource: None, path: String::new(), message: "not so".into(), help: Vec::new() };
                 if policy.starts_with(br#"{"no"#) { Err(vec![problem]) } else { Ok(()) }
@@ -213,6 +226,17 @@ async fn rules_are_asked_before_anything_is_agreed_on() {
         json!({ "kind": "model", "name": "a/b", "path": "x", "message": "it is bad", "help": ["be good"] })
     );
     assert_eq!(api.published.load().applied(), 0);
+}
+
+#[tokio::test]
+async fn a_stored_empty_restriction_does_not_prevent_other_changes() {
+    let api = Api::start().await;
+    let stored = [(crate::state::Id::new(tidegate_proto::Kind::Model, "a/b"), Some(r#"{"old":null}"#.into()))];
+    let command = Command { body: Some(command::Body::Change(api.published.load().change_to(stored.into(), true))), ..Command::default() };
+    Agreement::Alone(api.log.clone()).propose(prost::Message::encode_to_vec(&command).into()).await.unwrap();
+    let apply = |spec| api.post("/apply", OPERATOR, json!({ "upserts": [model("a/b", spec)], "reason": "r" }));
+    assert_eq!(code(&apply(json!({ "old": null, "other": 1 })).await), (200, "none"));
+    assert_eq!(code(&apply(json!({ "old": null, "new": null })).await), (422, "invalid"));
 }
 
 #[tokio::test]
@@ -358,7 +382,8 @@ async fn secrets_are_sealed_compared_and_never_shown() {
     let all: Vec<u8> = state.to_sections().into_iter().flat_map(|(_, section)| section.to_vec()).collect();
     assert!(!all.windows(4).any(|window| window == b"gsk-"), "no section holds a secret");
     let listed = api.get("/credentials").await;
-    assert_eq!(listed["credentials"][0]["spec"], json!({ "provider": "groq", "credential": "main", "version": 2, "kek": "k1" }));
+    let spec = json!({ "provider": "groq", "credential": "main", "version": 2, "kek": "k1", "destinations": ["https://a.test"] });
+    assert_eq!(listed["credentials"][0]["spec"], spec);
 
     let resource = state.get(tidegate_proto::Kind::Credential, "groq/main").unwrap();
     let sealed = <tidegate_proto::v1::SealedCredential as prost::Message>::decode(resource.body.clone()).unwrap();

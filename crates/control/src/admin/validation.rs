@@ -33,7 +33,7 @@ pub struct Proposal {
 
 pub(super) type Secrets = BTreeMap<String, SecretString>;
 /// New bodies; `None` removes a resource.
-type Changes = BTreeMap<Id, Option<Bytes>>;
+pub(super) type Changes = BTreeMap<Id, Option<Bytes>>;
 
 /// What a change needs to know of the connected edges.
 pub(super) struct Connected {
@@ -92,6 +92,30 @@ impl Admin {
             self.validate_secrets_in(state.settled(), edges, secrets).await?;
         }
         self.upgrades().check_settings(resource_changes(state, changes)).await.map_err(AdminError::invalid)
+    }
+
+    /// Rejects the empty restrictions and broken patterns that the changes introduce. Stored ones stay, so that an unchanged file still applies.
+    pub(super) fn reject_permissive(&self, state: &State, changes: &Changes) -> Result<()> {
+        self.reject_introduced(resource_changes(state, changes))
+    }
+
+    /// The same for the policy of a key.
+    pub(super) fn reject_permissive_policy(&self, before: &[u8], after: &[u8]) -> Result<()> {
+        self.reject_introduced(vec![ResourceChange { kind: Kind::Key, name: None, before, after }])
+    }
+
+    fn reject_introduced(&self, changes: Vec<ResourceChange<'_>>) -> Result<()> {
+        let mut problems = Vec::new();
+        for ResourceChange { kind, name, before, after } in changes {
+            let found = (self.parts.inspect)(kind, after).permissive;
+            if found.is_empty() {
+                continue;
+            }
+            let stored: BTreeSet<String> = (self.parts.inspect)(kind, before).permissive.into_iter().map(|problem| problem.path).collect();
+            let new = found.into_iter().filter(|problem| !stored.contains(&problem.path));
+            problems.extend(new.map(|problem| Problem { resource: name.map(|name| (&Id::new(kind, name)).into()), ..problem }));
+        }
+        if problems.is_empty() { Ok(()) } else { Err(AdminError::invalid(problems)) }
     }
 
     /// Rejects only the problems that these secrets cause, so that several missing ones can be put one by one.

@@ -87,8 +87,9 @@ impl Spec {
         let spec = match id.kind() {
             Some(Kind::Key) => Key::decode(body.clone()).ok().map(|key| Spec::Key(Box::new(key.into()))),
             Some(Kind::Credential) => SealedCredential::decode(body.clone()).ok().map(|sealed| {
-                let SealedCredential { provider, credential, version, kek_id, .. } = sealed;
-                Spec::Credential(CredentialSpec { provider, credential, version, kek: kek_id })
+                let SealedCredential { provider, credential, version, kek_id, destinations, .. } = sealed;
+                let destinations = destinations.into_iter().map(|destination| destination.address).collect();
+                Spec::Credential(CredentialSpec { provider, credential, version, kek: kek_id, destinations })
             }),
             Some(Kind::Override) => Override::decode(body.clone()).ok().map(|value| Spec::Override(Box::new((&value).into()))),
             Some(
@@ -177,6 +178,9 @@ pub(super) struct CredentialSpec {
     version: u32,
     /// The id of the sealing key.
     kek: String,
+    /// The addresses that it is bound to. Absent below feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    destinations: Vec<String>,
 }
 
 /// What happens to one resource.

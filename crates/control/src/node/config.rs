@@ -16,7 +16,7 @@ use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::tls::TlsError;
 
 use super::membership::AutoJoin;
-use crate::admin::{Access, Validate, ValidatePolicy};
+use crate::admin::{Access, Inspect, Validate, ValidatePolicy};
 use crate::shares::ReadLimits;
 use crate::usage::UsageConfig;
 
@@ -65,6 +65,8 @@ pub struct NodeServices {
     pub validate: Validate,
     /// Rules of keys.
     pub validate_policy: ValidatePolicy,
+    /// Reads what a resource does with secrets, and what it leaves unrestricted.
+    pub inspect: Inspect,
     /// Reads limits that span regions from declared things.
     pub read_limits: ReadLimits,
     /// Version of this build.

@@ -184,6 +184,9 @@ fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Refused> {
     for sealed in &asked.credentials {
         credentials::put(draft, sealed)?;
     }
+    for binding in &asked.bindings {
+        credentials::bind(draft, binding);
+    }
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{RefusalCode, Refused, RewrapCredentials, SealedCredential};
+use tidegate_proto::v1::{CredentialBinding, RefusalCode, Refused, RewrapCredentials, SealedCredential};
 
 use super::Id;
 use super::draft::{Draft, refuse};
@@ -30,6 +30,15 @@ pub(super) fn put(draft: &mut Draft<'_>, sealed: &SealedCredential) -> Result<()
     }
     draft.put(&id, Some(sealed.encode_to_vec().into()), Reach::All);
     Ok(())
+}
+
+/// Replaces the destinations of a secret. It may have gone with its provider in the same change.
+pub(super) fn bind(draft: &mut Draft<'_>, binding: &CredentialBinding) {
+    let id = credential_id(&binding.provider, &binding.credential);
+    if let Some(present) = draft.body(&id).and_then(|body| SealedCredential::decode(body.clone()).ok()) {
+        let sealed = SealedCredential { destinations: binding.destinations.clone(), ..present };
+        draft.put(&id, Some(sealed.encode_to_vec().into()), Reach::All);
+    }
 }
 
 fn credential_id(provider: &str, credential: &str) -> Id {

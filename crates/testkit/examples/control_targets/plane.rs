@@ -50,6 +50,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
     let services = NodeServices {
         registry: registry.clone(),
         validate: Arc::new(|_| Ok(())),
+        inspect: Arc::new(|_, _| Default::default()),
         validate_policy: Arc::new(|_| Ok(())),
         read_limits: Arc::new(|_, _| tidegate_control::shares::Declared::default()),
         build: "measured".into(),

@@ -5,6 +5,7 @@ mod cache;
 mod classes;
 mod guardrails;
 mod stored;
+mod threats;
 mod transcripts;
 
 use std::collections::HashMap;

@@ -320,6 +320,14 @@ pub(super) fn show(plan: &Value, longest: usize, output: &mut Output) {
     let secrets = plan["secrets"].as_array().map_or(0, Vec::len);
     let [create, update, delete] = counts;
     output.line(format_args!("{create} to create, {update} to change, {delete} to delete, {secrets} secrets to seal"));
+    // Stored secrets are listed above.
+    for needed in plan["needs"].as_array().into_iter().flatten().filter(|needed| needed["kind"] != "credential") {
+        let text = |key: &str| visible(needed[key].as_str().unwrap_or_default());
+        output.line(format_args!("needs the role {} for {} {}: {}", text("role"), text("kind"), text("name"), text("reason")));
+    }
+    if let Some(reason) = plan["not_staged"].as_str() {
+        output.line(format_args!("all edges get this at once: {}", visible(reason)));
+    }
     for jump in jumps {
         output.bad("warning", jump);
     }

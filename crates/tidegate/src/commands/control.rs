@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
-use tidegate_config::lower::{ControlNode, check_resources, key_policy, shared_limits};
+use tidegate_config::lower::{ControlNode, check_resources, inspect, key_policy, shared_limits};
 use tidegate_config::{Environment, Secrets};
 use tidegate_control::{Node, NodeServices};
 use tidegate_runtime::logging;
@@ -195,6 +195,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     let services = NodeServices {
         registry,
         validate: Arc::new(check_resources),
+        inspect: Arc::new(inspect),
         validate_policy: Arc::new(|policy| key_policy(policy).map(drop)),
         read_limits: Arc::new(shared_limits),
         build: env!("CARGO_PKG_VERSION").to_owned(),

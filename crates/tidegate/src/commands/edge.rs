@@ -3,6 +3,7 @@
 mod changes;
 mod follow;
 mod loss;
+mod needs;
 mod outline;
 
 use std::process::ExitCode;
@@ -78,7 +79,7 @@ async fn serve(config: Config, environment: Environment, watch: Watch, log: Opti
     let mut identity = None;
     let mut mesh = config.mesh;
     if let Some(files) = &config.process.control {
-        let followed = follow::services(files, &config.edge.region, mesh.keys_pepper.clone(), &services, &exports)?;
+        let followed = follow::services(files, &config.edge, mesh.keys_pepper.clone(), &services, &exports)?;
         (services.control, identity) = (Some(followed.services), followed.identity);
         services.identity.clone_from(&identity);
         mesh = MeshConfig { keys_pepper: mesh.keys_pepper, ..nothing() };

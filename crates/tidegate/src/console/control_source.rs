@@ -65,7 +65,7 @@ impl ControlSource {
 
     fn compile(&self, state: &State, revision: u64) -> Compiled {
         let resources = state.newest().iter().filter(|(id, _)| id.kind() != Some(Kind::Key)).map(|(_, resource)| &**resource);
-        let mesh = compile_resources(resources, CompileOptions { revision, region: None, open: None, pepper: None });
+        let mesh = compile_resources(resources, CompileOptions { revision, region: None, open: None, pepper: None, edge: None });
         let mut prices = PriceHistory::default();
         state.prices().changes().for_each(|change| prices.push(&change.endpoint, change.time_ms, Prices::parse(&change.prices)));
         Compiled {

@@ -1,5 +1,6 @@
 //! A cluster as processes, told what to do by the command line alone: three nodes, declarations, keys, drains, a backup.
 
+mod privileges;
 mod rejections;
 
 use std::io::{BufRead, BufReader, Write};
@@ -23,10 +24,14 @@ struct Node {
 
 impl Node {
     fn start(directory: &Path, name: &str, more: &str) -> Node {
+        Node::start_with_admin(directory, name, "{ listen: 127.0.0.1:0 }", more)
+    }
+
+    fn start_with_admin(directory: &Path, name: &str, admin: &str, more: &str) -> Node {
         let path = directory.join(format!("{name}.yaml"));
         let text = format!(
-            "name: {name}\nregion: eu\ndata_dir: {}\nraft:\n  listen: 127.0.0.1:0\nsync: {{ listen: 127.0.0.1:0 }}\nadmin: {{ listen: \
-             127.0.0.1:0 }}\noperations: {{ enabled: false }}\n{more}",
+            "name: {name}\nregion: eu\ndata_dir: {}\nraft:\n  listen: 127.0.0.1:0\nsync: {{ listen: 127.0.0.1:0 }}\n\
+             admin: {admin}\noperations: {{ enabled: false }}\n{more}",
             directory.join(name).display()
         );
         std::fs::write(&path, text).unwrap();

@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Far above what any step takes, so that only a hang reaches it.
@@ -19,7 +20,9 @@ const KEY_VARIABLE: &str = "EDGE_TEST_KEY";
 pub(crate) struct Edge {
     process: Child,
     operations: SocketAddr,
-    listener: SocketAddr,
+    pub(crate) listener: SocketAddr,
+    /// What it has logged.
+    pub(crate) log: Arc<Mutex<String>>,
 }
 
 impl Edge {
@@ -34,9 +37,10 @@ impl Edge {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let (mut operations, mut listener) = (None, None);
+        let (mut operations, mut listener, log) = (None, None, Arc::<Mutex<String>>::default());
         while operations.is_none() || listener.is_none() {
             let line = lines.next().expect("the edge ended before it said where it listens").unwrap();
+            log.lock().unwrap().push_str(&line);
             if line.contains("operations port") {
                 operations = Some(address_in(&line));
             } else if line.contains("\"listening\"") {
@@ -44,8 +48,9 @@ impl Edge {
             }
         }
         // Somebody has to read on, or the edge would wait for space in the pipe.
-        std::thread::spawn(move || lines.for_each(drop));
-        Edge { process, operations: operations.unwrap(), listener: listener.unwrap() }
+        let written = Arc::clone(&log);
+        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| written.lock().unwrap().push_str(&line)));
+        Edge { process, operations: operations.unwrap(), listener: listener.unwrap(), log }
     }
 
     /// Waits until a reload with this result has been counted this often.

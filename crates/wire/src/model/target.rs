@@ -120,7 +120,8 @@ impl UpstreamRequest {
 pub(crate) fn google_path(model: &str, method: &str) -> String {
     let mut path = String::with_capacity(model.len() + 48);
     path.push_str(if model.contains('/') { "/" } else { "/models/" });
-    push_segment(&mut path, model, b"/@");
+    // `..` would take the credential to a path outside `base_url`.
+    push_segment(&mut path, model, if model.contains("..") { b"@" } else { b"/@" });
     path.push(':');
     path.push_str(method);
     path

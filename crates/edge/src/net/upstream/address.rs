@@ -13,6 +13,17 @@ pub(crate) fn is_public(address: IpAddr) -> bool {
     }
 }
 
+/// True where AWS, Google Cloud and Azure give a host its tokens. Identities have their own client, so no provider needs these.
+pub(crate) fn is_metadata_service(address: IpAddr) -> bool {
+    let v4 = match address {
+        IpAddr::V4(v4) => Some(v4),
+        IpAddr::V6(v6) if matches!(v6.segments(), [0xfd00, 0xec2, ..] | [0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254]) => return true,
+        IpAddr::V6(v6) => embedded_v4(v6),
+    };
+    // Instance metadata, GKE's metadata server, and the agents of ECS and EKS.
+    v4.is_some_and(|v4| matches!(v4.octets(), [169, 254, 169, 254 | 252] | [169, 254, 170, 2 | 23]))
+}
+
 fn is_public_v4(address: Ipv4Addr) -> bool {
     let [a, b, c, _] = address.octets();
     let shared_nat = a == 100 && (64..128).contains(&b); // RFC 6598

@@ -10,7 +10,7 @@ use thiserror::Error;
 use tidegate_runtime::Tasks;
 use tokio::net::TcpStream;
 
-use super::address::is_public;
+use super::address::{is_metadata_service, is_public};
 use super::http1::{self, Socket};
 use super::http2::{self, PING, PING_TIMEOUT};
 use super::origin::Origin;
@@ -155,10 +155,13 @@ fn allowed(origin: &Origin, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>,
     let Some(first) = addresses.first() else {
         return Err(fail(origin, ConnectStage::Resolve, "the name has no address".to_owned()));
     };
-    let allowed: Vec<SocketAddr> = addresses.iter().copied().filter(|address| origin.allow_private || is_public(address.ip())).collect();
+    let is_allowed = |address: IpAddr| is_public(address) || (origin.allow_private && !is_metadata_service(address));
+    let allowed: Vec<SocketAddr> = addresses.iter().copied().filter(|address| is_allowed(address.ip())).collect();
     if allowed.is_empty() {
-        let reason =
-            format!("{} is not a public address; set `allow_private_addresses: true` on this provider if that is meant", first.ip());
+        let reason = match first.ip() {
+            address if is_metadata_service(address) => format!("{address} is a cloud's metadata service, which no provider may be"),
+            address => format!("{address} is not a public address; set `allow_private_addresses: true` on this provider if that is meant"),
+        };
         return Err(fail(origin, ConnectStage::Address, reason));
     }
     Ok(allowed)

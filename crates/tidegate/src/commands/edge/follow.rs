@@ -1,20 +1,25 @@
 //! What an edge needs to follow the control plane: its identity, its keys for sealed credentials, and the rules of the file.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
 use prost::Message;
 use secrecy::SecretString;
-use tidegate_config::lower::{CompileOptions, ControlFiles, compile_resources, key_policy};
+use tidegate_config::lower::{CompileOptions, ControlFiles, EdgeOptions, compile_resources, key_policy};
 use tidegate_edge::Services;
-use tidegate_edge::config::KeyPolicy;
+use tidegate_edge::config::{EdgeConfig, KeyPolicy};
 use tidegate_edge::control_link::{Compile, ControlServices, ReadPolicy};
 use tidegate_proto::v1::SealedCredential;
 use tidegate_proto::{Kind, Problem, ResourceMap};
 use tidegate_runtime::mesh::{Dial, Identity, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer};
 use tidegate_runtime::sealing::{Binding, KekStore, Sealed};
 use tidegate_runtime::{Clock, Tasks};
+
+use super::needs::Needs;
 
 /// What an edge needs to follow the control plane.
 pub(super) struct ControlLinkSetup {
@@ -26,7 +31,7 @@ pub(super) struct ControlLinkSetup {
 /// Reads the files. The identity is looked at again now and then by a task that ends with `tasks`.
 pub(super) fn services(
     files: &ControlFiles,
-    region: &str,
+    edge: &EdgeConfig,
     pepper: Option<SecretString>,
     services: &Services,
     tasks: &Tasks,
@@ -36,7 +41,9 @@ pub(super) fn services(
         None => None,
     };
     let (dial, identity) = dial(files, services, tasks)?;
-    let services = ControlServices { dial, compile: compile(keyring, region.to_owned(), pepper), read_policy: read_policy() };
+    let needs = Needs::of(&edge.storage);
+    let own = OwnSettings { region: edge.region.clone(), pepper, allowed_files: files.allowed.clone(), needs };
+    let services = ControlServices { dial, compile: compile(keyring, own), read_policy: read_policy(needs) };
     Ok(ControlLinkSetup { services, identity })
 }
 
@@ -52,13 +59,31 @@ fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Res
     Ok((Arc::new(MtlsDialer::new(Arc::clone(&identity), metrics, MtlsOptions::default())), Some(identity)))
 }
 
-fn compile(keyring: Option<Arc<KekStore>>, region: String, pepper: Option<SecretString>) -> Compile {
+/// What the edge's own file says about replicated configuration.
+#[derive(Default)]
+struct OwnSettings {
+    region: String,
+    pepper: Option<SecretString>,
+    allowed_files: Option<Vec<PathBuf>>,
+    needs: Needs,
+}
+
+/// A warning is logged when it first applies, not at every revision.
+fn compile(keyring: Option<Arc<KekStore>>, own: OwnSettings) -> Compile {
+    let logged = Mutex::new(BTreeSet::new());
     Arc::new(move |cluster: &str, resources: &ResourceMap| {
         let open = |provider: &str, credential: &str| opened(keyring.as_deref(), cluster, resources, provider, credential);
-        compile_resources(
-            resources.iter(),
-            CompileOptions { revision: 0, region: Some(&region), open: Some(&open), pepper: pepper.clone() },
-        )
+        let warnings = RefCell::new(BTreeSet::new());
+        let edge = EdgeOptions { allowed_files: own.allowed_files.as_deref(), warn: &|warning| warnings.borrow_mut().extend([warning]) };
+        let options =
+            CompileOptions { revision: 0, region: Some(&own.region), open: Some(&open), pepper: own.pepper.clone(), edge: Some(edge) };
+        let mesh = compile_resources(resources.iter(), options)?;
+        let mut warnings = warnings.into_inner();
+        warnings.extend(own.needs.unmet(&mesh).map(str::to_owned));
+        let mut logged = logged.lock().unwrap_or_else(PoisonError::into_inner);
+        warnings.difference(&logged).for_each(|problem| tracing::warn!(%problem, "configuration"));
+        *logged = warnings;
+        Ok(mesh)
     })
 }
 
@@ -88,9 +113,14 @@ fn opened(
     keyring.open_sealed(place, &sealed).map_err(|error| format!("credential `{name}`: {error}"))
 }
 
-fn read_policy() -> ReadPolicy {
-    Arc::new(|text: &[u8]| -> Result<KeyPolicy, String> {
-        key_policy(text).map_err(|problems| problems.first().map(Problem::to_string).unwrap_or_default())
+fn read_policy(needs: Needs) -> ReadPolicy {
+    let logged = Once::new();
+    Arc::new(move |text: &[u8]| -> Result<KeyPolicy, String> {
+        let policy = key_policy(text).map_err(|problems| problems.first().map(Problem::to_string).unwrap_or_default())?;
+        if let Some(problem) = needs.unmet_by(&policy.rules) {
+            logged.call_once(|| tracing::warn!(%problem, "policy of a key"));
+        }
+        Ok(policy)
     })
 }
 
@@ -138,7 +168,7 @@ mod tests {
         let path = directory.path().join("kek");
         std::fs::write(&path, kek.to_line().expose_secret()).unwrap();
         let keyring = Arc::new(KekStore::open(KekSource::File(path)).unwrap());
-        let compile_with = |keyring| compile(keyring, "eu".to_owned(), None);
+        let compile_with = |keyring| compile(keyring, OwnSettings::default());
         let mesh = compile_with(Some(Arc::clone(&keyring)))("c1", &resources).unwrap();
         let secret = mesh.providers[0].credentials[0].secret.as_ref().unwrap();
         assert_eq!(secret.expose_secret(), "sk-secret");

@@ -154,3 +154,16 @@ async fn silent_addresses_do_not_hide_one_that_accepts() {
     let connected = tokio::time::timeout(Duration::from_secs(5), first_connected(addresses.to_vec())).await;
     assert_eq!(connected.expect("a connection in time").unwrap().peer_addr().unwrap(), addresses[2]);
 }
+
+/// Only the decision is tested: nothing connects.
+#[test]
+fn a_metadata_service_is_refused_even_where_private_addresses_are_allowed() {
+    let mut config = provider("http://llm.test/v1");
+    config.allow_private_addresses = true;
+    let origin = Origin::of(&config, None).unwrap();
+    let is_allowed = |address: &str| allowed(&origin, &[SocketAddr::new(address.parse().unwrap(), 0)]).is_ok();
+    for address in ["169.254.169.254", "::ffff:169.254.169.254", "169.254.170.23", "fd00:ec2::254", "fd20:ce::254"] {
+        assert!(!is_allowed(address), "{address}");
+    }
+    assert!(["10.0.0.1", "169.254.1.2", "fd00::1"].into_iter().all(is_allowed));
+}
