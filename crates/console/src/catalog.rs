@@ -7,7 +7,7 @@ use foldhash::HashMap;
 use serde::Serialize;
 use serde_json::Value;
 use tidegate_ledger::{Money, PriceTable, Rate, UsageTotals};
-use tidegate_routing::{Endpoint, EndpointIndex, Preferences, Snapshot};
+use tidegate_routing::{Endpoint, EndpointIndex, Snapshot};
 
 use crate::market::Market;
 
@@ -17,8 +17,6 @@ pub struct Catalog {
     /// By slug.
     pub(crate) models: BTreeMap<String, ModelInfo>,
     pub(crate) teams: Vec<Team>,
-    /// The provider preferences of every request.
-    pub(crate) defaults: Preferences,
     /// In the order of the snapshot's endpoints.
     prices: Vec<Prices>,
     by_name: HashMap<Arc<str>, EndpointIndex>,
@@ -54,10 +52,10 @@ pub struct Team {
 
 impl Catalog {
     /// `prices` has one entry for each endpoint of the snapshot, in its order.
-    pub fn new(snapshot: Snapshot, models: Vec<ModelInfo>, prices: Vec<Prices>, mut teams: Vec<Team>, defaults: Preferences) -> Self {
+    pub fn new(snapshot: Snapshot, models: Vec<ModelInfo>, prices: Vec<Prices>, mut teams: Vec<Team>) -> Self {
         let by_name = snapshot.endpoints().iter().zip(0..).map(|(one, index)| (Arc::clone(&one.name), EndpointIndex::new(index))).collect();
         teams.sort_by(|a, b| (&a.organisation, &a.workspace).cmp(&(&b.organisation, &b.workspace)));
-        Self { snapshot, models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(), teams, defaults, prices, by_name }
+        Self { snapshot, models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(), teams, prices, by_name }
     }
 
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {

@@ -45,5 +45,5 @@ pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, Signing
 pub use recorder::UptimeRecorder;
 pub use server::{Console, StartError};
 pub use session::sign_in_link;
-pub use source::{KeyInfo, Resolution, Source};
+pub use source::{KeyAccess, KeyInfo, Resolution, Source};
 pub use ui::format;

@@ -12,6 +12,7 @@ use tidegate_admin::read::{BudgetList, Explanation, Health, Owner, RegionProgres
 use tidegate_admin::{InProcess, Result};
 use tidegate_ledger::Row;
 use tidegate_routing::Preferences;
+use tidegate_routing::{ModelIndex, Snapshot};
 
 use crate::catalog::{Catalog, PriceHistory};
 
@@ -48,8 +49,8 @@ pub trait Source: Send + Sync + 'static {
     fn key(&self, id: &str) -> Option<KeyInfo>;
     /// The id of the key that may have this secret, and the secret's digest. The caller compares it with [`KeyInfo::secrets`].
     fn find_secret(&self, secret: &str) -> Option<(String, [u8; 32])>;
-    /// The provider preferences of a key, without the defaults of the mesh.
-    fn key_preferences(&self, id: &str) -> Option<Preferences>;
+    /// What a key may use under all levels of policy.
+    fn key_access(&self, id: &str) -> Option<KeyAccess>;
     /// The names of keys by id, revoked ones included where they are known.
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>>;
 
@@ -60,6 +61,16 @@ pub trait Source: Send + Sync + 'static {
     /// Whether such a record since a time (Unix milliseconds) may exist. `matches` gets actor and action. True if records that old are gone.
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool;
 }
+
+/// The models and providers of a key.
+pub struct KeyAccess {
+    /// Its provider preferences.
+    pub preferences: Arc<Preferences>,
+    /// Whether it may use a model.
+    pub allows: AllowsModel,
+}
+
+type AllowsModel = Box<dyn Fn(&Snapshot, ModelIndex) -> bool + Send + Sync>;
 
 /// The length of a slot of uptime. Slots are numbered from 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

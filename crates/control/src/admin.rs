@@ -21,6 +21,7 @@ mod routes;
 mod status;
 #[cfg(test)]
 mod tests;
+mod unmatched;
 mod usage;
 mod validation;
 mod views;

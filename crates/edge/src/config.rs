@@ -28,7 +28,7 @@ pub use ledger::{ContentConfig, LedgerConfig};
 pub use limits::Limits;
 pub use mesh::{Defaults, MeshConfig, PresetConfig};
 pub use model::{EndpointConfig, ModelConfig};
-pub use model_list::ModelList;
+pub(crate) use model_list::ModelList;
 pub use owner::{OrganisationConfig, OwnerPolicy, WorkspaceConfig};
 pub use policy::{CacheMode, ExternalCheck, GuardrailConfig, Policies, Rules, ServiceConfig, ServiceKind};
 pub use process::{AccessLogConfig, CertificateFiles, EdgeConfig, ListenerConfig, ListenerTls, RuntimeModel, WorkerConfig};

@@ -6,6 +6,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `single`, `combined` | the two addresses |
+//! | `outgoing` | admits a client's message, by the sequence that model requests pass too |
 //! | `relay` | passes one message to a server, and its responses back |
 //! | `link`, `tools` | the gateway as a client: handshakes and tool lists |
 //! | `attempt`, `guard`, `access` | health, limits and records; guardrails; allow-lists |
@@ -21,6 +22,7 @@ mod combined;
 mod failure;
 mod guard;
 mod link;
+mod outgoing;
 mod relay;
 mod seal;
 mod single;
@@ -34,7 +36,6 @@ use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, W
 use http::{HeaderValue, Method, StatusCode, Uri};
 use serde_json::Value;
 use tidegate_http::Head;
-use tidegate_routing::Timestamp;
 use tidegate_wire::{Api, ErrorType};
 
 use self::client::Client;
@@ -42,14 +43,11 @@ use self::failure::{Failure, Result};
 use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::hints::Hints;
 use crate::net::offload::offload_if_large;
 use crate::net::reply::{Content, Reply};
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::access_line;
-use crate::pipeline::admission::{Admitted, read_body};
-use crate::pipeline::authentication::authenticate_for_models;
-use crate::pipeline::own_account;
+use crate::pipeline::receive::{Received, receive};
 use crate::worker::Worker;
 use tidegate_wire::mcp::message::{INVALID_REQUEST, Message};
 
@@ -89,37 +87,28 @@ async fn serve(
     worker: &Arc<Worker>,
     connection: &ConnectionInfo,
     arrived: &Arrived,
-    Request { head, body }: Request,
+    request: Request,
     (known, id): (&mut Option<Arc<Client>>, &mut Option<Value>),
 ) -> Result<Reply> {
     let shared = &worker.shared;
-    let (state, limits) = (shared.state.load_full(), &shared.config.limits);
-    if state.config.defaults.anonymous && head.fields.get("origin").is_some_and(|origin| !is_loopback(origin)) {
+    let head = &request.head;
+    if shared.state.load().config.defaults.anonymous && head.fields.get("origin").is_some_and(|origin| !is_loopback(origin)) {
         let message = "This edge needs no key, so it serves no web page of another host. Configure API keys.";
         return Err(Failure::of(ErrorType::PermissionDenied, "mcp_origin", message));
     }
     match head.method {
         _ if SERVED.contains(&head.method) => {}
-        Method::OPTIONS => return Ok(preflight(&head)),
+        Method::OPTIONS => return Ok(preflight(head)),
         _ => return Err(EdgeError::MethodNotAllowed { allowed: METHODS }.into()),
     }
-    let received = Timestamp(shared.clock.micros());
-    let caller = authenticate_for_models(shared, connection, &head.fields, received)?;
-    let account = caller.charged(&state.owners).map_err(EdgeError::Auth)?;
-    let account = Box::pin(own_account(shared, &state, (&caller, &account), None)).await?.unwrap_or(account);
-    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory)?;
-    let bytes = read_body(body, limits, &worker.spares).await.map_err(EdgeError::from)?;
-    let (hints, request_bytes) = (Hints::read(&head.fields), bytes.len());
-    let bytes = match hints.coding {
-        Some(coding) => coding.decode(bytes, limits.body_bytes).await.map_err(EdgeError::from)?,
-        None => bytes,
-    };
+    let Received { state, caller, account, head, body: bytes, request_bytes, received, complete, timeout, place, .. } =
+        receive(worker, connection, Api::Mcp, request).await.map_err(|not_received| not_received.0)?;
     let client = known.insert(Arc::new(Client {
         worker: Arc::clone(worker),
-        timeout: hints.timeout(state.config.defaults.deadline),
+        timeout,
         id: Arc::clone(&arrived.id),
         created_ms: arrived.created_ms,
-        complete: Timestamp(shared.clock.micros()),
+        complete,
         place: Some(place).into(),
         state,
         caller,

@@ -1,49 +1,42 @@
-//! The path of a request that calls a model: its phases, one file each in `pipeline/phase/`.
+//! The path of a request that calls a model.
 //!
 //! | phase | what it does |
 //! |---|---|
-//! | `authenticate` | finds the caller, before any byte of the body is read |
-//! | `read` | admits the request, reads and parses its body, and creates the [`ModelRequest`] that the other phases work on |
-//! | `policy` | decides which models and providers the request may use |
-//! | `user` | finds the counters of a token's holder or a trusted end user |
-//! | `guard` | applies guardrails |
-//! | `cache` | responds from the response cache |
-//! | `reserve` | reserves the estimated usage from the caller's limits |
-//! | `route` | makes the routing plan |
+//! | [`receive`] | finds the caller, and then reads the body |
+//! | `read` | parses the body, computes the effective policy, and creates the [`ModelRequest`] that the other phases work on |
+//! | [`admit`](mod@admit) | `policy`, the user's counters, guardrails, `cache`, `reserve` and `route`, in the order that token counts and MCP messages have too |
 //! | `attempt` | calls providers until one responds or the plan is exhausted |
 //! | `settle` | sends the response, prices it and writes the record |
-//! | `filter` | passes the response through the cache, the guardrails and the store of responses |
+//! | `filter` | passes the response through the guardrails, and into the cache and the store of responses |
 //!
-//! `user`, `guard`, `cache` and `filter` run only for a request with rules, a token or a cache header.
-//!
-//! A phase is a plain function that [`begin`] calls; there is no trait or list to walk at run time. Between `read` and `route` a phase can:
-//!
-//! - **reject** the request, by returning an error. What earlier phases hold is released by their guards.
-//! - **rewrite** it, by changing the `ModelRequest`. Token estimates and routing facts are derived from the call when they are needed, so later
-//!   phases see the change.
-//! - **respond** to it after `policy`, by returning what [`settle::from_cache`] makes. No provider is called, and the request still gets a record.
+//! The phases in plain type have one file each in `pipeline/phase/`. `cache` and `filter` run only for a request with rules or a cache
+//! header. A phase **rejects** a request by returning an error; what earlier phases hold is released by their guards.
 //!
 //! [`ModelRequest`]: phase::ModelRequest
 
 pub(crate) mod access_line;
-pub(crate) mod admission;
+pub(crate) mod admit;
 pub(crate) mod attempt;
 pub(crate) mod authentication;
 mod burst;
+pub(crate) mod count_tokens;
 pub(crate) mod effective_policy;
 pub(crate) mod explain;
 pub(crate) mod generation;
 pub(crate) mod guarding;
 mod hedge;
+pub(crate) mod intake;
 pub(crate) mod model_name;
 mod phase;
 mod prefetching;
+pub(crate) mod receive;
 mod relay;
 mod steady;
 pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trace;
+mod user;
 
 use std::sync::Arc;
 
@@ -57,11 +50,13 @@ use crate::net::stages::next_stage_with;
 use crate::pipeline::prefetching::prefetching;
 use crate::shared::Shared;
 use crate::worker::Worker;
+use admit::{Admitted, admit};
+use phase::admissible::Source;
 pub(crate) use phase::attempt::attempts;
+use phase::read::{self, Purpose};
 pub(crate) use phase::route::needs_of;
 pub(crate) use phase::settle::refuse;
-pub(crate) use phase::user::own_account;
-use phase::{Attempting, Begun, ModelRequest, authenticate, cache, guard, policy, read, reserve, route, settle, user};
+use phase::{Attempting, Begun, settle};
 
 /// What is known of a request when it arrives.
 pub(crate) fn arrive(shared: &Shared, api: Api) -> Arrived {
@@ -93,21 +88,13 @@ pub(crate) async fn call(worker: &Arc<Worker>, connection: &ConnectionInfo, arri
 
 /// The phases up to the first attempt, in their order.
 async fn begin(worker: &Arc<Worker>, connection: &ConnectionInfo, arrived: Arrived, http: Request) -> Result<Begun, EdgeError> {
-    let authenticated = authenticate::run(&worker.shared, connection, &arrived, &http.head)?;
-    let mut request = read::run(worker, authenticated, arrived, http).await?;
-    policy::run(&mut request).map_err(|error| request.rejected(error))?;
-    if request.has_rules()
-        && let Some(hit) = Box::pin(apply_rules(&mut request)).await.map_err(|error| request.rejected(error))?
-    {
-        return Ok(Begun::Responded(Box::new(Box::pin(settle::from_cache(request, hit)).await)));
+    let mut request = read::run(worker, connection, (arrived, http), Purpose::Generate).await?;
+    let Admitted { permit, route, held, guard } = admit(&mut request).await.map_err(|error| request.rejected(error))?;
+    if let Some(guard) = guard {
+        request.guard_response(guard).map_err(|error| request.rejected(error))?;
     }
-    reserve::run(&mut request).await.map_err(|error| request.rejected(error))?;
-    let plan = route::run(&mut request).map_err(|error| request.rejected(error))?;
-    Ok(phase::attempt::start(request, plan))
-}
-
-async fn apply_rules(request: &mut ModelRequest<'_>) -> Result<Option<Box<cache::Hit>>, EdgeError> {
-    user::run(request).await?;
-    guard::run(request).await?;
-    cache::run(request).await
+    Ok(match route {
+        Source::Providers(plan) => phase::attempt::start(request, (permit, held), plan),
+        Source::Cache(hit) => Begun::Responded(Box::new(Box::pin(settle::from_cache(request, (permit, held), hit)).await)),
+    })
 }

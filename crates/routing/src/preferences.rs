@@ -83,6 +83,11 @@ impl Preferences {
         }
     }
 
+    /// The filters that name no provider, as fields of a `provider` object. Of several regions, it has the narrowest.
+    pub fn filters(&self) -> serde_json::Map<String, serde_json::Value> {
+        parse::filters(self)
+    }
+
     /// Whether another endpoint may be tried after the first choice failed.
     pub fn fallbacks_allowed(&self) -> bool {
         self.allow_fallbacks.unwrap_or(true)

@@ -87,6 +87,11 @@ impl QuantizationSet {
         self.0 & (1 << served as u16) != 0
     }
 
+    /// Every precision that is accepted.
+    pub fn iter(self) -> impl Iterator<Item = Quantization> {
+        ALL.into_iter().filter(move |one| self.matches(*one))
+    }
+
     /// What both accept.
     pub fn intersection(self, other: QuantizationSet) -> QuantizationSet {
         QuantizationSet(self.0 & other.0)

@@ -3,7 +3,7 @@
 mod control_source;
 mod edge_source;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -11,10 +11,12 @@ use base64::Engine;
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Token};
 use tidegate_console::market::{Market, author_of};
-use tidegate_console::{Catalog, Console, ConsoleConfig, ModelInfo, Prices, Source, Team, demo};
-use tidegate_edge::config::MeshConfig;
+use tidegate_console::{Catalog, Console, ConsoleConfig, KeyAccess, KeyInfo, ModelInfo, Prices, Source, Team, demo};
+use tidegate_edge::auth::Restrictions;
+use tidegate_edge::config::{MeshConfig, OwnerPolicy};
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
+use tidegate_routing::Preferences;
 
 pub(crate) use control_source::ControlSource;
 pub(crate) use edge_source::StandaloneSource;
@@ -57,7 +59,32 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         limits: limits_json(&one.limits),
     });
     let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
-    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect(), mesh.defaults.preferences.clone()))
+    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect()))
+}
+
+/// The levels of policy above keys.
+#[derive(Default)]
+struct Owners {
+    defaults: Preferences,
+    organisations: HashMap<String, OwnerPolicy>,
+    workspaces: HashMap<String, OwnerPolicy>,
+}
+
+impl Owners {
+    fn of(mesh: &MeshConfig) -> Self {
+        Self {
+            defaults: mesh.defaults.preferences.clone(),
+            organisations: mesh.organisations.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
+            workspaces: mesh.workspaces.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
+        }
+    }
+
+    fn access(&self, key: &KeyInfo, own: &OwnerPolicy) -> KeyAccess {
+        let organisation = key.organisation.as_ref().and_then(|name| self.organisations.get(name));
+        let levels = organisation.into_iter().chain(key.workspace.as_ref().and_then(|name| self.workspaces.get(name))).chain([own]);
+        let all = levels.fold(Restrictions::of_defaults(&self.defaults), |above, level| above.with_owner(level));
+        KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows(snapshot, model)) }
+    }
 }
 
 fn invalid_configuration() -> AdminError {

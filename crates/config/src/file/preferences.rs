@@ -70,7 +70,7 @@ pub(crate) struct MaxPrice {
     /// Maximum price per image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) image: Option<Decimal>,
-    /// Maximum price per million audio tokens.
+    /// Maximum price per audio token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) audio: Option<Decimal>,
 }

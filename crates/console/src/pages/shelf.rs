@@ -114,12 +114,10 @@ pub(super) async fn load(
         .collect())
 }
 
-/// The slugs that the key of a key holder is restricted to.
+/// The slugs that the key of a key holder may use.
 fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
-    let policy = cx.data.source.key(cx.scope.key.as_ref()?)?.policy();
-    let names = policy["allowed_models"].as_array().filter(|names| !names.is_empty())?;
-    let slug = |name: &serde_json::Value| Some(catalog.snapshot.models()[catalog.snapshot.model(name.as_str()?)?.get()].slug().to_owned());
-    Some(names.iter().filter_map(slug).collect())
+    let (access, snapshot) = (cx.data.source.key_access(cx.scope.key.as_ref()?)?, &catalog.snapshot);
+    Some(catalog.models.keys().filter(|slug| snapshot.model(slug).is_some_and(|model| (access.allows)(snapshot, model))).cloned().collect())
 }
 
 /// The slice that the shelf and the rankings share, so that they share its cache.

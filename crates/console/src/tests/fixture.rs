@@ -15,7 +15,7 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
-use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, Preferences, ProviderSpec, Snapshot, SnapshotSpec};
+use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
 use tidegate_runtime::Clock;
 
 use crate::market::Market;
@@ -37,13 +37,7 @@ pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) 
     let prices = endpoints
         .iter()
         .map(|(_, cents)| Prices::of(&PriceTable { prompt: Rate::from_picodollars(cents * 10_000), ..PriceTable::default() }));
-    Catalog::new(
-        snapshot.unwrap(),
-        names(|spec| &spec.model).into_iter().map(model).collect(),
-        prices.collect(),
-        teams,
-        Preferences::default(),
-    )
+    Catalog::new(snapshot.unwrap(), names(|spec| &spec.model).into_iter().map(model).collect(), prices.collect(), teams)
 }
 
 pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -> Budget {
@@ -252,8 +246,8 @@ impl Source for Fixture {
         Some((secret.rsplit(' ').next()?.to_owned(), *blake3::hash(secret.as_bytes()).as_bytes()))
     }
 
-    fn key_preferences(&self, _: &str) -> Option<Preferences> {
-        Some(Preferences::default())
+    fn key_access(&self, _: &str) -> Option<crate::KeyAccess> {
+        Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
     }
 
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {

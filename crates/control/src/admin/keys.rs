@@ -12,10 +12,10 @@ use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, 
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES, parse_imported_digest};
 
-use super::Admin;
 use super::declared::canonical;
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use super::views::{KeySpec, Written};
+use super::{Admin, unmatched};
 use crate::edges::Confirmed;
 use crate::state::{Id, State, organisation_in};
 use crate::upgrade::ResourceChange;
@@ -142,13 +142,16 @@ pub(super) struct IssuedKey {
     /// The key itself. It is not stored, so a replayed response does not have it. Neither does that of an import.
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    /// What in its policy may not be meant, such as a model that does not exist.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl IssuedKey {
     /// `is_stored` says that `text` is the secret which took effect. That is so despite a replay when this node has resent its own command.
     fn new(applied: Applied, id: String, text: &ApiKey, is_stored: bool) -> Self {
         let applied = Applied { replayed: applied.replayed && !is_stored, ..applied };
-        IssuedKey { written: (&applied).into(), id, key: (!applied.replayed).then(|| text.expose().to_owned()) }
+        IssuedKey { written: (&applied).into(), id, key: (!applied.replayed).then(|| text.expose().to_owned()), warnings: Vec::new() }
     }
 }
 
@@ -179,15 +182,16 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     if is_import {
         return import(&admin, &context, key, &state).await.map(Created);
     }
+    let warnings = unmatched::warnings(&key.policy, &state);
     let create = CreateKey { key: Some(key), expected_revision: None };
     let applied = admin.write(&context, command::Body::CreateKey(create)).await?;
     let (id, is_stored) = (applied.name.clone(), applied.name == text.public_id());
-    Ok(Created(IssuedKey::new(applied, id, &text, is_stored)))
+    Ok(Created(IssuedKey { warnings, ..IssuedKey::new(applied, id, &text, is_stored) }))
 }
 
 /// Creates a key whose text only its holder knows, unless it is there already.
 async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) -> Result<IssuedKey> {
-    let id = key.public_id.clone();
+    let (id, warnings) = (key.public_id.clone(), unmatched::warnings(&key.policy, state));
     let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy);
     let applied = match present(state, &id).map(|(stored, _)| settings(stored) == settings(key.clone())) {
         Ok(true) => Applied { revision: state.revision(), ..Applied::default() },
@@ -197,7 +201,7 @@ async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) 
         }
         Err(_) => admin.write(context, command::Body::CreateKey(CreateKey { key: Some(key), expected_revision: None })).await?,
     };
-    Ok(IssuedKey { written: (&applied).into(), id, key: None })
+    Ok(IssuedKey { written: (&applied).into(), id, key: None, warnings })
 }
 
 fn imported_secret(digest: &str, state: &State) -> Result<KeySecret> {
@@ -234,7 +238,7 @@ pub(super) struct Edit {
     _reason: String,
 }
 
-pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<Written>> {
+pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context, body): Write<Edit>) -> Result<Json<EditedKey>> {
     context.needs_reason()?;
     let policy = match body.policy {
         Some(policy) => Some(admin.policy(Some(policy)).await?),
@@ -245,6 +249,7 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
     admin.reject_permissive_policy(&key.policy, policy.as_deref().unwrap_or_default())?;
     let organisation = body.organisation.as_ref().unwrap_or(&key.organisation);
     belongs(&state, organisation, body.workspace.as_ref().unwrap_or(&key.workspace))?;
+    let warnings = unmatched::warnings(policy.as_deref().unwrap_or_default(), &state);
     let edit = EditKey {
         public_id: key.public_id,
         name: body.name,
@@ -256,7 +261,16 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
         expected_revision: body.expected_revision,
     };
     let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
-    Ok(Json((&applied).into()))
+    Ok(Json(EditedKey { written: (&applied).into(), warnings }))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct EditedKey {
+    #[serde(flatten)]
+    written: Written,
+    /// As for a new key.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 pub(super) async fn disable(

@@ -1,7 +1,7 @@
 //! What management keys may do, for callers of edges: OpenRouter's `/keys`.
 //!
 //! The caller's key is checked here, by its text, so that an edge can act only for keys that were sent to it. A management key reaches
-//! inference keys only: those of its workspace where it has one, else of its organisation where it has one, else all.
+//! inference keys only: those of its workspace where it has one, else of its organisation where it has one, else all. The keys that it creates get its policy.
 
 mod body;
 mod limit;
@@ -23,7 +23,7 @@ use super::Admin;
 use super::keys::{belongs, random};
 use crate::state::{State, organisation_of};
 use body::{Edit, New, named, refuse_own_keys};
-use limit::{limit, policy_of};
+use limit::{limit, policy_of, within};
 use reach::Reach;
 use shown::shown;
 
@@ -39,6 +39,8 @@ struct Managing<'a> {
     asked: ManageRequest,
     state: &'a State,
     reach: Reach,
+    /// That of the management key.
+    policy: Map<String, Value>,
     /// Name of the edge.
     through: &'a str,
 }
@@ -84,10 +86,10 @@ impl Admin {
             .map_err(|error| AdminError::unavailable("no_leader", format!("keys cannot be managed at the moment: {error}; ask again")))?;
         let state = self.parts.published.load();
         let key = self.authentic(&state, &asked)?;
-        let owners = state.organisations_of_workspaces();
+        let (owners, policy) = (state.organisations_of_workspaces(), policy_of(&key));
         let reach = Reach { organisation: organisation_of(&owners, &key).to_owned(), workspace: key.workspace, owners };
         let operation = asked.operation();
-        let managing = Managing { admin: self, asked, state: &state, reach, through };
+        let managing = Managing { admin: self, asked, state: &state, reach, policy, through };
         match operation {
             ManageOperation::List => Ok(managing.list()),
             ManageOperation::Create => managing.create().await,
@@ -151,8 +153,11 @@ impl Managing<'_> {
             return Err(AdminError::new(StatusCode::FORBIDDEN, "forbidden", message));
         }
         belongs(self.state, &self.reach.organisation, &workspace)?;
-        let mut policy = Map::new();
-        limit(&mut policy, Some(asked.limit), Some(asked.limit_reset))?;
+        let mut policy = self.policy.clone();
+        // It is about the management key itself, which is given a shorter one.
+        policy.remove("grace");
+        limit(&mut policy, asked.limit.map(Some), asked.limit_reset.map(Some))?;
+        within(&policy, &self.policy)?;
         let text = ApiKey::from_random(KeyEnv::Live, &random()?);
         let key = Key {
             public_id: text.public_id().to_owned(),
@@ -192,6 +197,7 @@ impl Managing<'_> {
                     let (key, revision) = self.newest(&public_id)?;
                     let mut policy = policy_of(&key);
                     limit(&mut policy, asked.limit.clone(), asked.limit_reset.clone())?;
+                    within(&policy, &self.policy)?;
                     (Some(self.admin.policy(Some(policy.into())).await?), Some(revision))
                 }
             };

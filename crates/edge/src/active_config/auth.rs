@@ -35,7 +35,7 @@ pub(crate) use keys::Keys;
 pub(crate) use limiter::{FailureLimiter, WINDOW};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};
-pub(crate) use restrictions::Restrictions;
+pub use restrictions::Restrictions;
 pub(crate) use revoked::RevokedKeys;
 
 /// The digest by which a key is known: BLAKE3 in keyed mode when a pepper is given (its own BLAKE3 hash is the key), plain otherwise.

@@ -5,7 +5,6 @@
 
 mod account;
 mod catalog;
-mod count_tokens;
 mod detect_api;
 mod endpoints;
 mod keys;
@@ -50,7 +49,7 @@ use crate::net::service::Service;
 use crate::net::unreadable::Unreadable;
 use crate::pipeline::authentication::authenticate;
 use crate::pipeline::model_name::ModelName;
-use crate::pipeline::{self, access_line};
+use crate::pipeline::{self, access_line, count_tokens};
 use crate::shared::Shared;
 use crate::worker::Worker;
 
@@ -302,8 +301,9 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
             pipeline::call(worker, connection, arrived, request).await
         }
         Action::CountTokens => {
-            let reply = Box::pin(count_tokens::answer(worker, connection, arrived.api, request)).await?;
-            account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
+            let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
+            let reply = Box::pin(count_tokens::answer(worker, connection, arrived, request)).await?;
+            account(shared, &id, created_ms, reply.status.as_u16(), "");
             Ok(reply)
         }
         Action::Keys(operation) => {

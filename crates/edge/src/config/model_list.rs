@@ -7,31 +7,26 @@ use tidegate_routing::{ModelIndex, Snapshot};
 
 /// Slugs, aliases, classes (`auto/NAME`) and patterns with `*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ModelList(Arc<[String]>);
+pub(crate) struct ModelList(Arc<[String]>);
 
 impl ModelList {
-    /// A list of these entries.
-    #[must_use]
-    pub fn new(entries: &[String]) -> Self {
+    pub(crate) fn new(entries: &[String]) -> Self {
         Self(entries.into())
     }
 
     /// The entries as they were written.
-    #[must_use]
-    pub fn entries(&self) -> &[String] {
+    pub(crate) fn entries(&self) -> &[String] {
         &self.0
     }
 
     /// Patterns match slugs only: an alias may look like the name of another author's model.
-    #[must_use]
-    pub fn contains(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+    pub(crate) fn contains(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
         let slug = snapshot.models()[model.get()].slug();
         self.0.iter().any(|entry| if entry.contains('*') { matches_pattern(entry, slug) } else { snapshot.model(entry) == Some(model) })
     }
 
     /// `class` is `auto/NAME`. A pattern such as `*-mini` is meant for models, so only one that begins with `auto/` matches a class.
-    #[must_use]
-    pub fn contains_class(&self, class: &str) -> bool {
+    pub(crate) fn contains_class(&self, class: &str) -> bool {
         self.0.iter().any(|entry| entry.starts_with("auto/") && matches_pattern(entry, class))
     }
 }

@@ -70,7 +70,7 @@ impl WorkspaceConfig {
 /// The models and providers of an organization or a workspace. Lower levels can only narrow them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct OwnerPolicy {
-    /// As in a [`ModelList`](super::ModelList); empty means all.
+    /// Slugs, aliases, classes and patterns; empty means all.
     pub allowed_models: Vec<String>,
     /// Residency, retention and the other provider preferences.
     pub preferences: Preferences,

@@ -17,6 +17,7 @@ use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;
+use crate::spend::quota::ReservationGuard;
 
 /// Dropping it before [`Attempt::end`] means that the client has left.
 pub(super) enum Attempt {
@@ -35,11 +36,8 @@ pub(super) struct Observed {
 }
 
 impl Attempt {
-    pub(super) async fn recorded(client: &Arc<Client>, server: &Server) -> Result<Self> {
-        let (plan, shared, state) = (plan(client, server)?, client.shared(), &client.state);
-        let payer = (&*client.caller, &*client.account);
-        let held = shared.quotas.reserve_tool_call(payer, (state.model(server.model), server.name()), &client.id, client.timeout).await;
-        let held = held.map_err(|refused| Box::<Failure>::from(EdgeError::from(refused)).about(&server.target))?;
+    pub(super) fn recorded(client: &Arc<Client>, server: &Server, plan: Box<Plan>, held: ReservationGuard) -> Result<Self> {
+        let (shared, state) = (client.shared(), &client.state);
         let place = client.place.lock().take().ok_or_else(|| unavailable(server))?;
         let (id, region) = (Arc::clone(&client.id), Arc::clone(&shared.region));
         let mut hints = Hints::read(&client.head.fields);
@@ -63,7 +61,7 @@ impl Attempt {
             conversation: None,
             session_named: false,
             is_of_class: false,
-            outcome: None,
+            review: None,
             prompt_tokens: 0,
             deadline: client.deadline(),
             trace: RequestTrace::begin(&shared.telemetry, &client.head.fields),
@@ -82,16 +80,11 @@ impl Attempt {
         Ok(Self::Recorded(generation))
     }
 
-    pub(super) fn observed(client: &Arc<Client>, server: &Server) -> Result<Self> {
-        let mut plan = plan(client, server)?;
+    pub(super) fn observed(client: &Arc<Client>, server: &Server, mut plan: Box<Plan>) -> Result<Self> {
         match plan.next(&client.state.snapshot, &client.state.health, client.now()) {
             Next::Attempt(attempt) => Ok(Self::Observed(Box::new(Observed { client: Arc::clone(client), plan, attempt }))),
             Next::Exhausted(_) => Err(unavailable(server)),
         }
-    }
-
-    pub(super) fn unobserved(client: &Client, server: &Server) -> Result<Self> {
-        plan(client, server).map(|_| Self::Unobserved)
     }
 
     /// The `traceparent` header, if the server is to get one.
@@ -152,8 +145,8 @@ pub(super) enum Responded {
     Error,
 }
 
-/// Of the key's provider preferences, those about data apply. The others choose among the providers of a model.
-fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
+/// Of the account's provider preferences, those about data apply. The others choose among the providers of a model.
+pub(super) fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
     let (state, own) = (&client.state, &client.account.restrictions.preferences);
     let preferences = Preferences {
         data_regions: own.data_regions.clone(),

@@ -12,7 +12,7 @@ use super::access::Access;
 use super::failure::{Failure, Result};
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::state::{RoutingState, Target};
-use crate::pipeline::admission::Admitted;
+use crate::pipeline::intake::InFlight;
 use crate::shared::Shared;
 use crate::storage::Name;
 use crate::worker::Worker;
@@ -33,7 +33,7 @@ pub(super) struct Client {
     pub(super) timeout: Duration,
     pub(super) request_bytes: usize,
     /// Its place among the requests in flight, until a generation takes it over.
-    pub(super) place: Mutex<Option<Admitted>>,
+    pub(super) place: Mutex<Option<InFlight>>,
 }
 
 /// A configured MCP server.

@@ -10,17 +10,18 @@ use serde_json::{Value, json};
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::ErrorType;
 
-use super::attempt::{Attempt, Responded};
+use super::attempt::{Attempt, Responded, plan};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
-use super::guard::MessageGuard;
 use super::link::{Link, Session};
+use super::outgoing::{Cleared, clear};
 use super::relay::{Mode, Relay, SERVER_REQUEST};
 use super::seal;
 use super::tools::{self, Known, SEPARATOR};
 use super::upstream::{self, PROTOCOL_TIMEOUT, within};
 use crate::error::EdgeError;
 use crate::net::reply::{Content, Reply};
+use crate::pipeline::admit::Permit;
 use tidegate_wire::mcp::message::{
     self, CALL, INVALID_PARAMS, INVALID_REQUEST, LIST, META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION,
     STATELESS, UNSUPPORTED_VERSION, VERSION, WITH_SESSIONS, implementation,
@@ -177,12 +178,8 @@ async fn call(client: &Arc<Client>, mut message: Message, session: Option<&Sessi
         tool = known.resolve(&server, &name);
     }
     let tool = tool.unwrap_or_else(|| own_name.to_owned());
-    if !client.access().may_call(prefix, &tool) {
-        return Err(tools::not_allowed(&server, own_name));
-    }
     message.params.iter_mut().for_each(|params| params.set("name", &tool));
-    let (guard, mut headers) = MessageGuard::check_request(client, &server, &mut message).await?;
-    let mut attempt = Attempt::recorded(client, &server).await?;
+    let Cleared { permit, mut attempt, guard, mut headers } = clear(client, &server, Some(&mut message)).await?;
     known.note_call(client, &server, &tool);
     let link = within(client, &server, PROTOCOL_TIMEOUT, Link::to(client, &server, session)).await;
     let link = link.inspect_err(|failure| attempt.end(Err(failure)))?;
@@ -198,7 +195,7 @@ async fn call(client: &Arc<Client>, mut message: Message, session: Option<&Sessi
         message.id = Some((*client.id).into());
     }
     let mode = Mode::Linked { link, has_session: session.is_some(), is_stateless };
-    let mut relay = Relay { client: Arc::clone(client), server, attempt, guard, awaited, timeout: client.timeout, mode };
+    let mut relay = Relay { client: Arc::clone(client), server, permit, attempt, guard, awaited, timeout: client.timeout, mode };
     let response = relay.send(Method::POST, headers, Some(&message)).await?;
     if response.status.is_client_error() && matches!(&relay.mode, Mode::Linked { link, .. } if !link.has_session()) {
         // The server may speak another version by now.
@@ -222,31 +219,39 @@ async fn pass_response(client: &Arc<Client>, mut message: Message) -> Result<()>
     let (name, link, id) =
         opened.ok_or_else(|| Failure::invalid(INVALID_REQUEST, "No server has sent this API key a request with this `id`."))?;
     let server = client.server(&name)?;
-    Attempt::unobserved(client, &server)?;
-    MessageGuard::check_request(client, &server, &mut message).await?;
+    let Cleared { permit, .. } = clear(client, &server, Some(&mut message)).await?;
     message.id = Some(id);
     let response =
-        within(client, &server, PROTOCOL_TIMEOUT, upstream::send(client, &server, Method::POST, link.headers(), Some(&message))).await?;
+        within(client, &server, PROTOCOL_TIMEOUT, upstream::send(client, &server, permit, Method::POST, link.headers(), Some(&message)))
+            .await?;
     if response.status.is_success() { Ok(()) } else { Err(upstream::not_mcp(&server, response.status)) }
 }
 
 /// Sends a notification to all servers that keep a session; without one, ends those sessions. A server that misses it lets its session expire.
 async fn tell_all(client: &Client, session: &Session, notification: Option<&Message>) {
     let tell = |server| async move {
-        Attempt::unobserved(client, server).ok()?;
+        plan(client, server).ok()?;
         let link = Link::known(client, server, Some(session)).await.filter(Link::has_session)?;
         if notification.is_none() {
             Link::forget(client, server, Some(session)).await;
         }
         let method = if notification.is_some() { Method::POST } else { Method::DELETE };
-        within(client, server, PROTOCOL_TIMEOUT, upstream::send(client, server, method, link.headers(), notification)).await.ok().map(drop)
+        within(
+            client,
+            server,
+            PROTOCOL_TIMEOUT,
+            upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, method, link.headers(), notification),
+        )
+        .await
+        .ok()
+        .map(drop)
     };
     join_all(client.servers().iter().map(tell)).await;
 }
 
 /// Runs the gateway's own requests to a server as one attempt.
 async fn observed<T>(client: &Arc<Client>, server: &Server, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let mut attempt = Attempt::observed(client, server)?;
+    let mut attempt = Attempt::observed(client, server, plan(client, server)?)?;
     let outcome = within(client, server, PROTOCOL_TIMEOUT, work).await;
     attempt.end(outcome.as_ref().map(|_| Responded::Result).map_err(AsRef::as_ref));
     outcome

@@ -10,6 +10,7 @@ use tidegate_routing::AttemptEnd;
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::{self, Body, Headers, Response};
+use crate::pipeline::admit::Permit;
 use crate::storage::Name;
 use tidegate_wire::mcp::message::{
     META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION, STATELESS, VERSION, WITH_SESSIONS, implementation,
@@ -120,7 +121,7 @@ impl Link {
     pub(super) async fn ask(&self, client: &Client, server: &Server, method: &str, mut params: Object) -> Result<Result<Object, String>> {
         self.address(&mut params, &Object::default());
         let message = Message::new(method, Some(&format!("{}-{}", client.id, fastrand::u32(..))), params);
-        let response = upstream::send(client, server, Method::POST, self.headers(), Some(&message)).await?;
+        let response = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, self.headers(), Some(&message)).await?;
         self.result(client, server, response).await
     }
 
@@ -131,7 +132,7 @@ impl Link {
             _ => json!({ "error": { "code": METHOD_NOT_FOUND, "message": "This client cannot be asked through the gateway." } }),
         };
         let response = Message { method: String::new(), id: request.id("id"), params: None, outcome: Object::of(&outcome) };
-        upstream::send(client, server, Method::POST, self.headers(), Some(&response)).await.map(drop)
+        upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, self.headers(), Some(&response)).await.map(drop)
     }
 
     async fn discover(client: &Client, server: &Server) -> Result<Option<Self>> {
@@ -148,7 +149,7 @@ impl Link {
         let mut params = Object::of(&json!({ "protocolVersion": WITH_SESSIONS[0], "clientInfo": implementation() }));
         params.set("capabilities", session.map(|session| session.capabilities.clone()).unwrap_or_default());
         let message = Message::new("initialize", Some(&client.id), params);
-        let response = upstream::send(client, server, Method::POST, Headers::new(), Some(&message)).await?;
+        let response = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, Headers::new(), Some(&message)).await?;
         let mut link = Self(WITH_SESSIONS[0].to_owned(), response.session.clone());
         link.0 = match link.result(client, server, response).await? {
             Ok(result) => result.get("protocolVersion").unwrap_or_default(),
@@ -158,7 +159,7 @@ impl Link {
             return Ok(Err(format!("the unknown version `{:.20}`", link.0)));
         }
         let initialized = Message::new("notifications/initialized", None, Object::default());
-        upstream::send(client, server, Method::POST, link.headers(), Some(&initialized)).await?;
+        upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, link.headers(), Some(&initialized)).await?;
         Ok(Ok(link))
     }
 

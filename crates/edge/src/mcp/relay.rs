@@ -21,6 +21,7 @@ use super::tools::Known;
 use super::upstream::{self, Body, Events, Headers, Response};
 use crate::net::body::EdgeBody;
 use crate::net::reply::{Content, Reply};
+use crate::pipeline::admit::Permit;
 use tidegate_wire::mcp::events::Event;
 use tidegate_wire::mcp::message::{Message, Object};
 
@@ -28,6 +29,7 @@ use tidegate_wire::mcp::message::{Message, Object};
 pub(super) struct Relay {
     pub(super) client: Arc<Client>,
     pub(super) server: Server,
+    pub(super) permit: Permit,
     pub(super) attempt: Attempt,
     pub(super) guard: MessageGuard,
     /// The ID of the client's request, until it has its response.
@@ -66,7 +68,7 @@ impl Relay {
     /// A failure ends the attempt.
     pub(super) async fn send(&mut self, method: Method, mut headers: Headers, message: Option<&Message>) -> Result<Response> {
         headers.extend(self.attempt.trace(&self.server));
-        let sending = upstream::send(&self.client, &self.server, method, headers, message);
+        let sending = upstream::send(&self.client, &self.server, self.permit, method, headers, message);
         let sent = upstream::within(&self.client, &self.server, self.timeout, sending).await;
         sent.inspect_err(|failure| self.attempt.end(Err(failure)))
     }
@@ -264,7 +266,7 @@ impl Streaming {
         let resuming = async {
             // Not a poll: the server says how long to wait.
             tokio::time::sleep(self.retry).await;
-            upstream::send(client, server, Method::GET, headers, None).await
+            upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::GET, headers, None).await
         };
         let Body::Events(events) = upstream::within(client, server, *timeout, resuming).await?.body else {
             return Err(upstream::broke_off(server));

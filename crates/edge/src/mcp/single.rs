@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use http::{HeaderValue, Method};
 
-use super::attempt::Attempt;
 use super::client::Client;
 use super::failure::Result;
-use super::guard::MessageGuard;
+use super::outgoing::{Cleared, Kind, clear};
 use super::relay::{Mode, Relay};
 use super::seal;
-use super::tools::{Known, not_allowed};
-use super::upstream::{Headers, PROTOCOL_TIMEOUT};
+use super::tools::Known;
+use super::upstream::PROTOCOL_TIMEOUT;
 use crate::net::reply::Reply;
-use tidegate_wire::mcp::message::{CALL, LIST, Message, Object, SESSION, VERSION};
+use tidegate_wire::mcp::message::{CALL, Message, SESSION, VERSION};
 
 /// `message` is the body of a POST.
 pub(super) async fn serve(client: &Arc<Client>, name: &str, mut message: Option<Message>) -> Result<Reply> {
@@ -21,24 +20,7 @@ pub(super) async fn serve(client: &Arc<Client>, name: &str, mut message: Option<
     let purpose = format!("session {name} {}", server.url());
     let session: Option<String> = seal::session(client, &purpose)?;
     let kind = message.as_ref().map_or(Kind::Reply, Kind::of);
-    if let Some(message) = &message {
-        let access = client.access();
-        if message.method == CALL && !access.may_call(name, &message.tool()?) {
-            return Err(not_allowed(&server, &message.tool()?));
-        }
-        if !is_about_tools(message) && !access.may_use_all(name) {
-            return Err(not_allowed(&server, "*"));
-        }
-    }
-    let (guard, mut headers) = match &mut message {
-        Some(message) if kind != Kind::Protocol => MessageGuard::check_request(client, &server, message).await?,
-        _ => (MessageGuard::of_stream(client, &server), Headers::new()),
-    };
-    let attempt = match kind {
-        Kind::Call => Attempt::recorded(client, &server).await?,
-        Kind::Protocol => Attempt::observed(client, &server)?,
-        Kind::Listen | Kind::Reply => Attempt::unobserved(client, &server)?,
-    };
+    let Cleared { permit, attempt, guard, mut headers } = clear(client, &server, message.as_mut()).await?;
     match message.as_ref().filter(|_| kind == Kind::Call) {
         Some(message) if message.method == CALL => Known::of(client, &server).await.note_call(client, &server, &message.tool()?),
         Some(message) => client.note(format!("{:.64} is sent to the MCP server {name}", message.method.replace(char::is_control, ""))),
@@ -53,6 +35,7 @@ pub(super) async fn serve(client: &Arc<Client>, name: &str, mut message: Option<
         timeout: if is_listening || kind == Kind::Call { client.timeout } else { PROTOCOL_TIMEOUT },
         mode: if is_listening { Mode::Listening } else { Mode::Direct },
         server,
+        permit,
         attempt,
         guard,
     };
@@ -67,38 +50,4 @@ pub(super) async fn serve(client: &Arc<Client>, name: &str, mut message: Option<
         reply.headers.insert(SESSION, sealed);
     }
     Ok(reply)
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// Work for the server: a tool call, a read of a resource, or any method that is not known here.
-    Call,
-    /// A handshake, a ping or a list.
-    Protocol,
-    /// Asks for a stream of notifications.
-    Listen,
-    /// Expects no response.
-    Reply,
-}
-
-impl Kind {
-    fn of(message: &Message) -> Self {
-        match message.method.as_str() {
-            _ if message.request_id().is_none() => Self::Reply,
-            "initialize" | "server/discover" | "ping" | "logging/setLevel" => Self::Protocol,
-            LIST | "prompts/list" | "resources/list" | "resources/templates/list" => Self::Protocol,
-            "subscriptions/listen" => Self::Listen,
-            _ => Self::Call,
-        }
-    }
-}
-
-/// Whether a caller needs it who may use only some tools.
-fn is_about_tools(message: &Message) -> bool {
-    match message.method.as_str() {
-        _ if message.request_id().is_none() => true,
-        CALL | LIST | "initialize" | "server/discover" | "ping" | "logging/setLevel" => true,
-        "subscriptions/listen" => !message.param::<Object>("notifications").unwrap_or_default().has("resourceSubscriptions"),
-        _ => false,
-    }
 }

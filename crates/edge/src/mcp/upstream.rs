@@ -11,6 +11,7 @@ use super::failure::{Failure, Result};
 use crate::active_config::inquiry::{Inquiry, NotSent};
 use crate::net::offload::{LARGE_DOCUMENT, offload_if_large};
 use crate::net::upstream::{ResponseBody, SendError};
+use crate::pipeline::admit::Permit;
 use tidegate_wire::mcp::events::{Event, Parser};
 use tidegate_wire::mcp::message::{CALL, METHOD, Message, NAME, Object, SESSION, encode_header};
 
@@ -43,6 +44,7 @@ pub(super) struct Events {
 pub(super) async fn send(
     client: &Client,
     server: &Server,
+    _: Permit,
     method: Method,
     mut headers: Headers,
     message: Option<&Message>,

@@ -77,16 +77,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 mod tests {
     use super::*;
     use crate::error::EdgeError;
-    use crate::pipeline::admission::Admitted;
+    use crate::pipeline::intake::InFlight;
 
     #[test]
     fn requests_are_refused_while_memory_is_short() {
         let (watch, in_flight) = (MemoryWatch::default(), Arc::default());
-        assert!(Admitted::admit(&in_flight, 10, &watch).is_ok());
+        assert!(InFlight::take(&in_flight, 10, &watch).is_ok());
         watch.set(true);
-        assert!(matches!(Admitted::admit(&in_flight, 10, &watch), Err(EdgeError::Saturated { .. })));
+        assert!(matches!(InFlight::take(&in_flight, 10, &watch), Err(EdgeError::Saturated { .. })));
         watch.set(false);
-        assert!(Admitted::admit(&in_flight, 10, &watch).is_ok());
+        assert!(InFlight::take(&in_flight, 10, &watch).is_ok());
         assert_eq!(in_flight.load(Ordering::Relaxed), 0);
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Request {
     pub(crate) body: RequestBody,
 }
 
-/// The body: read only when it is wanted, and then by [`crate::pipeline::admission::read_body`].
+/// The body: read only when it is wanted, and then by [`crate::pipeline::intake::read_body`].
 pub(crate) enum RequestBody {
     /// It came with its head, or there is none.
     Whole(Bytes),

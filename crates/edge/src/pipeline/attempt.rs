@@ -35,6 +35,8 @@ use crate::net::deadline::before;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::stages::{next_stage, next_stage_with};
 use crate::net::upstream::{Broken, Outgoing, ResponseBody, SegmentBody, SendError};
+use crate::pipeline::admit::Permit;
+use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::Generation;
 use crate::pipeline::hedge;
 use crate::pipeline::prefetching::prefetching;
@@ -44,7 +46,10 @@ pub(crate) use resend::Adaptation;
 
 /// What a request brings to every attempt.
 pub(crate) struct AttemptInput {
+    pub(crate) permit: Permit,
     pub(crate) call: Call,
+    /// An aggregator must keep it too.
+    pub(crate) policy: EffectivePolicy,
     /// The caller's end user, hashed with the account.
     pub(crate) user: Option<String>,
     /// The caller's `anthropic-beta` flags.
@@ -453,17 +458,24 @@ fn encode_for(
         user: ask.user.as_deref(),
         stream: ask.call.stream(),
     };
-    if let Some((call, options)) = media {
-        return call.encode(&target, options);
-    }
-    let mut request = encode(&ask.call, &target);
+    let mut request = match media {
+        Some((call, options)) => call.encode(&target, options),
+        None => encode(&ask.call, &target),
+    };
     if quirks.cloud_api != CloudApi::None
+        && media.is_none()
         && let Ok(request) = &mut request
     {
         adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref())?;
     }
     if completes && let Ok(request) = &mut request {
         to_text_completion(request)?;
+    }
+    if quirks.aggregator
+        && !quirks.rejects.iter().any(|field| field == "provider")
+        && let Ok(request) = &mut request
+    {
+        request.add_provider_object(ask.call.provider(), ask.policy.preferences().filters())?;
     }
     request
 }

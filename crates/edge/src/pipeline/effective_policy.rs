@@ -11,7 +11,7 @@ use crate::active_config::auth::{Account, Restrictions};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct EffectivePolicy {
     pub(crate) restrictions: Arc<Restrictions>,
     /// `None` while those of `restrictions` apply unchanged.

@@ -4,14 +4,14 @@
 //! the attempt in progress is reported to health, the cost is computed, one line is logged and one record kept. Nothing here waits.
 
 mod attempts;
+mod review;
 mod settle;
 mod watch;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use tidegate_ledger::Money;
 use tidegate_routing::{Decision, Plan, Timestamp};
 use tidegate_wire::{Call, Facts, Stamp, Task, prefetch};
 
@@ -19,7 +19,7 @@ use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::health::failure::AttemptDetails;
 use crate::health::tool_calls::{Case, ResponseToolCalls, Sampled};
-use crate::pipeline::admission::Admitted;
+use crate::pipeline::intake::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
 use crate::records::finished::AttemptNote;
@@ -28,6 +28,8 @@ use crate::spend::ledger::{Opening, Ticket};
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 use attempts::Current;
+pub(crate) use review::{Completed, Review, Reviewer};
+use settle::Unrecorded;
 
 /// The guard.
 pub(crate) struct Generation {
@@ -47,6 +49,8 @@ pub(crate) struct Generation {
     /// Bodies that were sent upstream, for callers who debug their requests; empty unless asked for.
     echoes: Vec<Bytes>,
     settled: bool,
+    /// Its end, while that waits for a review.
+    unrecorded: Option<Box<Unrecorded>>,
     /// What is reserved for the attempt that ended last alone; it is settled together with the request.
     held_by_last: Option<Box<ReservationGuard>>,
     /// What the answer's tool calls will be judged by, where that is wanted.
@@ -61,26 +65,19 @@ pub(crate) struct Admission {
     pub(crate) session_named: bool,
     /// A class chose the model.
     pub(crate) is_of_class: bool,
-    /// Gets the cost of a complete response, for the response cache.
-    pub(crate) outcome: Option<Arc<OnceLock<Completed>>>,
+    /// Set if the response goes to the cache or through guardrails.
+    pub(crate) review: Option<Arc<Review>>,
     pub(crate) prompt_tokens: u32,
     /// When the caller stops waiting.
     pub(crate) deadline: Timestamp,
     pub(crate) trace: RequestTrace,
     /// Its place among the requests in flight.
     #[expect(dead_code, reason = "the place is given back when this is dropped")]
-    pub(crate) place: Admitted,
+    pub(crate) place: InFlight,
     /// What it holds of the caller's limits.
     pub(crate) held: ReservationGuard,
     /// The request and its answer, if the key opted in to have them stored.
     pub(crate) captured: Option<Box<Captured>>,
-}
-
-/// A response that is worth caching.
-pub(crate) struct Completed {
-    pub(crate) cost: Money,
-    /// The slug of the model that served.
-    pub(crate) model: Arc<str>,
 }
 
 impl Generation {
@@ -107,6 +104,7 @@ impl Generation {
             times,
             echoes: Vec::new(),
             settled: false,
+            unrecorded: None,
             held_by_last: None,
             sampled: None,
         })

@@ -5,7 +5,7 @@ mod external;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tidegate_guardrails::{Direction, Finding, Redactor, Scanner, StreamFilter};
+use tidegate_guardrails::{Action, Direction, Finding, Redactor, Scanner, StreamFilter};
 use tidegate_wire::{ErrorType, Texts};
 
 use crate::active_config::auth::{Account, Caller};
@@ -44,14 +44,15 @@ impl Guard {
         Some(Box::new(Self { worker, state, caller, id: Arc::clone(id), model: Arc::clone(model), guardrails, redactor, reason: None }))
     }
 
-    /// Edits a whole document. Services see placeholders: in a request they come last, and in a response first.
-    pub(crate) async fn check(&mut self, texts: &mut Texts, direction: Direction) -> Result<(), EdgeError> {
-        if direction == Direction::Request {
-            self.scan(texts, |guardrails| &guardrails.requests).await;
-            self.verdict()?;
-            return self.ask_services(texts, direction).await;
-        }
-        self.ask_services(texts, direction).await?;
+    /// Applies the built-in rules to a request. Services come after this, so that they see placeholders.
+    pub(crate) async fn scan_request(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
+        self.scan(texts, |guardrails| &guardrails.requests).await;
+        self.verdict()
+    }
+
+    /// Edits a whole response. Services come first, so that they see placeholders.
+    pub(crate) async fn check_response(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
+        self.ask_services(texts, Direction::Response).await?;
         self.scan(texts, |guardrails| &guardrails.responses).await;
         self.verdict()
     }
@@ -69,7 +70,7 @@ impl Guard {
         .await;
     }
 
-    /// The first half of [`Guard::check`] for a response.
+    /// Asks the external services that read this direction.
     pub(crate) async fn ask_services(&mut self, texts: &mut Texts, direction: Direction) -> Result<(), EdgeError> {
         let guardrails = Arc::clone(&self.guardrails);
         for config in guardrails
@@ -97,6 +98,11 @@ impl Guard {
     pub(crate) fn turn_to_response(&mut self) -> bool {
         self.redactor.turn_to_response();
         self.redactor.has_masked() || self.guardrails.configs.iter().any(|config| config.scans_responses)
+    }
+
+    /// Whether the response has a value that its client must not get.
+    pub(crate) fn has_filtered_response(&self) -> bool {
+        self.redactor.findings().iter().any(|finding| finding.direction == Direction::Response && finding.action != Action::Report)
     }
 
     /// Whether a service reads responses. A stream is then held back until it is complete.

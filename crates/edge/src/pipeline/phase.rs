@@ -1,26 +1,23 @@
-//! The phases of the pipeline, and the request value that they share. No phase calls another; `pipeline::begin` has their order.
+//! The phases of a model request, and the value that they share. No phase calls another; `admissible` assigns them to the steps of admission.
 
+pub(super) mod admissible;
 pub(super) mod attempt;
-pub(super) mod authenticate;
 pub(super) mod cache;
 pub(super) mod filter;
-pub(super) mod guard;
 pub(super) mod policy;
 pub(super) mod read;
 pub(super) mod reserve;
 pub(super) mod route;
 pub(super) mod settle;
-pub(super) mod user;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use http::HeaderValue;
 use smallvec::SmallVec;
 use tidegate_http::Head;
 use tidegate_routing::{ModelIndex, Plan, SortBy, Timestamp};
-use tidegate_wire::Call;
+use tidegate_wire::{Call, RequestError};
 
 use self::filter::ResponseFilter;
 use crate::active_config::auth::{Account, Caller};
@@ -30,10 +27,12 @@ use crate::context::{Arrived, Live, RequestContext};
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
-use crate::pipeline::admission::Admitted;
+use crate::pipeline::admit::Permit;
 use crate::pipeline::attempt::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::guarding::Guard;
+use crate::pipeline::intake::InFlight;
 use crate::pipeline::model_name::ModelName;
 use crate::pipeline::relay::Attempts;
 use crate::pipeline::trace::RequestTrace;
@@ -42,7 +41,7 @@ use crate::records::times::Times;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
 
-/// A request between `read` and its first attempt. Dropping it releases its in-flight slot and its reservation.
+/// A request between `read` and its first attempt. Dropping it releases its in-flight slot.
 ///
 /// Fields are grouped by the phase that sets them, and are empty until that phase has run.
 pub(crate) struct ModelRequest<'a> {
@@ -69,7 +68,7 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) complete: Timestamp,
     /// Total time that the caller allows.
     pub(super) timeout: Duration,
-    pub(super) place: Admitted,
+    pub(super) place: InFlight,
 
     // policy
     /// The models that may serve, in the caller's order. `policy` finds at least one; a phase that would remove the last must reject instead.
@@ -80,7 +79,8 @@ pub(crate) struct ModelRequest<'a> {
     pub(super) unknown: Option<HeaderValue>,
 
     // reserve
-    pub(super) held: Option<ReservationGuard>,
+    /// The response, if the cache has it.
+    pub(super) hit: Option<Box<cache::Hit>>,
     /// Rate limit headers for the response, if the caller asked for them.
     pub(super) limit_headers: Option<Box<LimitHeaders>>,
 
@@ -104,14 +104,27 @@ impl ModelRequest<'_> {
         error
     }
 
-    /// Whether `user`, `guard` or `cache` has anything to do.
-    #[inline]
-    pub(super) fn has_rules(&self) -> bool {
-        self.account.rules.is_some() || self.hints.cache.is_some() || self.caller.is_person()
+    /// Keeps the guardrails of the request for its response.
+    pub(super) fn guard_response(&mut self, mut guard: Box<Guard>) -> Result<(), EdgeError> {
+        if let Some(summary) = guard.summary() {
+            self.filter().header(GUARDRAILS, &summary);
+        }
+        if !guard.turn_to_response() {
+            return Ok(());
+        }
+        if let Call::Media(call) = &self.call
+            && let Some(field) = call.uncheckable_field()
+        {
+            let message =
+                format!("the guardrails of this API key cannot check a transcript with this `{field}`. Ask for JSON with whole segments");
+            return Err(RequestError::invalid(field, message).into());
+        }
+        self.filter().guard = Some(guard);
+        Ok(())
     }
 
     /// What happens to the response. The first call creates it.
-    fn filter(&mut self) -> &mut ResponseFilter {
+    pub(super) fn filter(&mut self) -> &mut ResponseFilter {
         self.filter.get_or_insert_with(|| Box::new(ResponseFilter::new(self.worker, &self.arrived)))
     }
 
@@ -141,21 +154,21 @@ impl ModelRequest<'_> {
 
     /// Opens the generation of this request. From here on the request gets a record, however it ends. `plan` is `None` if no provider is called.
     #[inline]
-    fn open(mut self, plan: Option<Box<Plan>>) -> (Box<Generation>, Arc<AttemptInput>, ResponseHeaders) {
+    fn open(mut self, (permit, held): Granted, plan: Option<Box<Plan>>) -> (Box<Generation>, Arc<AttemptInput>, ResponseHeaders) {
         let (shared, call) = (&self.worker.shared, self.call);
-        let outcome = self.filter.as_ref().and_then(|filter| filter.outcome());
+        let review = self.filter.as_mut().and_then(|filter| filter.begin_review());
         let headers =
             ResponseHeaders { id: Arc::clone(&self.arrived.id), limits: self.limit_headers, unknown: self.unknown, filter: self.filter };
         let admission = Admission {
             conversation: self.conversation,
             session_named: self.session_named,
             is_of_class: self.is_of_class,
-            outcome,
+            review,
             prompt_tokens: call.prompt_tokens_estimate(),
             deadline: self.received + self.timeout,
             trace: RequestTrace::begin(&shared.telemetry, &self.head.fields),
             place: self.place,
-            held: self.held.unwrap_or_else(|| ReservationGuard::nothing(&shared.quotas)),
+            held,
             captured: (shared.content.is_on() && self.caller.stores_content()).then(|| Box::new(Captured::of(call.body().clone()))),
         };
         let anthropic_beta = self.hints.anthropic_beta.take();
@@ -176,11 +189,17 @@ impl ModelRequest<'_> {
             hints: self.hints,
         };
         let user = call.user().map(|user| context.caller.hashed_user(user));
-        let input = Arc::new(AttemptInput { user, anthropic_beta, call, without_reasoning: AtomicBool::new(false) });
+        let input = Arc::new(AttemptInput { permit, call, policy: self.policy, user, anthropic_beta, without_reasoning: false.into() });
         let times = Times::of(self.received, self.complete);
         (Generation::begin(Arc::clone(self.worker), context, plan, times, admission), input, headers)
     }
 }
+
+/// What admission gives a request besides its route.
+pub(super) type Granted = (Permit, ReservationGuard);
+
+/// The response header with the findings of guardrails in the request.
+pub(super) const GUARDRAILS: &str = "x-tidegate-guardrails";
 
 /// The result of the phases before the first attempt, unless one of them rejected the request.
 pub(crate) enum Begun {

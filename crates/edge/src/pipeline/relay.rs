@@ -144,7 +144,12 @@ impl ChunkStream for Relay {
                     Poll::Ready(Step::More(bytes)) => return Poll::Ready(Some(bytes)),
                     Poll::Ready(Step::Last(bytes)) => {
                         self.timer = None;
-                        self.phase = relaying.body.take().map_or(Phase::Done, Phase::Lingering);
+                        let (review, next) =
+                            (relaying.generation.pending_review(), relaying.body.take().map_or(Phase::Done, Phase::Lingering));
+                        match review {
+                            Some(review) => review.hold(Box::new(std::mem::replace(&mut self.phase, next))),
+                            None => self.phase = next,
+                        }
                         return Poll::Ready(Some(bytes));
                     }
                     Poll::Ready(Step::Broken(bytes)) => {

@@ -36,7 +36,6 @@ pub(crate) struct Conversations<'a> {
     shared: &'a Shared,
     tenant: Name,
     owner: Owner,
-    is_zdr: bool,
 }
 
 /// What is stored of one response.
@@ -65,6 +64,8 @@ pub(crate) struct Pending {
     owner: Owner,
     /// `None` if the response is not to be stored.
     input: Option<Input>,
+    /// The request says `store: true`.
+    is_demanded: bool,
     previous: Option<Raw>,
 }
 
@@ -100,7 +101,7 @@ impl<'a> Conversations<'a> {
             [&account.organisation, &account.workspace].map(|name| name.as_deref().unwrap_or_default().as_bytes());
         let tenant = shared.storage.derive(&[b"tenant", organisation, workspace, caller.counted_as().as_bytes()]);
         let owner = shared.storage.owner(Kind::Response, account.workspace.as_deref(), caller.counted_as());
-        Self { shared, tenant, owner, is_zdr: account.restrictions.preferences.zdr }
+        Self { shared, tenant, owner }
     }
 
     /// The request without anything stored in it, and what to do with its response.
@@ -108,18 +109,7 @@ impl<'a> Conversations<'a> {
         // The reader of requests says what is wrong with any other.
         let sent = body.clone();
         let Some(request) = offload_if_large(sent.len(), move || Request::read(&sent)).await? else { return Ok((body, None)) };
-        let Request { store, previous, asks_for_zdr, input: listed, others } = request;
-        let unavailable = match () {
-            () if self.is_zdr || asks_for_zdr => Some("zero data retention applies"),
-            () if self.shared.config.control.is_some() && self.shared.config.storage.redis.is_none() => {
-                Some("this edge has no `storage.redis`")
-            }
-            () => None,
-        };
-        if let Some(reason) = unavailable.filter(|_| store == Some(true)) {
-            return Err(RequestError::invalid("store", format!("responses are not stored, because {reason}. Send `store: false`")).into());
-        }
-
+        let Request { store, previous, input: listed, others } = request;
         let added = match listed {
             Some(listed) => self.resolve(listed).await?,
             None if previous.is_none() => return Ok((body, None)),
@@ -141,11 +131,15 @@ impl<'a> Conversations<'a> {
         drop(others);
 
         let bytes = whole.as_str().len();
-        let input = (store != Some(false) && unavailable.is_none()).then(|| match self.shared.may_store(FeatureLevel::V4) {
+        let input = (store != Some(false)).then(|| match self.shared.may_store(FeatureLevel::V4) {
             true => Input { added, bytes, ..input },
             false => Input { added: whole, bytes, ..Input::default() },
         });
-        Ok((expanded.into(), Some(Pending { tenant: self.tenant, owner: self.owner, input, previous })))
+        let mut pending = Pending { tenant: self.tenant, owner: self.owner, input, is_demanded: store == Some(true), previous };
+        if self.shared.config.control.is_some() && self.shared.config.storage.redis.is_none() {
+            pending.forbid("this edge has no `storage.redis`")?;
+        }
+        Ok((expanded.into(), Some(pending)))
     }
 
     /// The whole conversation before a response, as a JSON list. `None` if a part of it was evicted.
@@ -288,6 +282,12 @@ impl<'a> Conversations<'a> {
 }
 
 impl Pending {
+    /// Stores nothing. That is an error if the request has asked for it.
+    pub(crate) fn forbid(&mut self, reason: &str) -> Result<(), RequestError> {
+        self.input = None;
+        if self.is_demanded { Err(not_stored(reason)) } else { Ok(()) }
+    }
+
     /// Says in a response whether it is stored, and stores it if it has ended. False if that has failed.
     pub(crate) async fn finish(&self, shared: &Shared, id: &Arc<str>, response: Bytes) -> (Bytes, bool) {
         let Ok(mut fields) = tidegate_json::from_slice::<Fields<'_>>(&response) else { return (response, false) };
@@ -296,7 +296,7 @@ impl Pending {
         let written = object(&fields);
         let has_ended = matches!(head(&written).status.as_deref(), Some("completed" | "incomplete"));
         let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (written.into(), true) };
-        let stored = Conversations { shared, tenant: self.tenant, owner: self.owner, is_zdr: false }.store(input, &written).await;
+        let stored = Conversations { shared, tenant: self.tenant, owner: self.owner }.store(input, &written).await;
         shared.metrics.policy("stored_response", "", if stored.is_ok() { "stored" } else { "failed" });
         let Err(problem) = stored else { return (written.into(), true) };
         shared.notes.add(id, format!("the response was not stored: {problem}"));
@@ -324,6 +324,11 @@ impl Pending {
             [before, &response, after].iter().for_each(|part| out.extend_from_slice(part));
         }
     }
+}
+
+/// The error for `store: true`.
+pub(crate) fn not_stored(reason: &str) -> RequestError {
+    RequestError::invalid("store", format!("responses are not stored, because {reason}. Send `store: false`"))
 }
 
 /// The error for an ID that this key has nothing under. It does not say whether another key has.

@@ -1,4 +1,4 @@
-//! What a phase can do to a request: reject it, rewrite it, or respond to it. Each test plays such a phase between the real ones.
+//! What admission holds and releases, and a response that no provider gives.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -11,11 +11,9 @@ use tidegate_http::Head;
 use tidegate_ledger::{Ending, Filter, Money};
 use tidegate_quota::{Dimension, Limit, Scope};
 use tidegate_routing::Timestamp;
-use tidegate_wire::ReadLimits;
-use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
-use super::phase::ModelRequest;
+use super::phase::{ModelRequest, cache};
 use super::*;
 use crate::active_config::auth::digest;
 use crate::config::{AccessLogConfig, EdgeConfig, KeyConfig, LedgerConfig, Limits, QuotaConfig, RuntimeModel, WorkerConfig, testing};
@@ -30,7 +28,7 @@ const MODEL: &str = "acme/one";
 /// An edge with one key, and a provider that is only a listening socket.
 struct Fixture {
     edge: Edge,
-    provider: TcpListener,
+    _provider: TcpListener,
     folder: tempfile::TempDir,
 }
 
@@ -56,24 +54,21 @@ impl Fixture {
             quota: QuotaConfig::default(),
             storage: Default::default(),
         };
-        Self { edge: Box::pin(Edge::start(config, mesh, Services::default())).await.unwrap(), provider, folder }
+        Self { edge: Box::pin(Edge::start(config, mesh, Services::default())).await.unwrap(), _provider: provider, folder }
     }
 
     fn shared(&self) -> Arc<Shared> {
         Arc::clone(&self.edge.worker().unwrap().shared)
     }
 
-    /// A chat request that has passed `authenticate`, `read` and `policy`.
-    async fn after_policy(&self, body: &Value) -> ModelRequest<'_> {
+    /// A chat request that has been read.
+    async fn read(&self, body: &Value) -> ModelRequest<'_> {
         let (worker, bearer) = (self.edge.worker().unwrap(), format!("Bearer {KEY}"));
         let head = Head::of(Method::POST, "/v1/chat/completions", "", [("authorization", bearer.as_bytes())]);
         let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)) };
         let arrived = arrive(&worker.shared, Api::Chat);
-        let authenticated = authenticate::run(&worker.shared, &connection, &arrived, &head).unwrap();
         let http = Request { head: Box::new(head), body: RequestBody::Whole(body.to_string().into()) };
-        let mut request = read::run(worker, authenticated, arrived, http).await.unwrap();
-        policy::run(&mut request).unwrap();
-        request
+        read::run(worker, &connection, (arrived, http), Purpose::Generate).await.unwrap()
     }
 }
 
@@ -81,13 +76,10 @@ fn chat(text: &str) -> Value {
     json!({ "model": MODEL, "messages": [{ "role": "user", "content": text }] })
 }
 
-fn rewrite(request: &mut ModelRequest<'_>, text: &str) {
-    request.call = Api::Chat.read(chat(text).to_string().into(), &ReadLimits::default()).unwrap();
-}
-
-async fn respond(request: ModelRequest<'_>, body: &'static str) -> Reply {
+async fn respond(mut request: ModelRequest<'_>, body: &'static str) -> Reply {
     let hit = cache::Hit { body: Bytes::from_static(body.as_bytes()), saved: Money::from_picodollars(7) };
-    Box::pin(settle::from_cache(request, Box::new(hit))).await
+    let Admitted { permit, held, .. } = admit(&mut request).await.unwrap();
+    Box::pin(settle::from_cache(request, (permit, held), Box::new(hit))).await
 }
 
 #[tokio::test]
@@ -96,7 +88,7 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
     let shared = fixture.shared();
     let mut body = chat("Hi");
     body["novelty"] = json!(1);
-    let reply = respond(fixture.after_policy(&body).await, r#"{"choices":[]}"#).await;
+    let reply = respond(fixture.read(&body).await, r#"{"choices":[]}"#).await;
     assert_eq!((reply.status, reply.content), (StatusCode::OK, Content::Json));
     assert!(matches!(&reply.body.kind, Kind::Full(bytes) if bytes == r#"{"choices":[]}"#));
     assert_eq!(reply.headers[UNKNOWN], "novelty");
@@ -119,63 +111,24 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
 }
 
 #[tokio::test]
-async fn a_response_counts_against_limits_only_after_reserve() {
+async fn a_response_without_a_provider_counts_against_limits() {
     let fixture = Fixture::start(Dimension::RequestsPerMinute).await;
     let mut body = chat("Hi");
     body["stream"] = json!(true);
-    assert_eq!(respond(fixture.after_policy(&body).await, "data: [DONE]\n\n").await.content, Content::Events);
-
-    let mut request = fixture.after_policy(&body).await;
-    reserve::run(&mut request).await.expect("the first response reserved nothing");
-    respond(request, "data: [DONE]\n\n").await;
-    let refused = reserve::run(&mut fixture.after_policy(&body).await).await.unwrap_err();
+    assert_eq!(respond(fixture.read(&body).await, "data: [DONE]\n\n").await.content, Content::Events);
+    let refused = admit(&mut fixture.read(&body).await).await.err().unwrap();
     assert_eq!(refused.plain_fault(false).status, 429);
     fixture.edge.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_rejected_request_releases_what_earlier_phases_hold() {
+async fn a_rejected_request_releases_what_earlier_steps_hold() {
     let fixture = Fixture::start(Dimension::RequestsPerMinute).await;
-    let mut request = fixture.after_policy(&chat("Hi")).await;
-    reserve::run(&mut request).await.unwrap();
-    assert!(reserve::run(&mut fixture.after_policy(&chat("Hi")).await).await.is_err(), "the only request of this minute is reserved");
-    drop(request);
+    let too_long = chat(&"longer than the context window ".repeat(1_000));
+    assert!(matches!(admit(&mut fixture.read(&too_long).await).await, Err(EdgeError::NoRoute { .. })));
     assert_eq!(fixture.shared().in_flight.load(Ordering::Relaxed), 0);
-    reserve::run(&mut fixture.after_policy(&chat("Hi")).await).await.expect("the reservation was released");
-    fixture.edge.shutdown().await;
-}
-
-#[tokio::test]
-async fn routing_sees_a_rewritten_call() {
-    let fixture = Fixture::start(Dimension::Concurrent).await;
-    let mut request = fixture.after_policy(&chat("Hi")).await;
-    rewrite(&mut request, &"longer than the context window ".repeat(1_000));
-    assert!(matches!(route::run(&mut request), Err(EdgeError::NoRoute { .. })));
-    drop(request);
-    fixture.edge.shutdown().await;
-}
-
-#[tokio::test]
-async fn the_provider_receives_the_rewritten_call() {
-    let fixture = Fixture::start(Dimension::Concurrent).await;
-    let mut request = fixture.after_policy(&chat("my secret")).await;
-    rewrite(&mut request, "my placeholder");
-    reserve::run(&mut request).await.unwrap();
-    let plan = route::run(&mut request).unwrap();
-    let Begun::Attempting(attempting) = phase::attempt::start(request, plan) else { panic!("no attempt") };
-    let receive = async {
-        let (mut socket, _) = fixture.provider.accept().await.unwrap();
-        let mut received = Vec::new();
-        while !received.ends_with(b"}") {
-            assert_ne!(socket.read_buf(&mut received).await.unwrap(), 0, "the request broke off");
-        }
-        String::from_utf8(received).unwrap()
-    };
-    // The provider never responds; dropping the attempts cancels the request.
-    let received = tokio::select! {
-        received = receive => received,
-        _ = attempting.attempts => panic!("the attempts ended without a response"),
-    };
-    assert!(received.contains("my placeholder") && !received.contains("my secret"), "{received}");
+    let admitted = admit(&mut fixture.read(&chat("Hi")).await).await.expect("the reservation was released");
+    assert!(admit(&mut fixture.read(&chat("Hi")).await).await.is_err(), "the only request of this minute is reserved");
+    drop(admitted);
     fixture.edge.shutdown().await;
 }

@@ -63,9 +63,8 @@ pub(crate) struct Demand<'a> {
 }
 
 impl Demand<'_> {
-    /// Each round has its own: a store takes a repeated ID for the request that it has refused.
     fn reservation_id(&self) -> Ulid {
-        Ulid(request_id(self.id).0 ^ u128::from(self.round) << 56)
+        id_of_round(self.id, self.round)
     }
 }
 
@@ -135,27 +134,20 @@ impl Quotas {
         Ok(held.with(by_attempt))
     }
 
-    /// Counts a request that calls no provider against the caller's limits, or refuses it.
-    pub(crate) async fn count_request(
+    /// Reserves a request that uses no tokens and costs nothing, or refuses it.
+    pub(crate) async fn reserve_request(
         self: &Arc<Self>,
-        caller: &Caller,
-        account: &Account,
+        (caller, account): (&Caller, &Account),
         model: ForModel<'_>,
         id: &str,
-    ) -> Result<(), Box<Refused>> {
-        let Some(limits) = account.limits.as_ref() else { return Ok(()) };
-        let selection = limits.select(model, None);
-        if selection.is_empty() {
-            return Ok(());
-        }
-        let estimate = Usage { requests: 1, input_tokens: 0, output_tokens: 0, micro_dollars: 0 };
-        let mut held =
-            self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: RESERVATION_GRACE }, caller).await?;
-        // There is no record for the settlement to wait for.
-        if let Some(owed) = held.settle(estimate, None) {
-            held.settle_anyway(owed);
-        }
-        Ok(())
+    ) -> Result<ReservationGuard, Box<Refused>> {
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model, None)));
+        let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
+            return Ok(ReservationGuard::nothing(self));
+        };
+        // If it is refused, the request may still try the usual rounds.
+        let id = id_of_round(id, u8::MAX);
+        self.decide(&ReserveRequest { id, limits, selection, estimate: ONE_REQUEST, lifetime: RESERVATION_GRACE }, caller).await
     }
 
     /// Reserves one request to the MCP server `provider`, and its price, or refuses it.
@@ -171,7 +163,7 @@ impl Quotas {
             return Ok(ReservationGuard::nothing(self));
         };
         let price = account.fee.most(Money::from_picodollars(model.ceiling.request.into()));
-        let estimate = Usage { requests: 1, input_tokens: 0, output_tokens: 0, micro_dollars: micro_dollars(price) };
+        let estimate = Usage { micro_dollars: micro_dollars(price), ..ONE_REQUEST };
         self.decide(&ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE }, caller)
             .await
     }
@@ -258,6 +250,11 @@ pub(crate) fn request_id(id: &str) -> Ulid {
     id.strip_prefix("gen-").and_then(|ulid| ulid.parse().ok()).unwrap_or_default()
 }
 
+/// Each round has its own: a store takes a repeated ID for the request that it has refused.
+fn id_of_round(id: &str, round: u8) -> Ulid {
+    Ulid(request_id(id).0 ^ u128::from(round) << 56)
+}
+
 /// Another id of the same moment.
 fn another_id(id: Ulid) -> Ulid {
     Ulid::from_parts(id.timestamp_ms(), id.random() ^ 1 << 79)
@@ -268,6 +265,7 @@ fn micros_of(id: Ulid) -> u64 {
     id.timestamp_ms() * 1_000
 }
 
+const ONE_REQUEST: Usage = Usage { requests: 1, input_tokens: 0, output_tokens: 0, micro_dollars: 0 };
 /// Microseconds. A settlement reaches the store within a few milliseconds; a slot that looks taken for longer than this is taken.
 const JUST_ENDED: u64 = 100_000;
 const SLOT_PAUSES: [Duration; 3] = [Duration::from_millis(3), Duration::from_millis(10), Duration::from_millis(30)];

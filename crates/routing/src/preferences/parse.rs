@@ -162,6 +162,27 @@ fn cutoffs(path: &str, value: &Value) -> Result<Cutoffs, PreferencesError> {
     }
 }
 
+/// The inverse of [`from_value`], for the fields of [`Preferences::filters`].
+pub(super) fn filters(preferences: &Preferences) -> serde_json::Map<String, Value> {
+    let regions = &preferences.data_regions;
+    let narrowest = regions.iter().find(|one| regions.iter().all(|other| crate::residency::is_within(one, other))).or(regions.first());
+    let max_price = preferences.max_price.map(|MaxPrice { prompt, completion, request, image, audio }| {
+        let per_million = [("prompt", prompt), ("completion", completion)].map(|part| (part, PICODOLLARS_PER_MILLION_TOKENS));
+        let parts =
+            per_million.into_iter().chain([("request", request), ("image", image), ("audio", audio)].map(|part| (part, PICODOLLARS)));
+        parts.filter_map(|((name, bound), unit)| Some((name, bound? as f64 / unit))).collect::<Value>()
+    });
+    let fields: [(&str, Option<Value>); 6] = [
+        ("zdr", preferences.zdr.then_some(true.into())),
+        ("data_collection", (preferences.data_collection == Some(DataCollection::Deny)).then(|| "deny".into())),
+        ("enforce_distillable_text", preferences.enforce_distillable_text.then_some(true.into())),
+        ("data_region", narrowest.map(|region| region.as_str().into())),
+        ("quantizations", preferences.quantizations.map(|accepted| accepted.iter().map(Quantization::as_str).collect())),
+        ("max_price", max_price),
+    ];
+    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
 fn max_price(path: &str, value: &Value) -> Result<MaxPrice, PreferencesError> {
     let object = value.as_object().ok_or_else(|| wrong(path, "an object", value))?;
     let part = |name: &str, picodollars: f64| match object.get(name) {

@@ -121,3 +121,12 @@ proptest! {
         prop_assert_eq!(merged.data_collection == Some(DataCollection::Deny), base_deny || deny);
     }
 }
+
+#[test]
+fn filters_read_back_as_they_were() {
+    let json = r#"{"zdr":true,"data_collection":"deny","enforce_distillable_text":true,"data_region":"eu-west-1","quantizations":["fp8"],
+        "max_price":{"prompt":0.15,"completion":2,"request":0.001,"image":0.04,"audio":3}}"#;
+    let own = Preferences::parse(json).unwrap();
+    let merged = Preferences::merge(&Preferences::parse(r#"{"data_region":"eu","only":["a"]}"#).unwrap(), own.clone());
+    assert_eq!(Preferences::parse(&serde_json::Value::Object(merged.filters()).to_string()).unwrap(), own);
+}

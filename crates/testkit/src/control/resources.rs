@@ -151,6 +151,8 @@ pub(crate) fn read_policy(text: &[u8]) -> Result<KeyPolicy, String> {
     struct Raw {
         grace_seconds: Option<u64>,
         #[serde(default)]
+        allowed_models: Vec<String>,
+        #[serde(default)]
         limits: Vec<HashMap<String, f64>>,
     }
     let raw: Raw = serde_json::from_slice(text).map_err(|error| error.to_string())?;
@@ -165,7 +167,7 @@ pub(crate) fn read_policy(text: &[u8]) -> Result<KeyPolicy, String> {
         };
         limits.push(Limit::new(Scope::Key, Dimension::Spend(window), (usd * 1e6).round() as u64));
     }
-    Ok(KeyPolicy { grace: raw.grace_seconds.map(Duration::from_secs), limits, ..KeyPolicy::default() })
+    Ok(KeyPolicy { allowed_models: raw.allowed_models, grace: raw.grace_seconds.map(Duration::from_secs), limits, ..KeyPolicy::default() })
 }
 
 /// Makes a small file of a test's resources unreadable, as a failing disk does.

@@ -126,7 +126,9 @@ impl<'a> Case<'a> {
             Side::Client if self.field.contains("/functionDeclarations/0/parameters") => 400 * (size / 2).min(100_000),
             Side::Client if SERVICES.contains(&self.sample.key) => 20 * (size / 2),
             Side::Client if repeats("/parts") || repeats("/content") => 300 * elements,
-            Side::Upstream(_) if self.sample.encoding == Encoding::Events && repeats("/candidates") => (7 << 10) * elements,
+            Side::Upstream(_) if self.sample.encoding == Encoding::Events && (repeats("/candidates") || repeats("/parts")) => {
+                (7 << 10) * elements
+            }
             Side::Upstream(_) if self.sample.name.starts_with("POST /v1/responses") && self.sample.name.contains(", stream") => 18 * size,
             Side::Client | Side::Upstream(_) => 0,
         }

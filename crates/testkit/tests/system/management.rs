@@ -218,6 +218,19 @@ async fn an_edge_cannot_act_for_a_key_that_it_was_not_sent() {
 }
 
 #[tokio::test]
+async fn a_new_key_is_bound_by_the_policy_of_its_management_key() {
+    let following = one();
+    let edge = following.ready_edge("e").await;
+    let mut key = key_of("manager", MANAGER, r#"{"allowed_models":["another"]}"#);
+    key.set_role(KeyRole::Management);
+    let index = following.node.agree(command::Body::CreateKey(CreateKey { key: Some(key), ..CreateKey::default() }));
+    following.node.until_applied("e", index).await;
+    let made = edge.caller().with_key(MANAGER).post(KEYS, &json!({ "name": "child" })).await.json();
+    assert_eq!(ask(&edge.caller().with_key(made["key"].as_str().expect("a key"))).await, 403);
+    edge.edge.shutdown().await;
+}
+
+#[tokio::test]
 async fn without_a_control_plane_the_answer_says_so() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let answer = mesh.get(KEYS).await;

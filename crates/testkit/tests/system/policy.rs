@@ -3,7 +3,9 @@
 mod budgets;
 mod cache;
 mod classes;
+mod guarantees;
 mod guardrails;
+mod levels;
 mod stored;
 mod threats;
 mod transcripts;

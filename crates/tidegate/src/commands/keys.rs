@@ -177,8 +177,15 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
         "reason": args.reason.or(format!("tidegate keys create --name {}", args.name)),
     });
     let answer = post(&args.plane, "/keys", &body)?;
+    warn(&answer, output);
     let id = answer["id"].as_str().unwrap_or_default();
     shown_once(&answer, &args.plane, output, &format!("Its id is {id}."))
+}
+
+fn warn(answer: &Value, output: &mut Output) {
+    for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        output.note(format!("warning: {}", tidegate_config::visible(warning)));
+    }
 }
 
 /// The key goes to standard output, everything else to standard error, so that it can be piped into a secret store.

@@ -14,17 +14,18 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_config::lower::{CompileOptions, compile_resources, key_policy};
-use tidegate_console::{Catalog, ConsoleConfig, KeyInfo, PriceHistory, Prices, Resolution, Source};
+use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PriceHistory, Prices, Resolution, Source};
 use tidegate_control::admin::Admin;
 use tidegate_control::state::{Id, organisation_of};
 use tidegate_control::{Node, Published, State};
+use tidegate_edge::config::{KeyPolicy, OwnerPolicy};
 use tidegate_ledger::{Filter, Row};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, KeyRole, Resource};
-use tidegate_routing::{EndpointId, Preferences};
+use tidegate_routing::EndpointId;
 use tidegate_runtime::api_key::{self, Digester};
 
-use super::{author_countries, catalog_of, invalid_configuration};
+use super::{Owners, author_countries, catalog_of, invalid_configuration};
 
 pub(crate) struct ControlSource {
     admin: Admin,
@@ -40,6 +41,7 @@ struct Compiled {
     revision: u64,
     catalog: Result<Arc<Catalog>>,
     prices: Arc<PriceHistory>,
+    owners: Owners,
     /// The organisation of each workspace.
     organisations: HashMap<String, String>,
 }
@@ -70,6 +72,7 @@ impl ControlSource {
         state.prices().changes().for_each(|change| prices.push(&change.endpoint, change.time_ms, Prices::parse(&change.prices)));
         Compiled {
             revision,
+            owners: mesh.as_ref().map(Owners::of).unwrap_or_default(),
             catalog: mesh.map_err(|_| invalid_configuration()).and_then(|mesh| catalog_of(&mesh, &self.countries)).map(Arc::new),
             prices: Arc::new(prices),
             organisations: state.organisations_of_workspaces(),
@@ -157,8 +160,10 @@ impl Source for ControlSource {
         Some((api_key::public_id(secret).ok()?.to_owned(), self.digester.digest(secret)))
     }
 
-    fn key_preferences(&self, id: &str) -> Option<Preferences> {
-        Some(key_policy(&self.key(id)?.policy).ok()?.preferences)
+    fn key_access(&self, id: &str) -> Option<KeyAccess> {
+        let key = self.key(id)?;
+        let KeyPolicy { allowed_models, preferences, .. } = key_policy(&key.policy).ok()?;
+        Some(self.compiled().owners.access(&key, &OwnerPolicy { allowed_models, preferences }))
     }
 
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {

@@ -11,15 +11,14 @@ use tidegate_admin::read::{
     BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
-use tidegate_console::{Catalog, ConsoleConfig, KeyInfo, PriceHistory, Resolution, Source, UptimeRecorder};
-use tidegate_edge::config::{KeyConfig, MeshConfig};
+use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PriceHistory, Resolution, Source, UptimeRecorder};
+use tidegate_edge::config::{KeyConfig, MeshConfig, OwnerPolicy};
 use tidegate_edge::{Edge, EdgeSource};
 use tidegate_ledger::{Period, Row};
-use tidegate_routing::Preferences;
 use tidegate_runtime::api_key::Digester;
 use tidegate_runtime::{Clock, Tasks};
 
-use super::{author_countries, catalog_of, limits_json};
+use super::{Owners, author_countries, catalog_of, limits_json};
 
 pub(crate) struct StandaloneSource {
     edge: EdgeSource,
@@ -37,7 +36,8 @@ pub(crate) struct StandaloneSource {
 struct Compiled {
     version: (u64, u64),
     catalog: Result<Arc<Catalog>>,
-    keys: BTreeMap<String, (KeyInfo, Preferences)>,
+    keys: BTreeMap<String, (KeyInfo, OwnerPolicy)>,
+    owners: Owners,
     by_digest: HashMap<[u8; 32], String>,
     digester: Digester,
 }
@@ -97,10 +97,11 @@ impl StandaloneSource {
                 secrets: vec![(key.digest, None)],
                 ..KeyInfo::default()
             };
-            (key.name.clone(), (info, key.preferences.clone()))
+            (key.name.clone(), (info, OwnerPolicy { allowed_models: key.allowed_models.clone(), preferences: key.preferences.clone() }))
         };
         Compiled {
             version,
+            owners: Owners::of(mesh),
             catalog: catalog_of(mesh, &self.countries).map(Arc::new),
             keys: mesh.keys.iter().map(entry).collect(),
             by_digest: mesh.keys.iter().map(|key| (key.digest, key.name.clone())).collect(),
@@ -182,8 +183,9 @@ impl Source for StandaloneSource {
         Some((compiled.by_digest.get(&digest)?.clone(), digest))
     }
 
-    fn key_preferences(&self, id: &str) -> Option<Preferences> {
-        self.compiled().keys.get(id).map(|(_, preferences)| preferences.clone())
+    fn key_access(&self, id: &str) -> Option<KeyAccess> {
+        let compiled = self.compiled();
+        compiled.keys.get(id).map(|(key, own)| compiled.owners.access(key, own))
     }
 
     /// The id of a key in a file is its name.

@@ -96,6 +96,14 @@ impl Call {
         }
     }
 
+    /// The JSON of a top-level field that the client or its preset has set, in whatever API.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        match self {
+            Self::Native(call) => call.sent_field(name).or_else(|| self.field(name)),
+            Self::Chat(_) | Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => self.field(name),
+        }
+    }
+
     /// The texts of the request, with those of its preset. Pass them to [`Call::with_texts`] after editing.
     pub fn texts(&self) -> Result<Texts, RequestError> {
         let (api, body) = if self.is_as_sent() { (self.api(), self.as_sent()) } else { (Api::Chat, self.body()) };

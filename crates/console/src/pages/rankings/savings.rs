@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use foldhash::HashMap;
 use maud::{Markup, html};
@@ -41,14 +42,12 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     groups.sort_unstable_by_key(|group| std::cmp::Reverse(group.totals.cost));
     let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
     let present = Present::of(&health);
-    let mut policies: HashMap<&str, Option<Preferences>> = HashMap::default();
+    let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
     let mut found: BTreeMap<(&str, &str), (Money, BTreeSet<String>)> = BTreeMap::new();
     for Group { names: [endpoint, region, key], totals } in groups.into_iter().take(MOST_GROUPS) {
         let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
         let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
-        let policy = policies
-            .entry(key)
-            .or_insert_with(|| cx.data.source.key_preferences(key).map(|own| Preferences::merge(&catalog.defaults, own)));
+        let policy = policies.entry(key).or_insert_with(|| cx.data.source.key_access(key).map(|access| access.preferences));
         // A key that is revoked sends no more traffic.
         let Some(preferences) = policy else { continue };
         let is_healthy = |endpoint: &str| {

@@ -67,6 +67,18 @@ pub(super) fn limit(
     Ok(())
 }
 
+/// Rejects a policy whose spend limit is not within that of the management key, if that has one.
+pub(super) fn within(policy: &Map<String, Value>, of_manager: &Map<String, Value>) -> Result<(), AdminError> {
+    let Some((_, period, most)) = spend(of_manager) else { return Ok(()) };
+    // A limit for a longer period is also one for each shorter period within it.
+    let holds = |own: &str| own == period || own == "spend_total" || period == "spend_per_day";
+    if spend(policy).is_some_and(|(_, own, amount)| holds(own) && amount.as_f64() <= most.as_f64()) {
+        return Ok(());
+    }
+    let message = format!("The keys of this management key have at most `{period}: {most}`. Set `limit` and `limit_reset` within that.");
+    Err(AdminError::new(http::StatusCode::FORBIDDEN, "forbidden", message))
+}
+
 /// The names of spend limits in a key's policy, each with its value of `limit_reset`.
 pub(super) const RESETS: [(&str, Option<&str>); 4] =
     [("spend_per_day", Some("daily")), ("spend_per_week", Some("weekly")), ("spend_per_month", Some("monthly")), ("spend_total", None)];
@@ -74,6 +86,22 @@ pub(super) const RESETS: [(&str, Option<&str>); 4] =
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_cannot_get_more_than_the_spend_limit_of_its_management_key() {
+        let policy = |limits: Value| Map::from_iter([("limits".to_owned(), limits)]);
+        let weekly = policy(json!([{ "spend_per_week": 5 }]));
+        for (limits, expected) in [
+            (json!([{ "spend_per_week": 5 }]), true),
+            (json!([{ "spend_total": 2 }]), true),
+            (json!([{ "spend_per_week": 5.01 }]), false),
+            (json!([{ "spend_per_day": 5 }]), false),
+            (json!([]), false),
+        ] {
+            assert_eq!(within(&policy(limits.clone()), &weekly).is_ok(), expected, "{limits}");
+            assert!(within(&policy(limits), &Map::new()).is_ok());
+        }
+    }
 
     fn number(text: &str) -> Number {
         text.parse().unwrap()

@@ -8,23 +8,25 @@ use crate::config::{KeyPolicy, ModelList, OwnerPolicy};
 
 /// All levels together. Keys that add nothing share the value of their owner.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Restrictions {
+pub struct Restrictions {
     /// A model must be on each. None is empty.
     model_lists: Vec<ModelList>,
     /// Residency, retention and the other provider preferences.
-    pub(crate) preferences: Arc<Preferences>,
+    pub preferences: Arc<Preferences>,
     pub(crate) deny_premium_tiers: bool,
     pub(crate) deny_paid_tools: bool,
 }
 
 impl Restrictions {
     /// The top level.
-    pub(crate) fn of_defaults(preferences: &Preferences) -> Arc<Self> {
+    #[must_use]
+    pub fn of_defaults(preferences: &Preferences) -> Arc<Self> {
         Arc::new(Self { preferences: Arc::new(preferences.clone()), ..Self::default() })
     }
 
     /// With the level of an organization or a workspace.
-    pub(crate) fn with_owner(self: &Arc<Self>, owner: &OwnerPolicy) -> Arc<Self> {
+    #[must_use]
+    pub fn with_owner(self: &Arc<Self>, owner: &OwnerPolicy) -> Arc<Self> {
         self.with(&owner.allowed_models, &owner.preferences, [false; 2])
     }
 
@@ -64,8 +66,10 @@ impl Restrictions {
         self.allows(snapshot, model) && [None, Some("flex")].into_iter().any(routes)
     }
 
+    /// Whether every list has the model.
     #[inline]
-    pub(crate) fn allows(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+    #[must_use]
+    pub fn allows(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
         self.model_lists.iter().all(|list| list.contains(snapshot, model))
     }
 

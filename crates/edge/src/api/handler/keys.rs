@@ -25,8 +25,8 @@ use crate::net::coding::Coding;
 use crate::net::reply::Reply;
 use crate::net::request::ConnectionInfo;
 use crate::net::request::Request;
-use crate::pipeline::admission::read_body;
 use crate::pipeline::authentication::authenticate;
+use crate::pipeline::intake::read_body;
 use crate::shared::Shared;
 
 /// Passes what a management key asks on to the control plane, and answers in OpenRouter's shape.

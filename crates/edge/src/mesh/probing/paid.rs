@@ -23,9 +23,11 @@ use crate::context::{Live, RequestContext};
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::pipeline;
-use crate::pipeline::admission::Admitted;
+use crate::pipeline::admit::Permit;
 use crate::pipeline::attempt::{AttemptInput, UpstreamResponse};
+use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::intake::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;
@@ -141,7 +143,7 @@ async fn request(
 ) -> Result<Option<AttemptEnd>, EdgeError> {
     let shared = &worker.shared;
     let received = Timestamp(shared.clock.micros());
-    let admitted = Admitted::admit(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
+    let admitted = InFlight::take(&shared.in_flight, shared.config.limits.requests_in_flight, &shared.memory)?;
     let model = state.endpoint(endpoint).model();
     let (slug, task) = (&*state.model(model).slug, state.model(model).task);
     let (api, body) = match task {
@@ -198,7 +200,7 @@ async fn request(
         conversation: None,
         session_named: false,
         is_of_class: false,
-        outcome: None,
+        review: None,
         prompt_tokens: needs.prompt_tokens,
         deadline,
         trace: RequestTrace::begin(&shared.telemetry, &Fields::default()),
@@ -207,7 +209,8 @@ async fn request(
         captured: None,
     };
     let generation = Generation::begin(Arc::clone(worker), context, Some(plan), Times::of(received, received), admission);
-    let ask = Arc::new(AttemptInput { call, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
+    let (permit, policy) = (Permit::WITHOUT_CLIENT_DATA, EffectivePolicy::default());
+    let ask = Arc::new(AttemptInput { permit, call, policy, user: None, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
     let generation = match Box::pin(pipeline::attempts(generation, ask)).await {
         Ok(committed) => {
             let mut generation = committed.generation;

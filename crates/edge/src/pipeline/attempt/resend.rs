@@ -114,7 +114,8 @@ async fn prepare_batches(
 ) -> Result<Vec<(Arc<AttemptInput>, Prepared)>, Box<AttemptFailure>> {
     let mut batches = Vec::with_capacity(calls.len());
     for call in calls {
-        let ask = Arc::new(AttemptInput { call, user: ask.user.clone(), anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
+        let (permit, policy, user) = (ask.permit, ask.policy.clone(), ask.user.clone());
+        let ask = Arc::new(AttemptInput { permit, call, policy, user, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
         let prepared = prepare(generation, &ask, attempt, adaptation).await?;
         batches.push((ask, prepared));
     }

@@ -9,12 +9,15 @@ use tidegate_proto::FeatureLevel;
 use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
-use super::{AttemptDetails, Completed, Generation};
+use super::{AttemptDetails, Completed, Generation, Review};
 use crate::pipeline::access_line;
 use crate::pipeline::trace;
 use crate::records::finished::{End, Finished, answered_for};
 use crate::spend::bill::{Bill, Delivered};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
+
+/// The arguments of [`Generation::record`].
+pub(super) type Unrecorded = (End, Facts, Bill, Timestamp);
 
 impl Generation {
     /// What the answer costs, and what the caller is charged.
@@ -37,14 +40,38 @@ impl Generation {
         if std::mem::replace(&mut self.settled, true) {
             return;
         }
-        let elapsed = now - self.times.received;
         self.remember_conversation(end, &bill.usage);
-        if let (Some(outcome), Some(target)) = (&self.admission.outcome, self.target())
-            && end.ending == Ending::Completed
-            && facts.finish_reason != Some(FinishReason::Error)
-        {
-            outcome.get_or_init(|| Completed { cost: bill.charge.total, model: Arc::clone(&target.model) });
+        if let Some(review) = &self.admission.review {
+            if let Some(target) = self.target()
+                && end.ending == Ending::Completed
+                && !matches!(facts.finish_reason, Some(FinishReason::Error | FinishReason::ContentFilter))
+            {
+                review.completed.get_or_init(|| Completed { cost: bill.charge.total, model: Arc::clone(&target.model) });
+            }
+            if review.can_reject {
+                self.unrecorded = Some(Box::new((end, facts.clone(), bill.clone(), now)));
+                return;
+            }
         }
+        self.record(end, facts, bill, now);
+    }
+
+    /// The review that this generation's record waits for, once it is settled.
+    #[inline]
+    pub(crate) fn pending_review(&self) -> Option<Arc<Review>> {
+        self.unrecorded.as_ref().and_then(|_| self.admission.review.clone())
+    }
+
+    /// Drops a settled generation, but not before its review is over.
+    #[inline]
+    pub(crate) fn await_review(self: Box<Self>) {
+        if let Some(review) = self.pending_review() {
+            review.hold(self);
+        }
+    }
+
+    fn record(&mut self, end: End, facts: &Facts, bill: &Bill, now: Timestamp) {
+        let elapsed = now - self.times.received;
         if !self.context.is_probe {
             self.count(end, elapsed);
         }
@@ -167,15 +194,19 @@ impl Generation {
 
 impl Drop for Generation {
     fn drop(&mut self) {
-        if self.settled {
-            return;
+        if !self.settled {
+            // The caller left before a byte was relayed; the relay settles itself once it has begun. Up to two attempts were under way.
+            while self.current.is_some() {
+                self.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
+            }
+            let facts = Facts::default();
+            let bill = self.bill(Ending::Cancelled, &facts);
+            self.settle(End { ending: Ending::Cancelled, status: 499, error_type: "cancelled" }, &facts, &bill);
         }
-        // The caller left before a byte was relayed; the relay settles itself once it has begun. Up to two attempts were under way.
-        while self.current.is_some() {
-            self.end_attempt(AttemptEnd::Cancelled, AttemptDetails::default());
+        if let Some(unrecorded) = self.unrecorded.take() {
+            let (end, facts, bill, now) = *unrecorded;
+            let rejection = self.admission.review.as_ref().and_then(|review| review.rejection.get().copied());
+            self.record(rejection.unwrap_or(end), &facts, &bill, now);
         }
-        let facts = Facts::default();
-        let bill = self.bill(Ending::Cancelled, &facts);
-        self.settle(End { ending: Ending::Cancelled, status: 499, error_type: "cancelled" }, &facts, &bill);
     }
 }

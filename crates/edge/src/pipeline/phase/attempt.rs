@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_routing::{Next, Plan};
 use tidegate_wire::Call;
 
-use super::{Attempting, Begun, ModelRequest};
+use super::{Attempting, Begun, Granted, ModelRequest};
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::tool_calls::is_sampled;
 use crate::pipeline::attempt::{self, AttemptInput, Committed, UpstreamResponse};
@@ -14,9 +14,9 @@ use crate::pipeline::model_name::slugs;
 
 /// Opens the request's generation and returns its attempts, which run when they are polled.
 #[inline]
-pub(crate) fn start(request: ModelRequest<'_>, plan: Box<Plan>) -> Begun {
+pub(crate) fn start(request: ModelRequest<'_>, granted: Granted, plan: Box<Plan>) -> Begun {
     let (streamed, body_bytes) = (request.call.stream(), request.call.as_sent().len());
-    let (generation, input, headers) = request.open(Some(plan));
+    let (generation, input, headers) = request.open(granted, Some(plan));
     // Boxed once: this future is several times larger than the rest, and every connection would carry it from its first request on.
     Begun::Attempting(Attempting { attempts: Box::pin(attempts(generation, input)), streamed, body_bytes, headers })
 }

@@ -1,8 +1,8 @@
 //! Phase `cache`: responds with the stored response to the same request, waits for an identical request in flight, or prepares to store.
 //!
-//! It runs after `guard`, so entries hold placeholders, and a hit passes the guardrails like any response.
+//! Entries hold responses as the provider sent them, with placeholders. A hit passes the guardrails like any response.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,14 @@ use crate::pipeline::generation::Completed;
 use crate::storage::{Kind, Name, Owner};
 use crate::worker::Worker;
 
+/// What the cache has for a request with its present models. Nothing is reported before [`apply`].
+pub(super) enum Lookup {
+    NotWanted,
+    Bypass,
+    Hit(Entry, Bytes),
+    Miss(Fill),
+}
+
 /// A response from the cache, with the IDs of the new request.
 pub(crate) struct Hit {
     pub(crate) body: Bytes,
@@ -34,7 +42,6 @@ pub(crate) struct Fill {
     name: Name,
     owner: Owner,
     ttl: u64,
-    pub(super) outcome: Arc<OnceLock<Completed>>,
     /// `None` once the response is too large.
     body: Option<Vec<u8>>,
     /// `None` if another request holds the place in `Storage::filling`.
@@ -43,7 +50,7 @@ pub(crate) struct Fill {
 
 /// The first line of an entry. The response follows.
 #[derive(Serialize, Deserialize)]
-struct Entry {
+pub(super) struct Entry {
     source: String,
     model: String,
     /// Unix seconds.
@@ -54,18 +61,23 @@ struct Entry {
     changed: Option<String>,
 }
 
-/// Rejects a request with an invalid cache header, or whose hit exceeds a limit of requests.
-pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit>>, EdgeError> {
+/// Whether [`look_up`] may have anything to do.
+#[inline]
+pub(super) fn may_apply(request: &ModelRequest<'_>) -> bool {
+    request.hints.cache.is_some() || request.account.rules.as_ref().is_some_and(|rules| rules.cache == CacheMode::Always)
+}
+
+/// Rejects a request with an invalid cache header.
+pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeError> {
     let CacheHints { wanted, ttl, clear } = request.hints.cache.as_deref().cloned().unwrap_or_default();
     let (wanted, clear) = (flag("X-OpenRouter-Cache", wanted)?, flag("X-OpenRouter-Cache-Clear", clear)? == Some(true));
     let mode = request.account.rules.as_ref().map(|rules| rules.cache).unwrap_or_default();
     if !wanted.unwrap_or(mode == CacheMode::Always) {
-        return Ok(None);
+        return Ok(Lookup::NotWanted);
     }
     let ttl = ttl.map_or(Ok(DEFAULT_TTL), |text| seconds(&text))?;
     if mode == CacheMode::Off || request.policy.preferences().zdr || !request.call.api().is_cacheable() {
-        report(request, "BYPASS", "it is off for this key, for this API, or under zero data retention");
-        return Ok(None);
+        return Ok(Lookup::Bypass);
     }
 
     let naming = name_of(request, format!("{:?}", request.policy));
@@ -81,30 +93,41 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<Option<Box<Hit
         if clear || timeout_at(deadline, first.changed()).await.is_err() {
             break None;
         }
-        if let Some(hit) = look_up(request, &name).await? {
-            return Ok(Some(hit));
+        if let Some(hit) = stored(worker, &name).await {
+            return Ok(hit);
         }
     };
     let owner = storage.owner(Kind::Cache, request.account.workspace.as_deref(), request.caller.counted_as());
-    let fill = Fill { worker: Arc::clone(worker), name, owner, ttl, outcome: Arc::default(), body: Some(Vec::new()), done };
-    if !clear && let Some(hit) = look_up(request, &name).await? {
-        return Ok(Some(hit));
+    let fill = Fill { worker: Arc::clone(worker), name, owner, ttl, body: Some(Vec::new()), done };
+    if !clear && let Some(hit) = stored(worker, &name).await {
+        return Ok(hit);
     }
-    report(request, "MISS", "a complete response will be stored");
-    request.filter().header("x-openrouter-cache-ttl", &ttl.to_string());
-    request.filter().cache = Some(fill);
-    Ok(None)
+    Ok(Lookup::Miss(fill))
 }
 
 /// A store that fails counts as a miss.
-async fn look_up(request: &mut ModelRequest<'_>, name: &Name) -> Result<Option<Box<Hit>>, EdgeError> {
-    let shared = &request.worker.shared;
-    let stored = shared.storage.get(name).await.inspect_err(|problem| failed(request.worker, problem)).ok().flatten().unwrap_or_default();
-    let Some(end) = memchr::memchr(b'\n', &stored) else { return Ok(None) };
-    let Ok(entry) = tidegate_json::from_slice::<Entry>(&stored[..end]) else { return Ok(None) };
-    let model = request.state.model(request.models[0]).as_limited();
-    shared.quotas.count_request(&request.caller, &request.account, model, &request.arrived.id).await?;
+async fn stored(worker: &Worker, name: &Name) -> Option<Lookup> {
+    let stored = worker.shared.storage.get(name).await.inspect_err(|problem| failed(worker, problem)).ok()??;
+    let end = memchr::memchr(b'\n', &stored)?;
+    Some(Lookup::Hit(tidegate_json::from_slice(&stored[..end]).ok()?, stored.slice(end + 1..)))
+}
 
+/// Reports the result, and leaves the hit or the entry to be filled with the request.
+pub(super) fn apply(request: &mut ModelRequest<'_>, lookup: Lookup) {
+    match lookup {
+        Lookup::NotWanted => {}
+        Lookup::Bypass => report(request, "BYPASS", "it is off for this key, for this API, or under zero data retention"),
+        Lookup::Hit(entry, body) => request.hit = Some(Box::new(hit(request, &entry, &body))),
+        Lookup::Miss(fill) => {
+            report(request, "MISS", "a complete response will be stored");
+            request.filter().header("x-openrouter-cache-ttl", &fill.ttl.to_string());
+            request.filter().cache = Some(fill);
+        }
+    }
+}
+
+fn hit(request: &mut ModelRequest<'_>, entry: &Entry, body: &[u8]) -> Hit {
+    let shared = &request.worker.shared;
     let (age, saved) = (shared.clock.unix_seconds().saturating_sub(entry.created), Money::from_picodollars(entry.picodollars));
     report(request, "HIT", &format!("the response of {}, which saves ${saved}", entry.source));
     if let Some(served) = request.state.snapshot.model(&entry.model) {
@@ -112,13 +135,13 @@ async fn look_up(request: &mut ModelRequest<'_>, name: &Name) -> Result<Option<B
     }
     // The IDs of responses, items and tool calls are made of the generation's ULID.
     let ulid = |id: &str| id.trim_start_matches("gen-").to_owned();
-    let body = String::from_utf8_lossy(&stored[end + 1..]).replace(&ulid(&entry.source), &ulid(&request.arrived.id));
+    let body = String::from_utf8_lossy(body).replace(&ulid(&entry.source), &ulid(&request.arrived.id));
     let filter = request.filter();
     filter.header("x-openrouter-cache-age", &age.to_string());
     filter.header("x-openrouter-cache-ttl", &entry.ttl.saturating_sub(age).to_string());
     filter.header("x-openrouter-cache-source-id", &entry.source);
     entry.changed.iter().for_each(|changed| filter.header("x-tidegate-changed", changed));
-    Ok(Some(Box::new(Hit { body: body.into(), saved })))
+    Hit { body: body.into(), saved }
 }
 
 /// Everything that decides who may see a response, and what it is.
@@ -179,10 +202,9 @@ impl Fill {
         self.body.iter_mut().for_each(|body| body.extend_from_slice(bytes));
     }
 
-    /// Stores the response of the generation `id`, if it is complete.
-    pub(super) async fn store(mut self, id: &str, is_stream: bool, changed: Option<String>) {
-        let body = self.body.take().and_then(|body| without_usage(&body.into(), is_stream).ok());
-        let (Some(body), Some(Completed { cost, model })) = (body, self.outcome.get()) else { return };
+    /// Stores the response of the generation `id`.
+    pub(super) async fn store(mut self, id: &str, Completed { cost, model }: &Completed, is_stream: bool, changed: Option<String>) {
+        let Some(body) = self.body.take().and_then(|body| without_usage(&body.into(), is_stream).ok()) else { return };
         let (shared, ttl) = (&self.worker.shared, self.ttl);
         let (source, model, created) = (id.to_owned(), model.to_string(), shared.clock.unix_seconds());
         let head = serde_json::to_vec(&Entry { source, model, created, ttl, picodollars: cost.picodollars(), changed }).unwrap_or_default();

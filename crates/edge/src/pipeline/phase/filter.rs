@@ -1,12 +1,13 @@
-//! Phase `filter`: passes the response through the cache, then the guardrails, then the store of the Responses API.
+//! Phase `filter`: passes the response through the guardrails, then into the cache and the store of the Responses API.
 //!
 //! It wraps the finished reply, so the relay has nothing of it to check for each chunk.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use http::{HeaderName, HeaderValue, StatusCode};
 use tidegate_guardrails::{Direction, StreamFilter};
+use tidegate_ledger::Ending;
 use tidegate_wire::{Api, Framing, Stamp};
 use tokio::time::Instant;
 
@@ -16,9 +17,10 @@ use crate::error::EdgeError;
 use crate::net::body::{EdgeBody, Kind};
 use crate::net::offload::offload_if_large;
 use crate::net::reply::{CHANGED, Content, Reply};
-use crate::pipeline::generation::Completed;
+use crate::pipeline::generation::{Review, Reviewer};
 use crate::pipeline::guarding::Guard;
 use crate::pipeline::stored::Pending;
+use crate::records::finished::End;
 use crate::worker::Worker;
 
 /// What the phases want done with a response.
@@ -30,7 +32,8 @@ pub(crate) struct ResponseFilter {
     headers: Vec<(HeaderName, HeaderValue)>,
     pub(super) cache: Option<Fill>,
     pub(super) guard: Option<Box<Guard>>,
-    store: Option<Pending>,
+    pub(super) store: Option<Pending>,
+    reviewer: Option<Reviewer>,
     /// The response's `x-tidegate-changed`.
     changed: Option<String>,
 }
@@ -51,7 +54,7 @@ struct Filtering {
 impl ResponseFilter {
     pub(super) fn new(worker: &Arc<Worker>, arrived: &Arrived) -> Self {
         let (worker, id, api, framing) = (Arc::clone(worker), Arc::clone(&arrived.id), arrived.api, arrived.path.framing);
-        Self { worker, id, api, framing, headers: Vec::new(), cache: None, guard: None, store: None, changed: None }
+        Self { worker, id, api, framing, headers: Vec::new(), cache: None, guard: None, store: None, reviewer: None, changed: None }
     }
 
     pub(super) fn storing(self, pending: Pending) -> Self {
@@ -59,18 +62,42 @@ impl ResponseFilter {
     }
 
     /// Adds a header to the response. Characters that a header cannot have become `?`.
-    pub(super) fn header(&mut self, name: &'static str, value: &str) {
+    pub(crate) fn header(&mut self, name: &'static str, value: &str) {
         let value = value.replace(|c: char| !matches!(c, ' '..='~'), "?");
         self.headers.extend(HeaderValue::try_from(value).ok().map(|value| (HeaderName::from_static(name), value)));
     }
 
-    /// Where the generation reports a complete response, if that is wanted.
-    pub(super) fn outcome(&self) -> Option<Arc<OnceLock<Completed>>> {
-        self.cache.as_ref().map(|fill| Arc::clone(&fill.outcome))
+    /// For the generation, if the cache or a guardrail gets its response.
+    pub(super) fn begin_review(&mut self) -> Option<Arc<Review>> {
+        let (reviewer, review) = (self.cache.is_some() || self.guard.is_some()).then(|| Reviewer::begin(self.guard.is_some()))?;
+        self.reviewer = Some(reviewer);
+        Some(review)
     }
 
-    pub(crate) async fn apply(mut self: Box<Self>, mut reply: Reply) -> Reply {
+    /// The guardrails have passed all of the response. It is cached only if they took nothing out.
+    async fn accept(&mut self, is_stream: bool) {
+        let (completed, fill) = (self.reviewer.as_ref().and_then(Reviewer::accept), self.cache.take());
+        if let (Some(completed), Some(fill)) = (completed, fill)
+            && !self.guard.as_ref().is_some_and(|guard| guard.has_filtered_response())
+        {
+            fill.store(&self.id, completed, is_stream, self.changed.take()).await;
+        }
+    }
+
+    /// `sent` is the status of a response whose head has gone out.
+    fn reject(&self, error: &EdgeError, sent: Option<u16>) {
+        let fault = error.plain_fault(false);
+        let end = End { ending: Ending::Failed, status: sent.unwrap_or(fault.status), error_type: fault.label() };
+        self.reviewer.iter().for_each(|reviewer| reviewer.reject(end));
+    }
+
+    pub(crate) fn add_headers(&mut self, mut reply: Reply) -> Reply {
         reply.headers.extend(std::mem::take(&mut self.headers));
+        reply
+    }
+
+    pub(crate) async fn apply(mut self: Box<Self>, reply: Reply) -> Reply {
+        let mut reply = self.add_headers(reply);
         if reply.status != StatusCode::OK || (self.cache.is_none() && self.guard.is_none() && self.store.is_none()) {
             return reply;
         }
@@ -82,7 +109,10 @@ impl ResponseFilter {
                     reply.headers.append(CHANGED, HeaderValue::from_static("store"));
                     Reply { body: EdgeBody::full(body), ..reply }
                 }
-                Err(error) => error.plain_fault(false).into_reply(self.api).with_id(&self.id),
+                Err(error) => {
+                    self.reject(&error, None);
+                    error.plain_fault(false).into_reply(self.api).with_id(&self.id)
+                }
             },
             (Content::Events | Content::Elements, _) => {
                 let held = self.guard.as_ref().is_some_and(|guard| guard.needs_whole_response()).then(BytesMut::new);
@@ -97,17 +127,15 @@ impl ResponseFilter {
 
     /// The new body, and false if it was to be stored and is not.
     async fn whole(&mut self, mut body: Bytes) -> Result<(Bytes, bool), EdgeError> {
-        if let Some(mut fill) = self.cache.take() {
-            fill.collect(&body);
-            fill.store(&self.id, false, self.changed.take()).await;
-        }
+        self.cache.iter_mut().for_each(|fill| fill.collect(&body));
         if let Some(guard) = &mut self.guard {
             let (api, size) = (self.api, body.len());
             let texts = offload_if_large(size, move || api.response_texts(body).map(|texts| texts.with_other_strings()));
             let mut texts = texts.await.map_err(|_| Guard::unreadable())?;
-            guard.check(&mut texts, Direction::Response).await?;
+            guard.check_response(&mut texts).await?;
             body = texts.finish();
         }
+        self.accept(false).await;
         Ok(match &self.store {
             Some(pending) => pending.finish(&self.worker.shared, &self.id, body).await,
             None => (body, true),
@@ -128,6 +156,7 @@ impl Filtering {
             let passed = self.pass(chunk.unwrap_or_default(), is_last, &mut out).await;
             self.has_begun |= !out.is_empty();
             if let Err(error) = passed {
+                self.filter.reject(&error, Some(200));
                 // Dropping the source ends the provider's stream.
                 self.source = None;
                 self.write_error(&error, &mut out);
@@ -146,11 +175,8 @@ impl Filtering {
     }
 
     async fn pass(&mut self, mut chunk: Bytes, is_last: bool, out: &mut BytesMut) -> Result<(), EdgeError> {
-        let ResponseFilter { worker, id, api, cache, guard, store, changed, .. } = &mut *self.filter;
+        let ResponseFilter { worker, api, cache, guard, .. } = &mut *self.filter;
         cache.iter_mut().for_each(|fill| fill.collect(&chunk));
-        if let Some(fill) = cache.take_if(|_| is_last) {
-            fill.store(id, true, changed.take()).await;
-        }
         let mut guarded = Ok(());
         if let Some(guard) = guard {
             if let Some(held) = &mut self.held {
@@ -173,6 +199,10 @@ impl Filtering {
             }
             chunk = ready.freeze();
         }
+        if is_last && guarded.is_ok() {
+            self.filter.accept(true).await;
+        }
+        let ResponseFilter { worker, id, store, .. } = &*self.filter;
         match store {
             Some(pending) => pending.pass_events(&worker.shared, id, &chunk, out).await,
             None => out.extend_from_slice(&chunk),

@@ -1,8 +1,9 @@
-//! Phase `policy`: applies the configuration and the key's rules to a call, and decides which models and providers may serve it.
+//! Phase `policy`: applies the configuration and the effective policy to a call, and decides which models and providers may serve it.
 //!
-//! A function of the call, the caller and the configuration. Only a class of models also looks at health.
+//! A function of the call, the policy and the configuration. Only a class of models also looks at health.
 
 mod class;
+mod data;
 mod paid;
 
 use http::HeaderValue;
@@ -16,9 +17,10 @@ use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::{ModelName, similar};
 
-/// Rejects a request that names an unknown or forbidden model, tier or tool, has invalid preferences, or has unknown fields where those are refused.
+/// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are refused.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
     request.unknown = unknown(&request.call, &request.state)?;
+    data::check(request)?;
     if request.state.config.policies.classes.is_empty() || !class::choose(request)? {
         let ModelRequest { call, policy, state, .. } = request;
         (request.models, request.variant_sort) = models_of(main_model(call, state)?, call, policy, state)?;

@@ -1,66 +1,60 @@
-//! Phase `read`: admits the request, reads, decompresses and parses its body, and merges in the preset and the stored responses that it names.
+//! Phase `read`: parses the body, merges in the preset and the stored responses that it names, and computes the effective policy.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use tidegate_routing::Timestamp;
-use tidegate_wire::{Api, Call, Media, MediaCall};
+use tidegate_wire::{Api, Call, MediaCall};
 
 use super::ModelRequest;
-use super::authenticate::Authenticated;
 use super::filter::ResponseFilter;
 use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::hints::Hints;
 use crate::net::offload::{LARGE_DOCUMENT, offload, offload_if_large};
-use crate::net::request::{Request, RequestBody};
-use crate::pipeline::admission::{Admitted, read_body, read_files};
+use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::model_name::ModelName;
+use crate::pipeline::receive::{Received, receive};
 use crate::pipeline::stored::Conversations;
 use crate::worker::Worker;
 
-/// Rejects a request when the edge is overloaded, or when its body is too large, too slow or invalid.
-pub(crate) async fn run(
-    worker: &Arc<Worker>,
-    Authenticated { caller, received }: Authenticated,
-    arrived: Arrived,
-    Request { head, body }: Request,
-) -> Result<ModelRequest<'_>, EdgeError> {
-    let shared = &worker.shared;
-    let limits = &shared.config.limits;
-    let state = shared.state.load_full();
+/// What a body is read for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Generate,
+    /// The body needs only a prompt, and its preset is not applied.
+    CountTokens,
+}
+
+/// Rejects a request that is not received, or whose body is invalid.
+pub(crate) async fn run<'a>(
+    worker: &'a Arc<Worker>,
+    connection: &ConnectionInfo,
+    (arrived, http): (Arrived, Request),
+    purpose: Purpose,
+) -> Result<ModelRequest<'a>, EdgeError> {
+    let (shared, limits) = (&worker.shared, &worker.shared.config.limits);
+    let Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place } =
+        receive(worker, connection, arrived.api, http).await.map_err(|not_received| {
+            let (error, caller) = *not_received;
+            shared.rejections.keep(&arrived, caller.as_deref(), None, &error);
+            error
+        })?;
     let rejected = |error: EdgeError| {
         shared.rejections.keep(&arrived, Some(&caller), None, &error);
         error
     };
-    let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
-    let place = Admitted::admit(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
-    let came_whole = matches!(body, RequestBody::Whole(_));
-    let mut hints = Hints::read(&head.fields);
-    let bytes = match arrived.api {
-        Api::Media(kind) if kind.has_uploads() => {
-            // Gemini gets images as base64, which is a copy.
-            let needed: fn(usize) -> usize =
-                if kind == Media::ImageEdit { |bytes| bytes.saturating_add(bytes / 3 * 4) } else { |bytes| bytes };
-            Box::pin(read_files(body, hints.coding.take(), needed, worker)).await.map_err(rejected)?
-        }
-        _ => read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?,
-    };
-    let complete = if came_whole { received } else { Timestamp(shared.clock.micros()) };
-    let request_bytes = bytes.len();
-    let bytes = match hints.coding {
-        Some(coding) => Box::pin(coding.decode(bytes, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
-        None => bytes,
-    };
     let (bytes, filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
-        let (bytes, pending) = Box::pin(Conversations::of(shared, &caller, &account).expand(bytes)).await.map_err(rejected)?;
+        let (bytes, pending) = Box::pin(Conversations::of(shared, &caller, &account).expand(body)).await.map_err(rejected)?;
         (bytes, pending.map(|pending| Box::new(ResponseFilter::new(worker, &arrived).storing(pending))))
     } else {
-        (bytes, None)
+        (body, None)
     };
     let call = match arrived.api {
+        api if purpose == Purpose::CountTokens => {
+            let limits = limits.read_limits();
+            Box::pin(offload_if_large(bytes.len(), move || api.read_prompt(bytes, &limits))).await
+        }
         Api::Media(kind) => {
             let (content_type, limits) = (head.fields.text("content-type").unwrap_or_default().to_owned(), limits.read_limits());
             let size = bytes.len();
@@ -75,11 +69,11 @@ pub(crate) async fn run(
     };
     let call = call.map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
-    let (call, preset) = with_preset(call, &state).map_err(rejected)?;
+    let (call, preset) = if purpose == Purpose::Generate { with_preset(call, &state).map_err(rejected)? } else { (call, None) };
     let mut policy = EffectivePolicy::of(&account);
     call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
     Ok(ModelRequest {
-        timeout: hints.timeout(state.config.defaults.deadline),
+        timeout,
         worker,
         state,
         caller,
@@ -100,7 +94,7 @@ pub(crate) async fn run(
         models: SmallVec::new(),
         variant_sort: None,
         unknown: None,
-        held: None,
+        hit: None,
         limit_headers: None,
         conversation: None,
         session_named: false,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidegate_quota::RefusalKind;
+use tidegate_quota::{ForModel, RefusalKind};
 use tidegate_wire::Task;
 
 use super::ModelRequest;
@@ -10,7 +10,7 @@ use crate::error::EdgeError;
 use crate::spend::quota::{self, Demand, Refused, ReservationGuard};
 
 /// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
-pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
     let reserved = request.worker.shared.quotas.reserve(&demand(request, 0)).await;
     let held = match reserved {
         Ok(held) => held,
@@ -18,8 +18,14 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError>
     };
     let reservation = held.reservation().filter(|_| request.hints.limit_headers);
     request.limit_headers = reservation.map(|reservation| Box::new(quota::headers(reservation, request.arrived.created_ms)));
-    request.held = Some(held);
-    Ok(())
+    Ok(held)
+}
+
+/// For a request that calls no model. Limits of the first model count it, if it has one.
+pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
+    let ModelRequest { worker, state, caller, account, arrived, models, .. } = request;
+    let model = models.first().map_or(ForModel { slug: "", is_free: false }, |model| state.model(*model).as_limited());
+    Ok(worker.shared.quotas.reserve_request((caller, account), model, &arrived.id).await?)
 }
 
 #[inline]

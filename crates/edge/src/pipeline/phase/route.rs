@@ -20,14 +20,6 @@ pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError
     if request.state.config.defaults.sticky && request.call.api().task() == Task::Converse && !request.is_of_class {
         request.identify_conversation(None);
     }
-    if let Call::Media(call) = &request.call
-        && request.filter.as_ref().is_some_and(|filter| filter.guard.is_some())
-        && let Some(field) = call.uncheckable_field()
-    {
-        let message =
-            format!("the guardrails of this API key cannot check a transcript with this `{field}`. Ask for JSON with whole segments");
-        return Err(RequestError::invalid(field, message).into());
-    }
     match Plan::new(&request.state.snapshot, intent(request)?) {
         Ok(plan) => Ok(Box::new(plan)),
         Err(why) => with_lower_output(request, why),

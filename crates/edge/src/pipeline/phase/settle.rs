@@ -12,8 +12,8 @@ use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, Closing, Completion, Facts, Framing, Media};
 use tokio::time::Instant;
 
-use super::ModelRequest;
 use super::cache::Hit;
+use super::{Granted, ModelRequest};
 use crate::error::{EdgeError, FailedAttempts};
 use crate::health::failure::AttemptDetails;
 use crate::health::tool_calls::ResponseToolCalls;
@@ -71,6 +71,7 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
             let changed = generation.changed();
             let text_type = completion.text_type();
             let reply = Reply::json(finish(&mut generation, completion, details)).with_changes(changed);
+            generation.await_review();
             match text_type {
                 Some(text_type) => reply.with_type(text_type),
                 None => reply,
@@ -86,13 +87,14 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
 }
 
 /// Responds from the cache. The request is logged, counted and recorded like any other, with no tokens, no cost, and what it has saved.
-pub(crate) async fn from_cache(request: ModelRequest<'_>, hit: Box<Hit>) -> Reply {
+pub(crate) async fn from_cache(request: ModelRequest<'_>, granted: Granted, hit: Box<Hit>) -> Reply {
     let content = if request.call.stream() { Content::of_stream(request.arrived.path.framing) } else { Content::Json };
-    let (mut generation, _, mut headers) = request.open(None);
+    let (mut generation, _, mut headers) = request.open(granted, None);
     let facts = Facts { usage: Some(Usage::default()), ..Facts::default() };
     let mut bill = generation.bill(Ending::Completed, &facts);
     bill.charge.cache_discount = hit.saved;
     complete(&mut generation, &hit.body, &facts, &bill);
+    generation.await_review();
     let filter = headers.filter.take();
     let reply = headers.add_to(Reply::whole(http::StatusCode::OK, content, hit.body));
     match filter {

@@ -11,7 +11,6 @@ use super::shallow;
 pub(super) struct Request {
     pub(super) store: Option<bool>,
     pub(super) previous: Option<Box<RawValue>>,
-    pub(super) asks_for_zdr: bool,
     pub(super) input: Option<Listed>,
     /// The other fields as JSON, each after a comma.
     pub(super) others: String,
@@ -32,14 +31,12 @@ impl Request {
         let Some(mut fields) = shallow::fields(body) else { return Ok(None) };
         let store = fields.remove("store").map(|store| parse(store, "store", "a boolean")).transpose()?;
         let previous = fields.remove("previous_response_id").map(ToOwned::to_owned);
-        let provider = fields.get("provider").and_then(|provider| shallow::fields(provider.get().as_bytes()));
-        let asks_for_zdr = provider.is_some_and(|provider| provider.get("zdr").is_some_and(|zdr| zdr.get() == "true"));
         let input = fields.remove("input").map(Listed::read).transpose()?;
         let mut others = String::with_capacity(fields.iter().map(|(name, value)| name.len() + value.get().len() + 4).sum());
         for (name, value) in fields {
             others.extend([",", &json!(name).to_string(), ":", value.get()]);
         }
-        Ok(Some(Self { store, previous, asks_for_zdr, input, others }))
+        Ok(Some(Self { store, previous, input, others }))
     }
 }
 

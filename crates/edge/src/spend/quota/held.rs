@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidegate_quota::{Reservation, Usage};
 
-use super::{ByAttempt, Quotas};
+use super::{ByAttempt, ONE_REQUEST, Quotas};
 use crate::spend::ledger::PendingSettlement;
 
 /// The guard. Dropping it releases everything, also the count of the request itself, because nothing was sent.
@@ -69,6 +69,13 @@ impl ReservationGuard {
             reservation.served_by(model);
         }
         self.quotas.settle(reservation, used)
+    }
+
+    /// Settles it as one request without tokens or cost, which has no record for the settlement to wait for.
+    pub(crate) fn settle_as_request(&mut self) {
+        if let Some(owed) = self.settle(ONE_REQUEST, None) {
+            self.settle_anyway(owed);
+        }
     }
 
     /// Settles at once what the journal had no room for.

@@ -13,13 +13,11 @@ use super::{
     request::{OF_GATEWAY, own_fields, root},
 };
 use crate::model::{
-    aggregator::provider_constraints,
     api::Task,
     cloud::push_segment,
     dialect::Dialect,
     error::RequestError,
     field::{Field, Treatment},
-    limits::options_tree,
     media::Media,
     target::{Target, UpstreamRequest},
 };
@@ -85,12 +83,6 @@ impl MediaCall {
         }
         if let Some(user) = target.user.filter(|_| target.quirks.user && self.kind.task() == Task::Draw) {
             fields.insert("user".to_owned(), user.into());
-        }
-        if let Some(constraints) = self.facts.provider().filter(|_| target.quirks.aggregator).and_then(provider_constraints) {
-            if !self.files.is_empty() {
-                return Err(RequestError::invalid("provider", "these rules cannot be passed to an aggregator with an upload"));
-            }
-            fields.insert("provider".to_owned(), options_tree(&constraints).into());
         }
         Ok((fields, dropped))
     }

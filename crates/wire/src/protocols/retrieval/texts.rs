@@ -9,7 +9,6 @@ use tidegate_json::{Edits, Json, quoted, scan::Kind};
 use tidegate_ledger::Usage;
 
 use crate::model::{
-    aggregator::provider_constraints,
     call::{JsonField, RequestFacts, remove},
     error::RequestError,
     facts::{Closing, Facts},
@@ -43,7 +42,7 @@ pub(crate) fn rewrite(
     for member in members {
         let fate = match member.field {
             _ if member.kind == Kind::Null => FieldAction::Remove,
-            Some(field) => common(field, call, target),
+            Some(field) => common(field, target),
             None => fate(&member.key.decode(body), member)?,
         };
         removed.push(matches!(fate, FieldAction::Remove | FieldAction::Drop(_)));
@@ -70,16 +69,13 @@ pub(crate) fn rewrite(
 }
 
 /// What happens to a member that chat completions have too.
-fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> FieldAction {
+fn common(field: Field, target: &Target<'_>) -> FieldAction {
     match field {
         Field::Model => FieldAction::Value(quoted(target.model)),
         Field::User => match target.user {
             Some(user) if takes_user(target) => FieldAction::Value(quoted(user)),
             _ => FieldAction::Remove,
         },
-        Field::Provider if target.quirks.aggregator => {
-            provider_constraints(call.provider().unwrap_or_default()).map_or(FieldAction::Remove, FieldAction::Value)
-        }
         Field::Stream => FieldAction::Remove,
         _ if field.treatment() == Treatment::Gateway => FieldAction::Remove,
         _ => FieldAction::Drop(field.name()),
@@ -89,7 +85,7 @@ fn common(field: Field, call: &RequestFacts, target: &Target<'_>) -> FieldAction
 /// The members that chat completions have too, and that have no meaning here.
 pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
     let given = call.members().iter().filter(|member| member.kind != Kind::Null).filter_map(|member| member.field);
-    let dropped = given.filter_map(|field| match common(field, call, target) {
+    let dropped = given.filter_map(|field| match common(field, target) {
         FieldAction::Drop(name) => Some(name),
         _ => None,
     });

@@ -6,7 +6,10 @@
 use std::sync::OnceLock;
 
 use bytes::{Bytes, BytesMut};
-use tidegate_json::{Json, scan::Checked};
+use tidegate_json::{
+    Json,
+    scan::{Checked, Kind},
+};
 
 use super::{Call, OfferedTools};
 use crate::{
@@ -97,6 +100,11 @@ impl NativeCall {
 
     pub(super) fn as_sent(&self) -> &Bytes {
         &self.source.body
+    }
+
+    pub(super) fn sent_field(&self, name: &str) -> Option<&str> {
+        let given = self.source.members.iter().find(|field| field.kind != Kind::Null && field.key.is(&self.source.body, name));
+        given.map(|field| field.value.text(&self.source.body))
     }
 
     /// What the path says, in an API where it says more than the API.

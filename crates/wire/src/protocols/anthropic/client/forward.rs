@@ -80,7 +80,9 @@ pub(crate) fn encode(
                 false
             }
             ("metadata", _) => target.user.is_some(),
-            (_, Some(field)) if field.treatment() == Treatment::Gateway => target.quirks.aggregator && field != Field::Models,
+            (_, Some(field)) if field.treatment() == Treatment::Gateway => {
+                target.quirks.aggregator && !matches!(field, Field::Models | Field::Provider)
+            }
             (_, Some(field)) if refused || !(target.supports)(&name) => {
                 dropped.push(field.name());
                 false

@@ -8,7 +8,6 @@ use tidegate_json::{
 
 use super::{history, reasoning, turns};
 use crate::model::{
-    aggregator::provider_constraints,
     call::{ChatCall, JsonField, ResponseFormat, remove},
     canonical::{OutputFormat, OutputShape, in_words},
     change::{Change, SYSTEM_AS_USER},
@@ -214,9 +213,8 @@ impl Writer<'_> {
         match field {
             // Which model to use, and what to echo, has been decided here.
             Field::Models | Field::Route | Field::Preset | Field::Debug => FieldAction::Remove,
-            Field::Provider => {
-                provider_constraints(self.call.provider().unwrap_or_default()).map_or(FieldAction::Remove, FieldAction::Value)
-            }
+            // See `UpstreamRequest::add_provider_object`.
+            Field::Provider => FieldAction::Remove,
             _ => FieldAction::Keep,
         }
     }

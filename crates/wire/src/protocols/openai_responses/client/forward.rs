@@ -154,7 +154,9 @@ impl Writer<'_> {
             ("reasoning", _) if !self.able => self.drop("reasoning"),
             (_, Some(field)) => match field.treatment() {
                 Treatment::Gateway => {
-                    quirks.aggregator && !refused && !matches!(field, Field::Models | Field::Route | Field::Preset | Field::Debug)
+                    quirks.aggregator
+                        && !refused
+                        && !matches!(field, Field::Models | Field::Route | Field::Preset | Field::Debug | Field::Provider)
                 }
                 Treatment::Core | Treatment::Reasoning | Treatment::Parameter | Treatment::Extra => {
                     if refused || !(self.target.supports)(name) { self.drop(field.name()) } else { true }

@@ -68,7 +68,7 @@ fn what_is_addressed_to_the_gateway_stays_here() {
     });
     assert_eq!(send(&body, "", false, &[]).body, json!({"messages": messages(), "model": "up/stream"}));
     let aggregator = send(&body, "aggregator=true", false, &[]).body;
-    assert_eq!(aggregator["provider"], json!({"zdr": true}));
+    assert_eq!(aggregator.get("provider"), None);
     assert_eq!(aggregator["session_id"], "s");
     assert_eq!(aggregator.get("models"), None);
 }
@@ -462,7 +462,7 @@ proptest! {
         expected.retain(|name, value| {
             let toolless = unsupported.contains(&"tools") || body.get("tools").is_none_or(Value::is_null);
             let dropped = unsupported.contains(&name.as_str()) || (name == "tool_choice" && toolless);
-            let gateway = name == "models" || (!aggregator && (name == "provider" || name == "session_id"));
+            let gateway = name == "models" || name == "provider" || (!aggregator && name == "session_id");
             !value.is_null() && !dropped && !gateway && name != "user"
         });
         expected.insert("model".into(), "up".into());

@@ -23,11 +23,11 @@ use crate::net::unreadable::Unreadable;
 use crate::worker::Worker;
 
 /// Counts requests in flight; dropping it counts one out.
-pub(crate) struct Admitted(Arc<AtomicUsize>);
+pub(crate) struct InFlight(Arc<AtomicUsize>);
 
-impl Admitted {
+impl InFlight {
     /// Lets one more request in, unless `most` are in flight already or memory is short.
-    pub(crate) fn admit(in_flight: &Arc<AtomicUsize>, most: usize, memory: &MemoryWatch) -> Result<Self, EdgeError> {
+    pub(crate) fn take(in_flight: &Arc<AtomicUsize>, most: usize, memory: &MemoryWatch) -> Result<Self, EdgeError> {
         if memory.is_short() {
             return Err(EdgeError::Saturated { retry_after: SATURATED_RETRY });
         }
@@ -39,7 +39,7 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for InFlight {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

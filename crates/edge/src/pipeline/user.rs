@@ -1,4 +1,4 @@
-//! Phase `user`: gives a token's holder, or the end user that a trusted key names, counters that know what they have spent.
+//! Gives a token's holder, or the end user that a trusted key names, counters that know what they have spent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,23 +6,14 @@ use std::time::Duration;
 use tidegate_quota::LimitSet;
 use tidegate_wire::{ErrorType, RequestError};
 
-use super::ModelRequest;
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::shared::Shared;
 use crate::spend::quota::{Budgets, MeshRegion, Spent, restore};
 
-/// Rejects a new end user of a key that has too many.
-pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
-    let ModelRequest { worker, state, caller, account, call, .. } = &*request;
-    if let Some(own) = own_account(&worker.shared, state, (caller, account), call.user()).await? {
-        request.account = own;
-    }
-    Ok(())
-}
-
-/// The account of the token's holder, or of the end user `named`. `None` if the key's account applies.
+/// The account of the token's holder, or of the end user `named`. `None` if the key's account applies. Rejects a new end
+/// user of a key that has too many.
 pub(crate) async fn own_account(
     shared: &Shared,
     state: &RoutingState,

@@ -1,0 +1,39 @@
+//! Fields by which a request could have its data kept, or moved, against the effective policy. Routing enforces the rest of that policy.
+
+use tidegate_routing::residency::is_within;
+use tidegate_wire::RequestError;
+
+use crate::error::EdgeError;
+use crate::pipeline::phase::ModelRequest;
+use crate::pipeline::stored::not_stored;
+
+pub(super) fn check(ModelRequest { policy, call, state, filter, .. }: &mut ModelRequest<'_>) -> Result<(), EdgeError> {
+    let preferences = policy.preferences();
+    if preferences.zdr {
+        if let Some(pending) = filter.as_mut().and_then(|filter| filter.store.as_mut()) {
+            pending.forbid(ZDR)?;
+        }
+        // Servers with lenient parsers take `"true"` and `1` too.
+        if call.setting("store").is_some_and(|store| store != "false") {
+            return Err(not_stored(ZDR).into());
+        }
+    }
+    if !preferences.data_regions.is_empty()
+        && let Some(asked) = call.setting("inference_geo")
+    {
+        let asked: String = tidegate_json::from_str(asked).unwrap_or_default();
+        let jurisdictions = &state.config.defaults.jurisdictions;
+        let is_inside = |region: &str| {
+            let mut parts = jurisdictions.iter().filter(|(name, _)| name.eq_ignore_ascii_case(region)).flat_map(|(_, parts)| parts);
+            is_within(&asked, region) || parts.any(|part| is_within(&asked, part))
+        };
+        if let Some(region) = preferences.data_regions.iter().find(|region| !is_inside(region)) {
+            let message =
+                format!("`{asked:.64}` is not within the data region `{region}` that applies to this request. Leave `inference_geo` out");
+            return Err(RequestError::invalid("inference_geo", message).into());
+        }
+    }
+    Ok(())
+}
+
+const ZDR: &str = "zero data retention applies";

@@ -1,0 +1,72 @@
+//! Finds the caller of a request and reads its body, for every route that may send client data somewhere.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidegate_http::Head;
+use tidegate_routing::Timestamp;
+use tidegate_wire::{Api, Media};
+
+use super::authentication::authenticate_for_models;
+use super::intake::{InFlight, read_body, read_files};
+use crate::active_config::auth::{Account, Caller};
+use crate::active_config::state::RoutingState;
+use crate::error::EdgeError;
+use crate::hints::Hints;
+use crate::net::request::{ConnectionInfo, Request, RequestBody};
+use crate::worker::Worker;
+
+/// A complete request of a known caller.
+pub(crate) struct Received {
+    /// The configuration that this request uses from start to end.
+    pub(crate) state: Arc<RoutingState>,
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) account: Arc<Account>,
+    pub(crate) head: Box<Head>,
+    pub(crate) hints: Hints,
+    /// Decompressed.
+    pub(crate) body: Bytes,
+    /// The size of the body as it was sent.
+    pub(crate) request_bytes: usize,
+    pub(crate) received: Timestamp,
+    /// When the last byte of the body was read.
+    pub(crate) complete: Timestamp,
+    /// The total time that the caller allows.
+    pub(crate) timeout: Duration,
+    pub(crate) place: InFlight,
+}
+
+/// Why a request was not received, and whose it was if that is known.
+pub(crate) type NotReceived = Box<(EdgeError, Option<Arc<Caller>>)>;
+
+/// No byte of the body is read without a valid key, or while the edge is overloaded.
+#[inline]
+pub(crate) async fn receive(worker: &Worker, connection: &ConnectionInfo, api: Api, http: Request) -> Result<Received, NotReceived> {
+    let (Request { head, body }, shared) = (http, &worker.shared);
+    let (limits, received) = (&shared.config.limits, Timestamp(shared.clock.micros()));
+    let caller = authenticate_for_models(shared, connection, &head.fields, received).map_err(|error| Box::new((error, None)))?;
+    let rejected = |error: EdgeError| Box::new((error, Some(Arc::clone(&caller))));
+    let state = shared.state.load_full();
+    let account = caller.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
+    let place = InFlight::take(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
+    let came_whole = matches!(body, RequestBody::Whole(_));
+    let mut hints = Hints::read(&head.fields);
+    let body = match api {
+        Api::Media(kind) if kind.has_uploads() => {
+            // Gemini gets images as base64, which is a copy.
+            let needed: fn(usize) -> usize =
+                if kind == Media::ImageEdit { |bytes| bytes.saturating_add(bytes / 3 * 4) } else { |bytes| bytes };
+            Box::pin(read_files(body, hints.coding.take(), needed, worker)).await.map_err(rejected)?
+        }
+        _ => read_body(body, limits, &worker.spares).await.map_err(|error| rejected(error.into()))?,
+    };
+    let complete = if came_whole { received } else { Timestamp(shared.clock.micros()) };
+    let request_bytes = body.len();
+    let body = match hints.coding {
+        Some(coding) => Box::pin(coding.decode(body, limits.body_bytes)).await.map_err(|error| rejected(error.into()))?,
+        None => body,
+    };
+    let timeout = hints.timeout(state.config.defaults.deadline);
+    Ok(Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place })
+}
