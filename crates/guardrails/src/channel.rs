@@ -1,8 +1,11 @@
 //! One text that arrives in deltas. Only what may be the start of a value or a placeholder is held back.
 
-use crate::builtin::LOOK_BEHIND;
-use crate::redactor::Redactor;
-use crate::scanner::Scanner;
+use tidegate_wire::Signing;
+
+use crate::detect::{Field, LOOK_BEHIND};
+use crate::quoting::{Quoting, escaped};
+use crate::redactor::{Placeholders, Redactor};
+use crate::scanner::{Scan, Scanner};
 
 /// A streamed text, or streamed JSON arguments.
 pub(crate) struct Channel {
@@ -18,6 +21,11 @@ struct Pending {
     released: usize,
     /// A long text is searched again only after it has grown by an eighth, which keeps the work linear.
     search_at: usize,
+    field: Field,
+    /// Has read all that was released.
+    quoting: Quoting,
+    /// For reasoning that may still get a signature. Such a text is released only up to its first replacement.
+    signing: Option<Signing>,
 }
 
 /// Where the last delta of JSON has ended. Strings are scanned decoded, and other tokens one by one.
@@ -28,11 +36,13 @@ struct JsonState {
     partial: String,
     /// The first half of a surrogate pair.
     surrogate: Option<u16>,
+    /// The field of the next value, if the last string turns out to be its name.
+    named: Field,
 }
 
 impl Channel {
-    pub(crate) fn text() -> Self {
-        Self { text: Pending::default(), json: None }
+    pub(crate) fn text(signing: Option<Signing>) -> Self {
+        Self { text: Pending { signing, ..Pending::default() }, json: None }
     }
 
     pub(crate) fn json() -> Self {
@@ -52,13 +62,18 @@ impl Channel {
                     out.push_str(&json.finish_token(scanner, redactor));
                     out.push(c);
                     json.in_string = c == '"';
+                    if c == ':' {
+                        self.text.field = json.named;
+                    } else if "{},".contains(c) {
+                        self.text.field = Field::Other;
+                    }
                 } else {
                     json.partial.push(c);
                 }
             } else if c == '"' && json.partial.is_empty() {
+                *json = JsonState { named: Field::named(&self.text.text), ..JsonState::default() };
                 out.push_str(&escaped(&self.text.flush(scanner, redactor)));
                 out.push(c);
-                *json = JsonState::default();
             } else {
                 json.decode(c, &mut self.text.text);
             }
@@ -66,8 +81,23 @@ impl Channel {
         out + &escaped(&self.text.release(scanner, redactor))
     }
 
-    pub(crate) fn is_holding(&self) -> bool {
-        self.text.text.len() > self.text.released || self.json.as_ref().is_some_and(|json| !json.partial.is_empty())
+    /// How much is held back.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.text.text.len() - self.text.released + self.json.as_ref().map_or(0, |json| json.partial.len())
+    }
+
+    pub(crate) fn may_be_signed(&self) -> bool {
+        self.text.signing.is_some()
+    }
+
+    /// Whether what is held back has a replacement that a signature would forbid.
+    pub(crate) fn awaits_signature(&mut self, scanner: &Scanner, redactor: &Redactor) -> bool {
+        self.text.awaits_signature(self.text.text.len(), scanner, redactor)
+    }
+
+    /// The text has turned out to be signed: returns what was held back, unchanged.
+    pub(crate) fn finish_signed(mut self) -> String {
+        self.text.text.split_off(self.text.released)
     }
 
     /// The text has ended: returns what was held back.
@@ -87,6 +117,10 @@ impl Pending {
             return String::new();
         }
         let settled = scanner.settled(&self.text, self.released);
+        if self.awaits_signature(settled, scanner, redactor) {
+            self.search_at = usize::MAX;
+            return String::new();
+        }
         let out = self.edit(settled, scanner, redactor);
         let kept = self.text.floor_char_boundary(settled.saturating_sub(LOOK_BEHIND));
         self.text.drain(..kept);
@@ -101,9 +135,19 @@ impl Pending {
         out
     }
 
-    fn edit(&self, end: usize, scanner: &Scanner, redactor: &mut Redactor) -> String {
-        let text = &self.text[..end];
-        redactor.edit(scanner, text, self.released).unwrap_or_else(|| text[self.released..].to_owned())
+    fn awaits_signature(&mut self, end: usize, scanner: &Scanner, redactor: &Redactor) -> bool {
+        let scan = Scan::of(&self.text[..end], self.released);
+        self.signing.is_some() && redactor.would_edit(scanner, scan, &placeholders(self.signing, &mut self.quoting))
+    }
+
+    fn edit(&mut self, end: usize, scanner: &Scanner, redactor: &mut Redactor) -> String {
+        let (scan, new) = (Scan { field: self.field, ..Scan::of(&self.text[..end], self.released) }, &self.text[self.released..end]);
+        if new.is_empty() {
+            return String::new();
+        }
+        let edited = redactor.edit_scan(scanner, scan, placeholders(self.signing, &mut self.quoting.clone()));
+        self.quoting.read(new);
+        edited.unwrap_or_else(|| new.to_owned())
     }
 }
 
@@ -142,10 +186,9 @@ impl JsonState {
     }
 }
 
-fn escaped(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    tidegate_json::escape(text, &mut out);
-    String::from_utf8(out).unwrap_or_default()
+/// A value that is restored in reasoning which is signed after all would go back to the provider unscanned.
+fn placeholders(signing: Option<Signing>, quoting: &mut Quoting) -> Placeholders<'_> {
+    if signing == Some(Signing::AnyTime) { Placeholders::Keep } else { Placeholders::Restore(quoting) }
 }
 
 const SHORT: usize = 256;

@@ -9,8 +9,12 @@
 
 mod builtin;
 mod channel;
+mod detect;
 mod match_ends;
 mod passage;
+mod patterns;
+mod placeholder;
+mod quoting;
 mod redactor;
 mod rule;
 mod scanner;
@@ -18,7 +22,8 @@ mod stream;
 
 pub use builtin::Builtin;
 pub use passage::Passages;
+pub use patterns::PatternError;
 pub use redactor::{Direction, Finding, Redactor};
 pub use rule::{Action, Detector, Rule};
-pub use scanner::{PatternError, Scanner};
+pub use scanner::Scanner;
 pub use stream::StreamFilter;

@@ -37,7 +37,7 @@ impl Passages {
             let info = text.info;
             match info.form {
                 TextForm::FieldName => {}
-                TextForm::Whole if info.role == TextRole::Other && !text.text.contains([' ', '@']) => {}
+                TextForm::Whole if matches!(info.role, TextRole::Other | TextRole::MediaUrl) && !text.text.contains([' ', '@']) => {}
                 TextForm::Whole => {
                     passages.joined.push_str(&text.text);
                     passages.whole.push(Whole { end: passages.joined.len().try_into().ok()?, index: text.index.try_into().ok()? });

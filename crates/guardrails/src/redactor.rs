@@ -7,10 +7,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tidegate_wire::Texts;
+use tidegate_wire::{TextForm, TextRef, TextRole, Texts};
 
-use crate::rule::Action;
-use crate::scanner::{Hit, Scanner};
+use crate::builtin::Builtin;
+use crate::detect::{self, Field};
+use crate::placeholder;
+use crate::quoting::Quoting;
+use crate::rule::{Action, Detector};
+use crate::scanner::{Hit, Scan, Scanner};
 
 /// The masks and findings of one request. It holds the values, so it has no `Debug`.
 #[derive(Clone)]
@@ -22,6 +26,18 @@ pub struct Redactor {
     findings: Vec<Finding>,
     /// The placeholders that each finding has counted, by its index.
     counted: HashSet<(usize, String)>,
+    /// The line of its text in which the first value that blocks begins.
+    blocked_line: Option<usize>,
+    blocked_place: Option<String>,
+    /// The placeholders of masked values that only the name before them gives away.
+    named: Vec<String>,
+}
+
+/// What becomes of the placeholders in a text.
+pub(crate) enum Placeholders<'a> {
+    Keep,
+    /// Has read the text up to where the scan begins.
+    Restore(&'a mut Quoting),
 }
 
 /// Where a text goes.
@@ -51,7 +67,8 @@ pub struct Finding {
 impl Redactor {
     /// `key` decides the placeholders.
     pub fn new(key: [u8; 32]) -> Self {
-        Self { key, direction: Direction::Request, values: HashMap::new(), findings: Vec::new(), counted: HashSet::new() }
+        let (values, findings, counted, named) = Default::default();
+        Self { key, direction: Direction::Request, values, findings, counted, named, blocked_line: None, blocked_place: None }
     }
 
     /// The texts that follow are those of the response.
@@ -74,6 +91,11 @@ impl Redactor {
         self.findings.iter().find(|finding| finding.action == Action::Block)
     }
 
+    /// Where the first value that blocks is, such as ``line 3 of `messages[2].content` ``. Known only for a whole document.
+    pub fn blocked_place(&self) -> Option<&str> {
+        self.blocked_place.as_deref()
+    }
+
     /// Edits every text of a whole document, except signed reasoning.
     pub fn edit_all(&mut self, scanner: &Scanner, texts: &mut Texts) {
         self.edit_all_until(scanner, texts, &AtomicBool::new(false));
@@ -81,32 +103,94 @@ impl Redactor {
 
     /// Like [`Redactor::edit_all`], but gives up once `stop` is set. The texts must then be dropped.
     pub fn edit_all_until(&mut self, scanner: &Scanner, texts: &mut Texts, stop: &AtomicBool) {
-        let editable = texts.current().take_while(|_| !stop.load(Ordering::Relaxed)).filter(|text| text.info.is_editable);
-        let edits: Vec<_> = editable.filter_map(|text| Some((text.index, self.edit_until(scanner, &text.text, 0, stop)?))).collect();
+        let (mut edits, mut fields, mut blocked) = (Vec::new(), Fields::default(), None);
+        for text in texts.current().take_while(|_| !stop.load(Ordering::Relaxed)).filter(|text| text.info.is_editable) {
+            let scan = Scan { text: &text.text, from: 0, field: fields.next(&text), stop };
+            if let Some(edited) = self.edit_scan(scanner, scan, Placeholders::Restore(&mut Quoting::default())) {
+                edits.push((text.index, edited));
+                blocked = blocked.or(self.blocked_line.map(|line| (text.index, line)));
+            }
+        }
+        if let Some((path, line)) = blocked.and_then(|(index, line)| Some((texts.path(index)?, line))) {
+            self.blocked_place.get_or_insert(if line > 1 { format!("line {line} of `{path}`") } else { format!("`{path}`") });
+        }
         for (index, text) in edits {
             // Only editable texts were listed.
+            let _ = texts.replace(index, &text);
+        }
+        if self.direction == Direction::Request && !self.named.is_empty() {
+            self.mask_repetitions(texts, stop);
+        }
+    }
+
+    /// Masks the values in `named` wherever else they stand. A restored value comes back in the next turn, perhaps without its name.
+    fn mask_repetitions(&self, texts: &mut Texts, stop: &AtomicBool) {
+        let mut values: Vec<_> = self.named.iter().map(|placeholder| (&self.values[placeholder], placeholder)).collect();
+        // One value may be a part of another.
+        values.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
+        let finders: Vec<_> = values.iter().map(|(value, _)| memchr::memmem::Finder::new(value.as_bytes())).collect();
+        let mut edits = Vec::new();
+        let editable = texts.current().filter(|text| text.info.is_editable && text.info.role != TextRole::MediaUrl);
+        for text in editable.take_while(|_| !stop.load(Ordering::Relaxed)) {
+            let mut edited: Option<String> = None;
+            for (finder, (value, placeholder)) in finders.iter().zip(&values) {
+                let current = edited.as_deref().unwrap_or(&text.text);
+                if finder.find(current.as_bytes()).is_some() {
+                    edited = Some(current.replace(value.as_str(), placeholder));
+                }
+            }
+            edits.extend(edited.map(|edited| (text.index, edited)));
+        }
+        for (index, text) in edits {
             let _ = texts.replace(index, &text);
         }
     }
 
     /// `text` from `from` on with its replacements; `None` if there are none. A value that blocks is masked too.
     pub fn edit(&mut self, scanner: &Scanner, text: &str, from: usize) -> Option<String> {
-        self.edit_until(scanner, text, from, &AtomicBool::new(false))
+        self.edit_scan(scanner, Scan::of(text, from), Placeholders::Restore(&mut Quoting::default()))
     }
 
-    fn edit_until(&mut self, scanner: &Scanner, text: &str, from: usize, stop: &AtomicBool) -> Option<String> {
-        for Hit { range, rule } in scanner.reported(text, from, stop) {
+    pub(crate) fn edit_scan(&mut self, scanner: &Scanner, scan: Scan<'_>, mut placeholders: Placeholders<'_>) -> Option<String> {
+        let (text, mut read) = (scan.text, scan.from);
+        for Hit { range, rule } in scanner.reported(scan) {
             rule.and_then(|rule| self.found(&rule.guardrail, rule.detector.name(), rule.action, &text[range]));
         }
-        let replacements = scanner.enforced(text, from, stop).filter_map(|Hit { range, rule }| {
+        let replacements = scanner.enforced(scan).filter_map(|Hit { range, rule }| {
             let value = &text[range.clone()];
-            let replacement = match rule {
-                Some(rule) => self.found(&rule.guardrail, rule.detector.name(), rule.action, value),
-                None => self.values.get(value).cloned(),
+            let replacement = match (rule, &mut placeholders) {
+                (Some(rule), _) => {
+                    if rule.action == Action::Block {
+                        self.blocked_line.get_or_insert_with(|| text[..range.start].matches('\n').count() + 1);
+                    }
+                    let known = self.values.len();
+                    let placeholder =
+                        self.found(&rule.guardrail, rule.detector.name(), rule.action, &detect::meant(&rule.detector, value))?;
+                    let is_new_key = self.values.len() > known && rule.detector == Detector::Builtin(Builtin::ApiKey);
+                    if is_new_key
+                        && self.named.len() < MAX_NAMED
+                        && scanner.enforced(Scan::of(value, 0)).all(|hit| hit.range.len() < value.len())
+                    {
+                        self.named.push(placeholder.clone());
+                    }
+                    placeholder
+                }
+                (None, Placeholders::Restore(quoting)) => {
+                    let restored = self.values.get(value)?;
+                    quoting.read(&text[std::mem::replace(&mut read, range.start)..range.start]);
+                    quoting.fit(restored)
+                }
+                (None, Placeholders::Keep) => return None,
             };
-            Some((range, replacement?))
+            Some((range, replacement))
         });
-        replaced(text, from, replacements)
+        replaced(text, scan.from, replacements)
+    }
+
+    /// Whether [`Redactor::edit_scan`] would replace anything.
+    pub(crate) fn would_edit(&self, scanner: &Scanner, scan: Scan<'_>, placeholders: &Placeholders<'_>) -> bool {
+        let restores = matches!(placeholders, Placeholders::Restore(_));
+        scanner.enforced(scan).any(|hit| hit.rule.is_some() || (restores && self.values.contains_key(&scan.text[hit.range])))
     }
 
     /// Like [`Redactor::edit`], for values that an external service has found: byte ranges with their kinds, in any order.
@@ -128,7 +212,7 @@ impl Redactor {
 
     /// Counts a value, and returns its placeholder unless the action only reports.
     pub fn found(&mut self, guardrail: &Arc<str>, detector: &str, action: Action, value: &str) -> Option<String> {
-        let placeholder = self.placeholder(detector, value);
+        let placeholder = placeholder::of(&self.key, detector, value);
         let direction = self.direction;
         let is_same = |known: &Finding| {
             (&known.guardrail, &*known.detector, known.action, known.direction) == (guardrail, detector, action, direction)
@@ -145,11 +229,27 @@ impl Redactor {
         }
         (action != Action::Report).then_some(placeholder)
     }
+}
 
-    fn placeholder(&self, detector: &str, value: &str) -> String {
-        let label: String = detector.chars().filter(char::is_ascii_alphabetic).take(24).collect();
-        let hash = blake3::keyed_hash(&self.key, value.as_bytes()).to_hex();
-        format!("TG_{}_{}", if label.is_empty() { "VALUE" } else { &label }, &hash[..12]).to_ascii_uppercase()
+/// Follows the texts of a document, to tell the field of each. JSON arguments and results are listed as names and values.
+#[derive(Default)]
+pub(crate) struct Fields {
+    /// Given by the last text, if that was a name.
+    named: Field,
+}
+
+impl Fields {
+    pub(crate) fn next(&mut self, text: &TextRef<'_>) -> Field {
+        let named = std::mem::take(&mut self.named);
+        match (text.info.form, text.info.role) {
+            (TextForm::FieldName, _) => {
+                self.named = Field::named(&text.text);
+                Field::Other
+            }
+            (_, TextRole::MediaUrl) => Field::MediaUrl,
+            (_, TextRole::ToolArguments | TextRole::ToolResult) => named,
+            _ => Field::Other,
+        }
     }
 }
 
@@ -178,3 +278,6 @@ fn replaced(text: &str, mut from: usize, replacements: impl Iterator<Item = (Ran
     }
     edited.map(|edited| edited + &text[from..])
 }
+
+/// Each is one more search through the request.
+const MAX_NAMED: usize = 64;

@@ -1,36 +1,44 @@
-//! A set of rules as one automaton, which reads each byte once however many rules there are.
+//! Applies a set of rules to a text: runs the searches of the built-in detectors and the operator's patterns, and merges what they find.
 //!
-//! Rules that only report get an automaton of their own, so that a value which they match cannot hide one that must be masked.
+//! Rules that only report are a set of their own, so that a value which they match cannot hide one that must be masked.
 
 use std::cmp::Reverse;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
+use regex_automata::MatchKind;
 use regex_automata::hybrid::dfa::{Cache, DFA};
-use regex_automata::meta::Regex;
-use regex_automata::nfa::thompson::WhichCaptures;
-use regex_automata::util::pool::{Pool, PoolGuard};
-use regex_automata::util::{start, syntax};
-use regex_automata::{Input, MatchKind};
+use regex_automata::util::pool::Pool;
+use regex_automata::util::start;
 
-use crate::match_ends::MatchEnds;
+use crate::builtin::{Builtin, Builtins};
+use crate::detect::{self, Field, Finder, Subject};
+use crate::patterns::{self, PatternError, Patterns, Search};
+use crate::placeholder;
 use crate::rule::{Action, Detector, Rule};
 
 /// Compiled rules.
 #[derive(Debug)]
 pub struct Scanner {
     /// Also finds placeholders.
-    enforcing: Option<RuleSet>,
-    reporting: Option<RuleSet>,
-    /// All patterns again, to tell whether a match may be in progress.
+    enforcing: RuleSet,
+    reporting: RuleSet,
+    /// Tells whether a value may be in progress at the end of a streamed text.
     progress: DFA,
     caches: Pool<Option<Cache>>,
+    finds_private_keys: bool,
 }
 
-/// Why a pattern cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct PatternError(String);
+/// A text, and where to search it.
+#[derive(Clone, Copy)]
+pub(crate) struct Scan<'a> {
+    pub(crate) text: &'a str,
+    /// No value begins before it. What stands there is still read as context.
+    pub(crate) from: usize,
+    pub(crate) field: Field,
+    /// Once it is set, the searches give up.
+    pub(crate) stop: &'a AtomicBool,
+}
 
 /// A value or a placeholder in a text.
 pub(crate) struct Hit<'a> {
@@ -41,12 +49,31 @@ pub(crate) struct Hit<'a> {
 
 #[derive(Debug)]
 struct RuleSet {
-    regex: Regex,
-    /// The same patterns, for [`MatchEnds`].
-    ends: DFA,
-    caches: Pool<Option<Cache>>,
-    /// In the order of the patterns. A further pattern is that of placeholders.
+    /// By precedence.
     rules: Vec<Rule>,
+    builtins: Builtins,
+    finders: Vec<Finder>,
+    /// With the position in `rules` of each pattern.
+    patterns: Option<(Patterns, Vec<usize>)>,
+    finds_placeholders: bool,
+}
+
+/// A search that goes through a text once.
+enum Source<'a> {
+    Builtin(Finder),
+    Patterns(Search<'a>, &'a [usize]),
+    Placeholders,
+}
+
+/// A range, and the position of its rule in [`RuleSet::rules`]. That of a placeholder is after the last rule.
+type Match = (Range<usize>, usize);
+
+impl<'a> Scan<'a> {
+    /// A search of any text that runs to its end.
+    pub(crate) fn of(text: &'a str, from: usize) -> Self {
+        static NEVER: AtomicBool = AtomicBool::new(false);
+        Self { text, from, field: Field::Other, stop: &NEVER }
+    }
 }
 
 impl Scanner {
@@ -57,28 +84,37 @@ impl Scanner {
 
     /// For responses: it also finds the placeholders to restore.
     pub fn restoring(rules: &[Rule]) -> Result<Self, PatternError> {
-        Self::compile(rules, Some(PLACEHOLDER))
+        Self::compile(rules, Some(placeholder::PATTERN))
     }
 
     fn compile(rules: &[Rule], placeholder: Option<&str>) -> Result<Self, PatternError> {
         let mut rules = rules.to_vec();
-        // Of two matches with the same start, the earlier pattern wins.
-        rules.sort_by_key(|rule| (matches!(rule.detector, Detector::Builtin(builtin) if builtin.is_numeric()), Reverse(rule.action)));
-        let (reporting, enforcing): (Vec<Rule>, Vec<Rule>) = rules.iter().cloned().partition(|rule| rule.action == Action::Report);
+        rules.sort_by_key(|rule| (is_numeric(rule), Reverse(rule.action)));
+        let (reporting, enforcing) = rules.iter().cloned().partition(|rule| rule.action == Action::Report);
+        let (enforcing, reporting) = (RuleSet::compile(enforcing)?, RuleSet::compile(reporting)?);
+        let in_progress = |rule: &Rule| match &rule.detector {
+            Detector::Builtin(builtin) => Ok(detect::in_progress(*builtin).to_owned()),
+            Detector::Pattern { regex, .. } => patterns::checked(regex),
+        };
+        let all: Result<Vec<_>, _> = rules.iter().map(in_progress).chain(placeholder.map(|pattern| Ok(pattern.to_owned()))).collect();
         let config = DFA::config().match_kind(MatchKind::All).skip_cache_capacity_check(true);
-        let (enforcing, reporting) = (RuleSet::compile(enforcing, placeholder)?, RuleSet::compile(reporting, None)?);
-        let progress = DFA::builder().configure(config).build_many(&patterns(&rules, placeholder)?);
-        Ok(Self { enforcing, reporting, progress: progress.map_err(|error| PatternError(error.to_string()))?, caches: Pool::new(|| None) })
+        Ok(Self {
+            progress: DFA::builder().configure(config).build_many(&all?).map_err(|error| PatternError(error.to_string()))?,
+            caches: Pool::new(|| None),
+            finds_private_keys: rules.iter().any(|rule| rule.detector == Detector::Builtin(Builtin::PrivateKey)),
+            enforcing: RuleSet { finds_placeholders: placeholder.is_some(), ..enforcing },
+            reporting,
+        })
     }
 
-    /// What there is to replace in `text` from `from` on, in order.
-    pub(crate) fn enforced<'a>(&'a self, text: &'a str, from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
-        self.enforcing.iter().flat_map(move |set| set.hits(text, from, stop))
+    /// What there is to replace, in order.
+    pub(crate) fn enforced<'a>(&'a self, scan: Scan<'a>) -> impl Iterator<Item = Hit<'a>> {
+        self.enforcing.hits(scan)
     }
 
     /// What there is only to report.
-    pub(crate) fn reported<'a>(&'a self, text: &'a str, from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
-        self.reporting.iter().flat_map(move |set| set.hits(text, from, stop))
+    pub(crate) fn reported<'a>(&'a self, scan: Scan<'a>) -> impl Iterator<Item = Hit<'a>> {
+        self.reporting.hits(scan)
     }
 
     /// The last position after `from` that no match can reach or cross, whatever follows `text`; `from` if there is none.
@@ -90,13 +126,17 @@ impl Scanner {
         let idle_states = |cache: &mut Cache| [b' ', b'a', b'\n', b'\r'].map(|before| start(cache, Some(before)));
         let (mut idle, mut clears, mut settled) = (idle_states(cache), cache.clear_count(), from);
         let Some(mut state) = start(cache, text.as_bytes()[..from].last().copied()) else { return from };
+        let keys = if self.finds_private_keys { detect::private_key_readings(text, from) } else { Vec::new() };
+        let mut keys = keys.iter().peekable();
         for (end, byte) in (from + 1..).zip(&text.as_bytes()[from..]) {
             let Ok(next) = dfa.next_state(cache, state, *byte) else { break };
             state = next;
             if cache.clear_count() != clears {
                 (idle, clears) = (idle_states(cache), cache.clear_count());
             }
-            if idle.contains(&Some(state)) && text.is_char_boundary(end) {
+            while keys.next_if(|reading| reading.end <= end).is_some() {}
+            let is_in_key = keys.peek().is_some_and(|reading| reading.start < end);
+            if idle.contains(&Some(state)) && text.is_char_boundary(end) && !is_in_key {
                 settled = end;
             }
         }
@@ -105,122 +145,87 @@ impl Scanner {
 }
 
 impl RuleSet {
-    fn compile(rules: Vec<Rule>, placeholder: Option<&str>) -> Result<Option<Self>, PatternError> {
-        let patterns = patterns(&rules, placeholder)?;
-        if patterns.is_empty() {
-            return Ok(None);
+    fn compile(rules: Vec<Rule>) -> Result<Self, PatternError> {
+        let (mut builtins, mut regexes, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+        for (position, rule) in rules.iter().enumerate() {
+            match &rule.detector {
+                Detector::Builtin(builtin) => builtins.push(*builtin),
+                Detector::Pattern { regex, .. } => {
+                    regexes.push(patterns::checked(regex)?);
+                    positions.push(position);
+                }
+            }
         }
-        let config = Regex::config().which_captures(WhichCaptures::Implicit).nfa_size_limit(Some(MAX_PROGRAM_BYTES));
-        let regex = Regex::builder().configure(config).build_many(&patterns);
-        let too_large = |_| PatternError("the patterns are too large; use lower repeat counts, and `[0-9]` for `\\d`".to_owned());
-        let regex = regex.map_err(too_large)?;
-        let ends = DFA::builder().configure(DFA::config().skip_cache_capacity_check(true)).build_many(&patterns);
-        Ok(Some(Self { regex, ends: ends.map_err(|error| PatternError(error.to_string()))?, caches: Pool::new(|| None), rules }))
+        let patterns = if regexes.is_empty() { None } else { Some((Patterns::new(&regexes)?, positions)) };
+        let builtins = builtins.into_iter().collect();
+        Ok(Self { rules, builtins, finders: detect::finders(builtins), patterns, finds_placeholders: false })
     }
 
-    /// If the searches exceed their limit, the rest of the text counts as one value of the strictest rule: nothing passes unchecked.
-    fn hits<'a>(&'a self, text: &'a str, mut from: usize, stop: &'a AtomicBool) -> impl Iterator<Item = Hit<'a>> {
-        // Most texts have no candidate, and need only the first search.
-        let mut later: Option<(MatchEnds<'a>, PoolGuard<'a, Option<Cache>, _>)> = None;
-        std::iter::from_fn(move || {
-            while !stop.load(Ordering::Relaxed) {
-                let end = match &mut later {
-                    None => text.len(),
-                    Some((ends, pooled)) => {
-                        let cache = pooled.get_or_insert_with(|| self.ends.create_cache());
-                        let Ok(end) = ends.next(&self.ends, cache, from) else {
-                            let range = std::mem::replace(&mut from, text.len())..text.len();
-                            return (!range.is_empty()).then(|| Hit { range, rule: self.rules.iter().max_by_key(|rule| rule.action) });
-                        };
-                        end?
-                    }
-                };
-                let found = self.regex.search(&Input::new(text).range(from..end))?;
-                later.get_or_insert_with(|| (MatchEnds::new(text), self.caches.get()));
-                let rule = self.rules.get(found.pattern().as_usize());
-                let Some(Rule { detector: Detector::Builtin(builtin), .. }) = rule else {
-                    from = found.end();
-                    return Some(Hit { range: found.range(), rule });
-                };
-                if let Some(range) = builtin.confirm(text, found.range()) {
-                    from = range.end;
-                    return Some(Hit { range, rule });
-                }
-                from = if builtin.is_numeric() { found.start() + 1 } else { found.end() };
+    /// Matches that overlap become one hit, so no part of either is left.
+    fn hits<'a>(&'a self, Scan { text, from, field, stop }: Scan<'a>) -> impl Iterator<Item = Hit<'a>> {
+        let subject = Subject { text, field, enabled: self.builtins, stop };
+        // The next match of each source that has one. For most texts, nothing is allocated.
+        let mut ahead: Vec<(Match, Source<'a>)> = Vec::new();
+        let mut begin = |mut source| {
+            if let Some(first) = self.next(&mut source, &subject, from) {
+                ahead.push((first, source));
             }
-            None
+        };
+        for finder in &self.finders {
+            begin(Source::Builtin(*finder));
+        }
+        if let Some((patterns, positions)) = &self.patterns {
+            begin(Source::Patterns(patterns.search(text), positions));
+        }
+        if self.finds_placeholders {
+            begin(Source::Placeholders);
+        }
+        let mut take_before = move |limit: usize| {
+            let (at, (first, source)) =
+                ahead.iter_mut().enumerate().min_by_key(|(_, ((range, rule), _))| (range.start, Reverse(range.end), *rule))?;
+            if first.0.start >= limit || subject.is_stopped() {
+                return None;
+            }
+            Some(match self.next(source, &subject, first.0.end) {
+                Some(next) => std::mem::replace(first, next),
+                None => ahead.swap_remove(at).0,
+            })
+        };
+        std::iter::from_fn(move || {
+            let (mut range, rule) = take_before(usize::MAX)?;
+            let mut rule = self.rules.get(rule);
+            while let Some((other, other_rule)) = take_before(range.end) {
+                let is_inside = other.end <= range.end;
+                let takes_over = |other: &&Rule| match rule {
+                    Some(rule) => other.action > rule.action && !(is_inside && is_numeric(other)),
+                    None => !is_inside,
+                };
+                rule = self.rules.get(other_rule).filter(takes_over).or(rule);
+                range.end = range.end.max(other.end);
+            }
+            Some(Hit { range, rule })
         })
     }
-}
 
-fn patterns(rules: &[Rule], placeholder: Option<&str>) -> Result<Vec<String>, PatternError> {
-    let pattern = |rule: &Rule| match &rule.detector {
-        Detector::Builtin(builtin) => Ok(builtin.pattern().to_owned()),
-        Detector::Pattern { regex, .. } => own_pattern(regex),
-    };
-    rules.iter().map(pattern).chain(placeholder.map(|pattern| Ok(pattern.to_owned()))).collect()
-}
-
-/// Checks an operator's pattern, and makes its word boundaries those of ASCII: a DFA cannot decide the others.
-fn own_pattern(regex: &str) -> Result<String, PatternError> {
-    let parsed =
-        syntax::parse(regex).map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().replace("error: ", "")))?;
-    if parsed.properties().minimum_len() == Some(0) {
-        return Err(PatternError("it matches an empty text".to_owned()));
-    }
-    let pieces = regex.split(r"\\").map(|piece| piece.replace(r"\b", r"(?-u:\b)").replace(r"\B", r"(?-u:\B)"));
-    Ok(pieces.collect::<Vec<_>>().join(r"\\"))
-}
-
-/// What [`crate::Redactor`] writes. It has nothing that JSON, HTML, URLs or shells would escape.
-const PLACEHOLDER: &str = "TG_[A-Z]{1,24}_[0-9A-F]{12}";
-
-const MAX_PROGRAM_BYTES: usize = 8 << 20;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Builtin;
-
-    /// A search to the end of the text after each candidate, without a limit.
-    fn plain_hits(set: &RuleSet, text: &str) -> Vec<(Range<usize>, Option<String>)> {
-        let (mut hits, mut from) = (Vec::new(), 0);
-        while let Some(found) = set.regex.search(&Input::new(text).range(from..)) {
-            let rule = set.rules.get(found.pattern().as_usize());
-            let builtin = rule.and_then(|rule| if let Detector::Builtin(builtin) = &rule.detector { Some(builtin) } else { None });
-            let range = builtin.map_or(Some(found.range()), |builtin| builtin.confirm(text, found.range()));
-            let is_numeric = builtin.is_some_and(|builtin| builtin.is_numeric());
-            from = range.as_ref().map_or(if is_numeric { found.start() + 1 } else { found.end() }, |range| range.end);
-            hits.extend(range.map(|range| (range, rule.map(|rule| rule.detector.name().to_string()))));
-        }
-        hits
-    }
-
-    #[test]
-    fn large_ordinary_texts_have_the_hits_of_a_plain_search() {
-        let own = Detector::Pattern { name: "ticket".into(), regex: r"\bÜ-\d+\b".to_owned() };
-        let detectors = Builtin::ALL.map(Detector::Builtin).into_iter().chain([own]);
-        let rules: Vec<Rule> = detectors.map(|detector| Rule { guardrail: "all".into(), detector, action: Action::Mask }).collect();
-        let scanner = Scanner::new(&rules).expect("the patterns are valid");
-        let set = scanner.enforcing.as_ref().expect("the rules mask");
-        // `#` becomes a digit, so most numbers fail their checksum.
-        for line in [
-            "####,user###@example.com,415-555-01##,4111 1111 1111 1111,DE89 3704 0044 0532 0130 00,Ü-##\n",
-            "order 4############### of #### #### #### ####, DE## #### #### #### #### ##, +## ## ######, lib@#.#.#\n",
-            "# ",
-            "4### ",
-            "20##-##-##T##:##:## ########-####-####-####-############ 10.#.##.### größe=5###############\n",
-        ] {
-            let mut rng = fastrand::Rng::with_seed(1);
-            let lines = line.repeat(100_000 / line.len());
-            let text = format!(
-                "a@example.com {} z@example.com.",
-                lines.chars().map(|c| if c == '#' { rng.digit(10) } else { c }).collect::<String>()
-            );
-            let stop = AtomicBool::new(false);
-            let hits: Vec<_> =
-                set.hits(&text, 0, &stop).map(|hit| (hit.range, hit.rule.map(|rule| rule.detector.name().to_string()))).collect();
-            assert!(hits.len() >= 2 && hits == plain_hits(set, &text), "{line}");
+    #[inline]
+    fn next(&self, source: &mut Source<'_>, subject: &Subject<'_>, from: usize) -> Option<Match> {
+        let text = subject.text;
+        match source {
+            Source::Builtin(finder) => {
+                let (range, builtin) = finder(subject, from)?;
+                Some((range, self.rules.iter().position(|rule| rule.detector == Detector::Builtin(builtin))?))
+            }
+            Source::Patterns(_, _) if from == text.len() => None,
+            Source::Patterns(search, positions) => match search.next(from) {
+                Ok(found) => found.map(|(range, pattern)| (range, positions[pattern])),
+                // Nothing passes unchecked: the rest of the text counts as one value of the strictest rule.
+                Err(_) => Some((from..text.len(), (0..self.rules.len()).min_by_key(|at| Reverse(self.rules[*at].action))?)),
+            },
+            Source::Placeholders => Some((placeholder::find(text, from)?, self.rules.len())),
         }
     }
+}
+
+fn is_numeric(rule: &Rule) -> bool {
+    matches!(rule.detector, Detector::Builtin(builtin) if builtin.is_numeric())
 }

@@ -2,6 +2,9 @@
 //!
 //! No event is added or removed. An event whose text may end inside a value waits until the text goes on or ends; what was held back is then
 //! put into the next delta, or back into this one. So the filter needs to know no API's order of events.
+//!
+//! Signed reasoning must not change, and its signature comes last. So reasoning is held back from its first replacement on, until its choice gets a
+//! signature or goes on with something else.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -10,8 +13,9 @@ use tidegate_json::scan::ScanError;
 use tidegate_wire::{Api, Framing, TextForm, TextInfo, TextRole, Texts};
 
 use crate::channel::Channel;
-use crate::redactor::Redactor;
-use crate::scanner::Scanner;
+use crate::quoting::Quoting;
+use crate::redactor::{Fields, Placeholders, Redactor};
+use crate::scanner::{Scan, Scanner};
 
 /// The state of one stream.
 pub struct StreamFilter {
@@ -24,6 +28,8 @@ pub struct StreamFilter {
     channels: HashMap<Id, Open>,
     /// The channels that are not JSON, by choice.
     texts: HashMap<u32, Vec<Id>>,
+    /// Reasoning that has ended and waits for a signature, by choice.
+    unsigned: HashMap<u32, Vec<Open>>,
 }
 
 struct Event {
@@ -45,7 +51,8 @@ type Id = (TextRole, u32, u32);
 impl StreamFilter {
     /// For a stream of this API.
     pub fn new(api: Api, framing: Framing) -> Self {
-        Self { api, framing, waiting: VecDeque::new(), first: 0, waiting_bytes: 0, channels: HashMap::new(), texts: HashMap::new() }
+        let (waiting, channels, texts, unsigned) = Default::default();
+        Self { api, framing, waiting, first: 0, waiting_bytes: 0, channels, texts, unsigned }
     }
 
     /// Takes whole events, and appends those that are ready to `out`. After a value that blocks, nothing more is appended.
@@ -65,38 +72,55 @@ impl StreamFilter {
         for id in self.channels.keys().copied().collect::<Vec<_>>() {
             self.close(id, scanner, redactor);
         }
+        for open in std::mem::take(&mut self.unsigned).into_values().flatten() {
+            self.put_back(open, |channel| channel.finish(scanner, redactor));
+        }
         self.release(redactor, out);
     }
 
-    /// The size of the events that wait.
+    /// The size of the events that wait, and of the text that is held back.
     pub fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
 
     fn take(&mut self, mut event: Event, scanner: &Scanner, redactor: &mut Redactor) {
         let (number, mut edits, mut continued) = (self.first + self.waiting.len(), Vec::new(), Vec::new());
-        let mut released = Vec::new();
+        let (mut released, mut repeated, mut fields) = (Vec::new(), Vec::new(), Fields::default());
+        for choice in event.texts.signed_items() {
+            self.sign(*choice);
+        }
         for text in event.texts.iter().filter(|text| !text.text.is_empty()) {
-            let TextInfo { role, form, item, block, is_editable } = text.info;
-            let id = (role, item, block);
-            if matches!(form, TextForm::Whole | TextForm::FieldName) {
-                edits.extend(is_editable.then(|| redactor.edit(scanner, &text.text, 0)).flatten().map(|edited| (text.index, edited)));
-                continue;
-            }
-            continued.push(id);
+            let TextInfo { role, form, item, block, is_editable, signing } = text.info;
+            let (id, field) = ((role, item, block), fields.next(&text));
+            let is_whole = matches!(form, TextForm::Whole | TextForm::FieldName);
+            continued.extend((!is_whole).then_some(id));
             if !is_editable {
                 continue;
             }
-            let open = self.channels.entry(id).or_insert_with(|| {
-                self.texts.entry(item).or_default().extend((form == TextForm::Delta).then_some(id));
-                Open { channel: if form == TextForm::Delta { Channel::text() } else { Channel::json() }, last: None }
-            });
+            if is_whole && signing.is_none() {
+                let scan = Scan { field, ..Scan::of(&text.text, 0) };
+                let edited = redactor.edit_scan(scanner, scan, Placeholders::Restore(&mut Quoting::default()));
+                edits.extend(edited.map(|edited| (text.index, edited)));
+                continue;
+            }
+            let mut alone = None;
+            let open = if is_whole {
+                alone.insert(Open { channel: Channel::text(signing), last: None })
+            } else {
+                self.channels.entry(id).or_insert_with(|| {
+                    self.texts.entry(item).or_default().extend((form == TextForm::Delta).then_some(id));
+                    Open { channel: if form == TextForm::Delta { Channel::text(signing) } else { Channel::json() }, last: None }
+                })
+            };
+            self.waiting_bytes -= open.channel.held_bytes();
             let edited = open.channel.push(&text.text, scanner, redactor);
+            self.waiting_bytes += open.channel.held_bytes();
             released.extend(open.last.take().map(|(earlier, ..)| earlier));
-            if open.channel.is_holding() {
+            if open.channel.held_bytes() > 0 {
                 open.last = Some((number, text.index, edited.clone()));
                 event.holds += 1;
             }
+            repeated.extend(alone.map(|open| (item, open)));
             if edited != text.text {
                 edits.push((text.index, edited));
             }
@@ -107,20 +131,56 @@ impl StreamFilter {
         }
         self.waiting.push_back(event);
         released.into_iter().for_each(|earlier| self.waiting[earlier - self.first].holds -= 1);
+        for (choice, open) in repeated {
+            self.end(choice, open, scanner, redactor);
+        }
         // A text has ended when its choice goes on with something else. The arguments of parallel calls may alternate.
         let (ids, mut choices): (HashSet<Id>, _) = (continued.iter().copied().collect(), HashSet::new());
-        for (_, choice, _) in continued.into_iter().filter(|(_, choice, _)| choices.insert(*choice)) {
+        for (_, choice, _) in continued.iter().copied().filter(|(_, choice, _)| choices.insert(*choice)) {
             let Some(texts) = self.texts.get_mut(&choice) else { continue };
             for id in texts.extract_if(.., |id| !ids.contains(id)).collect::<Vec<_>>() {
                 self.close(id, scanner, redactor);
             }
         }
+        for (_, choice, _) in continued.iter().filter(|(role, ..)| *role != TextRole::Reasoning) {
+            for open in self.unsigned.remove(choice).into_iter().flatten() {
+                self.put_back(open, |channel| channel.finish(scanner, redactor));
+            }
+        }
     }
 
-    fn close(&mut self, id: Id, scanner: &Scanner, redactor: &mut Redactor) {
-        let Some(Open { channel, last: Some((number, index, text)) }) = self.channels.remove(&id) else { return };
+    /// The reasoning of this choice so far is signed, and is sent as it came.
+    fn sign(&mut self, choice: u32) {
+        let ids = self.texts.get_mut(&choice).into_iter().flat_map(|ids| {
+            ids.extract_if(.., |id| self.channels.get(id).is_some_and(|open| open.channel.may_be_signed())).collect::<Vec<_>>()
+        });
+        for id in ids.collect::<Vec<_>>() {
+            self.unsigned.entry(choice).or_default().extend(self.channels.remove(&id));
+        }
+        for open in self.unsigned.remove(&choice).into_iter().flatten() {
+            self.put_back(open, Channel::finish_signed);
+        }
+    }
+
+    fn close(&mut self, id @ (_, choice, _): Id, scanner: &Scanner, redactor: &mut Redactor) {
+        if let Some(open) = self.channels.remove(&id) {
+            self.end(choice, open, scanner, redactor);
+        }
+    }
+
+    fn end(&mut self, choice: u32, mut open: Open, scanner: &Scanner, redactor: &mut Redactor) {
+        if open.channel.awaits_signature(scanner, redactor) {
+            return self.unsigned.entry(choice).or_default().push(open);
+        }
+        self.put_back(open, |channel| channel.finish(scanner, redactor));
+    }
+
+    /// Appends what a channel has held back to its last delta.
+    fn put_back(&mut self, open: Open, rest: impl FnOnce(Channel) -> String) {
+        let Open { channel, last: Some((number, index, text)) } = open else { return };
+        self.waiting_bytes -= channel.held_bytes();
         let event = &mut self.waiting[number - self.first];
-        let _ = event.texts.replace(index, &(text + &channel.finish(scanner, redactor)));
+        let _ = event.texts.replace(index, &(text + &rest(channel)));
         event.holds -= 1;
     }
 

@@ -39,7 +39,7 @@ pub use model::{
     replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict},
-    visit::{ReplaceError, TextForm, TextInfo, TextRef, TextRole, Texts},
+    visit::{ReplaceError, Signing, TextForm, TextInfo, TextRef, TextRole, Texts},
 };
 pub use prefetch::prefetch;
 pub use protocols::openai_chat::provider::text_completion::to_text_completion;

@@ -89,9 +89,9 @@ pub(crate) enum ActionName {
 #[derive(Debug, Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum DetectorName {
-    /// API keys with a vendor's prefix, and JWTs.
+    /// API keys and tokens of a known format, random values that are assigned to a name such as `secret`, and passwords in URLs.
     ApiKey,
-    /// Private keys in PEM, OpenSSH or PGP armor.
+    /// Private keys in PEM, OpenSSH, PGP, PuTTY or age format.
     PrivateKey,
     /// Payment card numbers.
     CardNumber,

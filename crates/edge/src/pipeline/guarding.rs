@@ -46,6 +46,7 @@ impl Guard {
 
     /// Applies the built-in rules to a request. Services come after this, so that they see placeholders.
     pub(crate) async fn scan_request(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
+        self.check_token_ids(texts)?;
         self.scan(texts, |guardrails| &guardrails.requests).await;
         self.verdict()
     }
@@ -55,6 +56,21 @@ impl Guard {
         self.ask_services(texts, Direction::Response).await?;
         self.scan(texts, |guardrails| &guardrails.responses).await;
         self.verdict()
+    }
+
+    /// No guardrail can read token IDs. One that reports counts them, and any other rejects them.
+    fn check_token_ids(&mut self, texts: &Texts) -> Result<(), EdgeError> {
+        let Some(path) = texts.token_ids() else { return Ok(()) };
+        for config in self.guardrails.configs.iter().filter(|config| config.scans_requests) {
+            let action = if config.action == Action::Report { Action::Report } else { Action::Block };
+            self.redactor.found(&config.name, "token_ids", action, "");
+        }
+        let Some(Finding { guardrail, .. }) = self.redactor.blocked() else { return Ok(()) };
+        let message = format!(
+            "The guardrail `{guardrail}` blocked the request, because it cannot read the token IDs in `{path}`. Send text instead. \
+             In LangChain's `OpenAIEmbeddings`, set `check_embedding_ctx_length=False`."
+        );
+        Err(blocked(message))
     }
 
     /// Applies the built-in rules.
@@ -143,13 +159,23 @@ impl Guard {
 
     fn verdict(&self) -> Result<(), EdgeError> {
         let Some(Finding { guardrail, detector, direction, .. }) = self.redactor.blocked() else { return Ok(()) };
-        let advice = if *direction == Direction::Request { " Remove that from the conversation, tool results included." } else { "" };
-        let message = match &self.reason {
-            Some(reason) => format!("The guardrail `{guardrail}` blocked the {}{QUOTE}{reason}", direction.as_str()),
-            None => format!("The guardrail `{guardrail}` blocked the {}, because it found `{detector}`.{advice}", direction.as_str()),
+        let place = self.redactor.blocked_place().map(|place| format!(" in {place}")).unwrap_or_default();
+        let advice = match direction {
+            Direction::Request => {
+                " Remove the value there. A client that resends its history must drop that message, or start a new conversation."
+            }
+            Direction::Response => "",
         };
-        Err(EdgeError::Policy { error_type: ErrorType::ContentPolicyViolation, reason: "guardrail_blocked", message })
+        let direction = direction.as_str();
+        Err(blocked(match &self.reason {
+            Some(reason) => format!("The guardrail `{guardrail}` blocked the {direction}{QUOTE}{reason}"),
+            None => format!("The guardrail `{guardrail}` blocked the {direction}, because it found `{detector}`{place}.{advice}"),
+        }))
     }
+}
+
+fn blocked(message: String) -> EdgeError {
+    EdgeError::Policy { error_type: ErrorType::ContentPolicyViolation, reason: "guardrail_blocked", message }
 }
 
 fn filter_events(

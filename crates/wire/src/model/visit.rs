@@ -9,6 +9,7 @@
 mod collector;
 mod leaves;
 mod other;
+mod path;
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -35,6 +36,9 @@ pub struct Texts {
     replacements: BTreeMap<usize, Box<[u8]>>,
     /// Tool arguments that the API writes as JSON inside a string: the span of that string, and its decoded JSON.
     embedded: Vec<(Span, Bytes)>,
+    signed_items: Vec<u32>,
+    /// The first input that is given as token IDs.
+    token_ids: Option<Span>,
 }
 
 /// One text of a document.
@@ -59,8 +63,19 @@ pub struct TextInfo {
     pub item: u32,
     /// In a stream: the number of the block or tool call within its choice.
     pub block: u32,
-    /// False for reasoning that is signed, or whose signature may follow later: its vendor would reject it in the next turn.
+    /// False for reasoning that is signed: after a change, its vendor would reject it in the next turn.
     pub is_editable: bool,
+    /// For streamed reasoning whose signature may follow in a later chunk; see [`Texts::signed_items`].
+    pub signing: Option<Signing>,
+}
+
+/// Until when a signature can follow streamed reasoning.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Signing {
+    /// Before the choice goes on with a text or a tool call.
+    InBlock,
+    /// Up to the end of the stream.
+    AnyTime,
 }
 
 /// Whose text it is.
@@ -78,6 +93,8 @@ pub enum TextRole {
     ToolArguments,
     /// The result of a tool call.
     ToolResult,
+    /// The URL of an image or a file that the provider fetches. It is listed with the other strings.
+    MediaUrl,
     /// Any other string; see [`Texts::with_other_strings`].
     Other,
 }
@@ -162,6 +179,11 @@ impl Texts {
             Some(json) => TextRef { text: Cursor::resume(json, 0).string().map(|string| string.decode(json)).unwrap_or_default(), ..text },
             None => text,
         })
+    }
+
+    /// In a stream: the choices whose reasoning gets a signature in this chunk.
+    pub fn signed_items(&self) -> &[u32] {
+        &self.signed_items
     }
 
     /// Whether any text was replaced.

@@ -64,7 +64,7 @@ fn requests() -> Vec<(Api, Value)> {
         {"parts": [{"text": "U#1"}, {"inlineData": {"mimeType": "image/png", "data": "AAAA"}}]},
         {"role": "model", "parts": [
             {"text": "L#1", "thought": true},
-            {"text": "A#1"},
+            {"text": "A#1", "thoughtSignature": "c2ln"},
             {"executableCode": {"language": "PYTHON", "code": "C#3"}},
             {"codeExecutionResult": {"outcome": "OUTCOME_OK", "output": "T#3"}},
             {"functionCall": {"name": "f", "args": {"C#1": "C#2"}}, "thoughtSignature": "c2ln"}]},
@@ -121,6 +121,16 @@ fn check(document: &str, mut texts: Texts) {
 }
 
 #[test]
+fn a_signature_in_a_stream_covers_the_reasoning_before_it() {
+    let delta = |index: u32, delta: Value| format!("data: {}\n\n", json!({"index": index, "delta": delta}));
+    let events =
+        [delta(0, json!({"thinking": "L#1"})), delta(0, json!({"signature": "c2ln"})), delta(1, json!({"thinking": "R#1"}))].concat();
+    let texts = Api::Messages.stream_texts(events.clone().into()).unwrap();
+    assert_eq!(texts.signed_items(), [0]);
+    check(&events, texts);
+}
+
+#[test]
 fn other_strings_of_one_list_are_replaced_one_by_one() {
     let response = r#"{"x":["a" , "b","c",1,"d"],"y":"e"}"#;
     let mut texts = Api::Chat.stream_texts(format!("data: {response}\n\n").into()).unwrap().with_other_strings();
@@ -168,7 +178,7 @@ fn every_text_of_a_response_is_listed_and_edited() {
         (
             Api::Gemini,
             json!({"candidates": [{"content": {"parts": [
-                {"text": "L#1", "thought": true}, {"text": "A#1"}, {"functionCall": {"name": "f", "args": {"C#1": "C#2"}}}]}}]}),
+                {"text": "R#1", "thought": true}, {"text": "A#1"}, {"functionCall": {"name": "f", "args": {"C#1": "C#2"}}}]}}]}),
         ),
         (Api::Completions, json!({"choices": [{"text": "A#1"}]})),
         (Api::Embeddings, json!({"data": [{"embedding": "AAAA"}]})),
@@ -191,27 +201,28 @@ fn every_text_of_a_stream_is_listed_and_edited() {
         (chat(json!({"content": "A#1"})), (Delta, 1, 0)),
         (chat(json!({"refusal": "A#1"})), (Delta, 1, 1)),
         (chat(json!({"reasoning": "R#1"})), (Delta, 1, 0)),
-        (chat(json!({"reasoning_details": [{"text": "L#1", "index": 1}]})), (Delta, 1, 3)),
+        (chat(json!({"reasoning_details": [{"text": "R#1", "index": 1}]})), (Delta, 1, 3)),
         (chat(json!({"tool_calls": [{"index": 3, "function": {"arguments": "C#1"}}]})), (JsonDelta, 1, 3)),
         (chat(json!({"tool_calls": [{"index": 3, "custom": {"input": "C#1"}}]})), (Delta, 1, 3)),
         (messages("content_block", json!({"type": "text", "text": "A#1"})), (Delta, 0, 3)),
         (messages("content_block", json!({"type": "web_search_tool_result", "content": [{"title": "T#1"}]})), (Whole, 0, 3)),
         (messages("delta", json!({"type": "text_delta", "text": "A#1"})), (Delta, 0, 3)),
-        (messages("delta", json!({"type": "thinking_delta", "thinking": "L#1"})), (Delta, 0, 3)),
+        (messages("delta", json!({"type": "thinking_delta", "thinking": "R#1"})), (Delta, 0, 3)),
         (messages("delta", json!({"type": "input_json_delta", "partial_json": "C#1"})), (JsonDelta, 0, 3)),
         (responses("output_text.delta", "delta", json!("A#1")), (Delta, 0, 3)),
         (responses("output_text.done", "text", json!("A#1")), (Whole, 0, 3)),
         (responses("refusal.delta", "delta", json!("A#1")), (Delta, 0, 3)),
         (responses("content_part.done", "part", json!({"type": "output_text", "text": "A#1"})), (Whole, 0, 3)),
-        (responses("reasoning_summary_text.delta", "delta", json!("L#1")), (Delta, 0, 3)),
-        (responses("reasoning_summary_part.done", "part", json!({"type": "summary_text", "text": "L#1"})), (Whole, 0, 3)),
+        (responses("reasoning_summary_text.delta", "delta", json!("R#1")), (Delta, 0, 3)),
+        (responses("reasoning_summary_part.done", "part", json!({"type": "summary_text", "text": "R#1"})), (Whole, 0, 3)),
         (responses("function_call_arguments.delta", "delta", json!("C#1")), (JsonDelta, 0, 3)),
         (responses("function_call_arguments.done", "arguments", json!(r#"["C#1"]"#)), (Whole, 0, 3)),
         (responses("custom_tool_call_input.delta", "delta", json!("C#1")), (Delta, 0, 3)),
         (responses("output_item.done", "item", json!({"type": "custom_tool_call", "input": "C#1"})), (Whole, 0, 3)),
         (responses("completed", "response", json!({"output": [{}, {"role": "assistant", "content": [{"text": "A#1"}]}]})), (Whole, 0, 1)),
         (gemini(json!({"text": "A#1"})), (Delta, 1, 0)),
-        (gemini(json!({"text": "L#1", "thought": true})), (Delta, 1, 0)),
+        (gemini(json!({"text": "R#1", "thought": true})), (Delta, 1, 0)),
+        (gemini(json!({"text": "L#1", "thought": true, "thoughtSignature": "c2ln"})), (Delta, 1, 0)),
         (gemini(json!({"functionCall": {"name": "f", "args": {"C#1": null}}})), (FieldName, 1, 0)),
         ((Api::Completions, json!({"choices": [{"index": 1, "text": "A#1"}]})), (Delta, 1, 0)),
     ] {

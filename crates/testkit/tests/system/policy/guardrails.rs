@@ -151,6 +151,34 @@ async fn signed_reasoning_is_not_touched() {
 }
 
 #[tokio::test]
+async fn a_blocked_request_learns_where_the_value_is() {
+    let world = World::new();
+    let edge = world.edge(guarded("block")).await;
+    let messages = json!([{ "role": "user", "content": "Hi" }, { "role": "user", "content": format!("To:\n{MAIL}") }]);
+    let text = edge.key("ann").post(CHAT, &with(chat("test/chat", ""), json!({ "messages": messages }))).await.text();
+    assert!(text.contains("found `email` in line 2 of `messages[1].content`. Remove") && !text.contains("ann.lee"), "{text}");
+    edge.stop().await;
+}
+
+#[tokio::test]
+async fn token_ids_are_rejected_or_reported() {
+    let world = World::new();
+    for action in ["mask", "block", "report"] {
+        let endpoint = |model: &str| json!({ "model": model, "provider": "chat", "prices": { "prompt": 1, "completion": 1 }, "context_length": 9_000 });
+        let more = json!({ "endpoints": [endpoint("test/chat"), endpoint("test/embed")], "models": { "test/embed": { "output_modalities": ["embeddings"] } } });
+        let edge = world.edge(with(guarded(action), more)).await;
+        for tokens in [json!([1036, 31]), json!([[1036, 31], [17]])] {
+            let response = edge.key("ann").post("/v1/embeddings", &json!({ "model": "test/embed", "input": tokens })).await;
+            match action {
+                "report" => assert_eq!(response.header("x-tidegate-guardrails"), "pii/token_ids=report"),
+                _ => assert!(response.status == 400 && response.text().contains("token IDs in `input[0]`"), "{}", response.text()),
+            }
+        }
+        edge.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn a_value_in_a_response_is_masked_blocked_or_reported() {
     let world = World::new();
     for action in ["mask", "block", "report"] {

@@ -3,13 +3,13 @@
 //! A check must see whatever a provider may read. So a field that is given twice is visited twice, and names match in any case, with or without
 //! underscores: Google accepts `snake_case`, and servers written in Go ignore case.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{borrow::Cow, collections::HashMap};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_json::scan::{self, Kind, ScanError, Span};
 
-use super::{TextForm, TextInfo, TextRole, Texts};
+use super::{Signing, TextForm, TextInfo, TextRole, Texts};
 use crate::model::call::{Body, JsonField};
 
 /// Collects the texts of one document.
@@ -18,6 +18,8 @@ pub(crate) struct Collector {
     /// Where the JSON that is being visited begins in the document.
     offset: usize,
     is_stream: bool,
+    /// In a stream: the entries of the reasoning that has no signature yet, by item.
+    unsigned: HashMap<u32, Vec<usize>>,
     /// See [`TextInfo::item`]; applies to the texts that are added next.
     pub(crate) item: u32,
     /// See [`TextInfo::block`]; applies to the texts that are added next.
@@ -29,6 +31,15 @@ pub(crate) struct Collector {
 pub(crate) enum Signed {
     No,
     Yes,
+    /// In a stream, it may still get one. In a whole document, this means no.
+    NotYet(Signing),
+}
+
+impl Signed {
+    /// For a text that a stream may sign later.
+    pub(crate) fn or_later(self, signing: Signing) -> Self {
+        if self == Self::Yes { self } else { Self::NotYet(signing) }
+    }
 }
 
 impl Collector {
@@ -62,20 +73,7 @@ impl Collector {
     }
 
     fn new(document: Bytes) -> Self {
-        Self {
-            texts: Texts {
-                document,
-                roots: SmallVec::new(),
-                entries: Vec::new(),
-                count: 0,
-                replacements: BTreeMap::new(),
-                embedded: Vec::new(),
-            },
-            offset: 0,
-            is_stream: false,
-            item: 0,
-            block: 0,
-        }
+        Self { texts: Texts { document, ..Texts::default() }, unsigned: HashMap::new(), offset: 0, is_stream: false, item: 0, block: 0 }
     }
 
     /// Adds the strings in these fields of `object`.
@@ -92,12 +90,44 @@ impl Collector {
         }
     }
 
-    /// Adds the reasoning in these fields of `object`. In a stream, the signature comes after the text.
+    /// Adds the reasoning in these fields of `object`.
     pub(crate) fn reasoning(&mut self, object: &Object<'_>, names: &[&str], signed: Signed, form: TextForm) {
         let first = self.texts.entries.len();
         self.add(object, names, TextRole::Reasoning, form);
-        let is_editable = signed == Signed::No && !self.is_stream;
-        self.texts.entries[first..].iter_mut().for_each(|entry| entry.info.is_editable = is_editable);
+        let added = first..self.texts.entries.len();
+        match signed {
+            Signed::NotYet(signing) if self.is_stream && !added.is_empty() => {
+                self.texts.entries[first..].iter_mut().for_each(|entry| entry.info.signing = Some(signing));
+                self.unsigned.entry(self.item).or_default().extend(added);
+            }
+            Signed::No | Signed::NotYet(_) => {}
+            Signed::Yes => {
+                self.texts.entries[first..].iter_mut().for_each(|entry| entry.info.is_editable = false);
+                self.signature();
+            }
+        }
+    }
+
+    /// Notes a signature. In a stream, it covers the reasoning of this item so far.
+    pub(crate) fn signature(&mut self) {
+        if !self.is_stream {
+            return;
+        }
+        for entry in self.unsigned.remove(&self.item).into_iter().flatten() {
+            let info = &mut self.texts.entries[entry].info;
+            (info.is_editable, info.signing) = (false, None);
+        }
+        if self.texts.signed_items.last() != Some(&self.item) {
+            self.texts.signed_items.push(self.item);
+        }
+    }
+
+    /// Adds an element of a prompt: a string, a token ID, or a list of token IDs.
+    pub(crate) fn string_or_tokens(&mut self, node: Node<'_>, role: TextRole) {
+        if node.elements().next().is_some_and(|first| first.kind == Kind::Number) {
+            self.texts.token_ids.get_or_insert(node.span);
+        }
+        self.string(node, role, TextForm::Whole);
     }
 
     /// Adds a content: a string, or a list of strings and parts. `part` visits each part.
@@ -146,7 +176,8 @@ impl Collector {
     }
 
     fn info(&self, role: TextRole, form: TextForm) -> TextInfo {
-        TextInfo { role, form, item: self.item, block: if self.is_stream { self.block } else { 0 }, is_editable: true }
+        let block = if self.is_stream { self.block } else { 0 };
+        TextInfo { role, form, item: self.item, block, is_editable: true, signing: None }
     }
 
     fn in_document(&self, span: Span) -> Span {

@@ -12,46 +12,60 @@ impl Texts {
         let mut listed: Vec<Span> = plain.chain(self.embedded.iter().map(|(string, _)| *string)).collect();
         listed.sort_unstable_by_key(|span| span.start);
         let (mut listed, document, roots) = (listed.into_iter().peekable(), self.document.clone(), self.roots.clone());
-        let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true };
+        let info = TextInfo { role: TextRole::Other, form: TextForm::Whole, item: 0, block: 0, is_editable: true, signing: None };
         let known = self.entries.len();
-        let mut add = |span: Span| {
+        let mut add = |span: Span, role: TextRole| {
             // Strings are found in the order of the document.
             while listed.next_if(|value| value.end <= span.start).is_some() {}
             if listed.peek().is_some_and(|value| value.start <= span.start) {
                 return;
             }
             // Neighbors in a list share an entry, which is 12 times the size of a short string.
-            match self.entries[known..].last_mut().filter(|last| document[last.span.end..span.start].trim_ascii() == b",") {
+            match self.entries[known..]
+                .last_mut()
+                .filter(|last| last.info.role == role && document[last.span.end..span.start].trim_ascii() == b",")
+            {
                 Some(last) => (last.span.end, last.is_run, self.count) = (span.end, true, self.count + 1),
-                None => self.push(span, None, info),
+                None => self.push(span, None, TextInfo { role, ..info }),
             }
         };
         for root in roots {
             // The document was checked, so this cannot fail.
-            let _ = strings(&mut Cursor::resume(&document, root), b"", &OF_GATEWAY, &mut add);
+            let _ = strings(&mut Cursor::resume(&document, root), [b"", b""], &OF_GATEWAY, &mut add);
         }
         self
     }
 }
 
-/// Consumes the value of the field `name`. The recursion is as deep as the JSON.
-fn strings(cursor: &mut Cursor<'_>, name: &[u8], skipped: &[&str], add: &mut impl FnMut(Span)) -> Result<(), ScanError> {
+/// Consumes the value of the field `name`, which is in the field `parent`. The recursion is as deep as the JSON.
+fn strings(
+    cursor: &mut Cursor<'_>,
+    [parent, name]: [&[u8]; 2],
+    skipped: &[&str],
+    add: &mut impl FnMut(Span, TextRole),
+) -> Result<(), ScanError> {
     let document = cursor.bytes();
     match cursor.kind()? {
         Kind::Object => {
             let mut object = cursor.enter_object()?;
             while let Some(key) = cursor.next_key(&mut object)? {
-                let name = key.inner.of(document);
-                if is_one_of(name, skipped) { cursor.skip().map(drop)? } else { strings(cursor, name, &[], add)? }
+                let field = key.inner.of(document);
+                if is_one_of(field, skipped) { cursor.skip().map(drop)? } else { strings(cursor, [name, field], &[], add)? }
             }
         }
         Kind::Array => {
             let mut array = cursor.enter_array()?;
             while cursor.next_element(&mut array)? {
-                strings(cursor, name, &[], add)?;
+                strings(cursor, [parent, name], &[], add)?;
             }
         }
-        Kind::String => Some(cursor.skip()?).filter(|span| !is_opaque(name, span.unquoted().of(document))).into_iter().for_each(add),
+        Kind::String => {
+            let span = cursor.skip()?;
+            if !is_opaque(name, span.unquoted().of(document)) {
+                let is_media = is_one_of(if name == b"url" { parent } else { name }, &MEDIA);
+                add(span, if is_media { TextRole::MediaUrl } else { TextRole::Other });
+            }
+        }
         Kind::Number | Kind::Bool | Kind::Null => _ = cursor.skip()?,
     }
     Ok(())
@@ -72,5 +86,7 @@ fn is_one_of(name: &[u8], names: &[&str]) -> bool {
 const OF_GATEWAY: [&str; 6] = ["model", "models", "provider", "preset", "session_id", "user"];
 const SIGNATURES: [&str; 5] = ["signature", "thoughtSignature", "thought_signature", "encrypted_content", "encrypted_index"];
 const DATA: [&str; 8] = ["data", "file_data", "b64_json", "partial_image_b64", "result", "audio", "delta", "embedding"];
+/// Fields that hold the URL of an image or a file, directly or in `url`.
+const MEDIA: [&str; 8] = ["image_url", "video_url", "audio_url", "file_url", "file_data", "file_uri", "fileUri", "source"];
 /// Shorter values are listed, because they may be keys.
 const MIN_DATA: usize = 256;

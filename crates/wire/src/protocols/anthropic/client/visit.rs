@@ -1,6 +1,6 @@
 //! Where the texts are in the Messages API.
 
-use crate::model::visit::{Collector, Object, TextForm, TextRole};
+use crate::model::visit::{Collector, Object, Signing, TextForm, TextRole};
 
 /// Lists the texts of a request.
 pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
@@ -40,7 +40,7 @@ fn content(object: &Object<'_>, name: &str, role: TextRole, texts: &mut Collecto
 fn block(block: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Collector) {
     // The results of tools that Anthropic runs are in the assistant's messages.
     let role = if block.word("type").ends_with("tool_result") { TextRole::ToolResult } else { role };
-    texts.reasoning(block, &["thinking"], block.signed(&["signature"]), form);
+    texts.reasoning(block, &["thinking"], block.signed(&["signature"]).or_later(Signing::InBlock), form);
     texts.add(block, &["title", "context", "stdout", "stderr"], role, TextForm::Whole);
     texts.add(block, &["text"], role, form);
     block.all("input").for_each(|input| texts.values(input, TextRole::ToolArguments));

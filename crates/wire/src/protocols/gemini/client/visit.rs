@@ -1,6 +1,6 @@
 //! Where the texts are in the Gemini API.
 
-use crate::model::visit::{Collector, Object, Signed, TextForm, TextRole};
+use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 
 /// Lists the texts of a request.
 pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
@@ -28,10 +28,14 @@ fn candidates(response: &Object<'_>, form: TextForm, texts: &mut Collector) {
 }
 
 fn content(content: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Collector) {
+    // The signature may be in any later part of the turn.
+    let is_signed = content.objects("parts").any(|part| part.signed(&["thought_signature"]) == Signed::Yes);
+    if is_signed {
+        texts.signature();
+    }
     for part in content.objects("parts") {
         if part.is_true("thought") {
-            // The signature may be in any later part of the turn.
-            texts.reasoning(&part, &["text"], Signed::Yes, form);
+            texts.reasoning(&part, &["text"], if is_signed { Signed::Yes } else { Signed::NotYet(Signing::AnyTime) }, form);
         } else {
             texts.add(&part, &["text"], role, form);
         }

@@ -1,6 +1,6 @@
 //! Where the texts are in chat completions.
 
-use crate::model::visit::{Collector, Object, Signed, TextForm, TextRole};
+use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 
 /// Lists the texts of a request.
 pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
@@ -35,7 +35,7 @@ fn message(message: &Object<'_>, role: TextRole, form: TextForm, texts: &mut Col
     let is_signed = message.objects("reasoning_details").any(|detail| detail.signed(&["signature", "data"]) == Signed::Yes);
     for detail in message.objects("reasoning_details") {
         texts.block = detail.number("index").unwrap_or(0).saturating_add(2);
-        texts.reasoning(&detail, &["text", "summary"], if is_signed { Signed::Yes } else { Signed::No }, form);
+        texts.reasoning(&detail, &["text", "summary"], if is_signed { Signed::Yes } else { Signed::NotYet(Signing::AnyTime) }, form);
     }
     texts.block = 0;
     for content in message.all("content") {

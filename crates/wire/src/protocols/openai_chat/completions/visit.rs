@@ -4,7 +4,7 @@ use crate::model::visit::{Collector, Object, TextForm, TextRole};
 
 /// Lists the texts of a request.
 pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
-    texts.items(request, "prompt", |prompt, texts| texts.string(prompt, TextRole::User, TextForm::Whole));
+    texts.items(request, "prompt", |prompt, texts| texts.string_or_tokens(prompt, TextRole::User));
 }
 
 /// Lists the texts of a whole response.

@@ -1,6 +1,6 @@
 //! Where the texts are in the Responses API.
 
-use crate::model::visit::{Collector, Object, Signed, TextForm, TextRole};
+use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 
 /// Lists the texts of a request.
 pub(crate) fn request(request: &Object<'_>, texts: &mut Collector) {
@@ -24,7 +24,7 @@ pub(crate) fn event(event: &Object<'_>, texts: &mut Collector) {
     event.objects("item").for_each(|output| item(&output, texts));
     for part in event.objects("part") {
         match &*part.word("type") {
-            "summary_text" | "reasoning_text" => texts.reasoning(&part, &["text"], Signed::No, TextForm::Whole),
+            "summary_text" | "reasoning_text" => texts.reasoning(&part, &["text"], NOT_YET, TextForm::Whole),
             _ => texts.add(&part, &["text", "refusal"], TextRole::Assistant, TextForm::Whole),
         }
     }
@@ -36,8 +36,10 @@ pub(crate) fn event(event: &Object<'_>, texts: &mut Collector) {
             texts.add(event, &["text", "refusal"], TextRole::Assistant, TextForm::Whole);
         }
         "reasoning_text" | "reasoning_summary_text" => {
-            texts.reasoning(event, &["delta"], Signed::No, TextForm::Delta);
-            texts.reasoning(event, &["text"], Signed::No, TextForm::Whole);
+            // Each part of a summary is a text of its own.
+            texts.block = texts.block.wrapping_add(event.number("summary_index").unwrap_or(0) << 16);
+            texts.reasoning(event, &["delta"], NOT_YET, TextForm::Delta);
+            texts.reasoning(event, &["text"], NOT_YET, TextForm::Whole);
         }
         "function_call_arguments" | "mcp_call_arguments" => {
             texts.add(event, &["delta"], TextRole::ToolArguments, TextForm::JsonDelta);
@@ -54,6 +56,9 @@ pub(crate) fn event(event: &Object<'_>, texts: &mut Collector) {
 fn item(item: &Object<'_>, texts: &mut Collector) {
     if item.word("type") == "reasoning" {
         let signed = item.signed(&["encrypted_content"]);
+        if signed == Signed::Yes {
+            texts.signature();
+        }
         for part in item.objects("summary").chain(item.objects("content")) {
             texts.reasoning(&part, &["text"], signed, TextForm::Whole);
         }
@@ -82,3 +87,6 @@ fn content(item: &Object<'_>, name: &str, role: TextRole, texts: &mut Collector)
         });
     }
 }
+
+/// The event that ends a reasoning item has its signature.
+const NOT_YET: Signed = Signed::NotYet(Signing::InBlock);

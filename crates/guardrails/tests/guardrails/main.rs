@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod context;
+mod corpus;
+mod reasoning;
+
 use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Builtin, Detector, Redactor, Rule, Scanner, StreamFilter};
@@ -11,6 +15,10 @@ fn rules(action: Action) -> Vec<Rule> {
     let own = Detector::Pattern { name: "project".into(), regex: r"\bProjekt Ü\d+\b".to_owned() };
     let detectors = Builtin::ALL.map(Detector::Builtin).into_iter().chain([own]);
     detectors.map(|detector| Rule { guardrail: "all".into(), detector, action }).collect()
+}
+
+fn rules_of_secrets(action: Action) -> Vec<Rule> {
+    rules(action).into_iter().filter(|rule| matches!(rule.detector, Detector::Builtin(Builtin::ApiKey | Builtin::PrivateKey))).collect()
 }
 
 /// Put together here, so that no secret scanner takes this file for a leak.
@@ -237,6 +245,10 @@ fn repetitive_texts_are_scanned_within_the_limit() {
         "eyJaaaaaaaa-4000-4000-4000-4000-4000-",
         "a@b.js-",
         "#",
+        "eyJa1B2c3D4-",
+        "token=",
+        "://a:b@",
+        "-----BEGIN PRIVATE KEY-----",
     ] {
         let text = unit.repeat(20_000 / unit.len()) + " the end";
         assert!(masked(&scanner, &text).ends_with(" the end"), "{unit}");

@@ -1,0 +1,147 @@
+//! Skips text in which no token, number or private key can be, 48 bytes at a time.
+//!
+//! A window of 64 bytes becomes one bit mask per class of characters, and shapes are found by shifting these. Windows overlap by 16 bytes, so a
+//! shape of up to 17 bytes needs no state from the window before.
+
+use fearless_simd::{Level, dispatch, prelude::*, u8x16, u8x64};
+
+/// The first place from `from` on with [`MIN_TOKEN`] token characters in a row that are not just words.
+pub(super) fn next_token(bytes: &[u8], from: usize) -> Option<usize> {
+    if bytes.len() - from < MIN_TOKEN {
+        return None;
+    }
+    dispatch!(Level::new(), simd => first::<_, TOKENS>(simd, bytes, from))
+}
+
+/// The first place from `from` on that is near the start of a card number, an IBAN or a phone number.
+pub(super) fn next_number(bytes: &[u8], from: usize) -> Option<usize> {
+    if bytes.len() - from < MIN_NUMBER {
+        return None;
+    }
+    dispatch!(Level::new(), simd => first::<_, NUMBERS>(simd, bytes, from))
+}
+
+/// The first `BE` or `-L` from `from` on, as in `BEGIN` and `Private-Lines`.
+pub(super) fn next_header(bytes: &[u8], from: usize) -> Option<usize> {
+    dispatch!(Level::new(), simd => first::<_, HEADERS>(simd, bytes, from))
+}
+
+/// Whether a token or a password can have this byte. That includes `\` and `%`, which begin escapes.
+#[inline]
+pub(super) fn is_token(byte: u8) -> bool {
+    IS_TOKEN[usize::from(byte)]
+}
+
+#[inline(always)]
+fn first<S: Simd, const SHAPE: u8>(simd: S, bytes: &[u8], mut at: usize) -> Option<usize> {
+    while let Some(window) = bytes[at..].first_chunk::<WINDOW>() {
+        let window = u8x64::from_slice(simd, window);
+        let places = places::<S, SHAPE>(simd, window) & ((1 << STEP) - 1);
+        if places != 0 {
+            return Some(at + places.trailing_zeros() as usize);
+        }
+        at += STEP;
+    }
+    let mut last = [0; WINDOW];
+    last[..bytes.len() - at].copy_from_slice(&bytes[at..]);
+    let window = u8x64::from_slice(simd, &last);
+    let places = places::<S, SHAPE>(simd, window);
+    (places != 0).then(|| at + places.trailing_zeros() as usize)
+}
+
+#[inline(always)]
+fn places<S: Simd, const SHAPE: u8>(simd: S, window: u8x64<S>) -> u64 {
+    match SHAPE {
+        TOKENS => tokens(simd, window),
+        NUMBERS => numbers(window),
+        _ => headers(window),
+    }
+}
+
+#[inline(always)]
+fn headers<S: Simd>(window: u8x64<S>) -> u64 {
+    let firsts = (window.simd_eq(b'B') | window.simd_eq(b'-')).to_bitmask();
+    if firsts == 0 { 0 } else { firsts & ((window.simd_eq(b'E') | window.simd_eq(b'L')).to_bitmask() >> 1) }
+}
+
+#[inline(always)]
+fn tokens<S: Simd>(simd: S, window: u8x64<S>) -> u64 {
+    let rows = u8x64::block_splat(u8x16::from_slice(simd, &TOKEN_ROWS)).swizzle_dyn_within_blocks(window & 0x0F);
+    let row = u8x64::block_splat(u8x16::from_slice(simd, &ROW_BITS)).swizzle_dyn_within_blocks(window >> 4);
+    let long = run::<MIN_TOKEN>(!(rows & row).simd_eq(0).to_bitmask());
+    if long == 0 {
+        return 0;
+    }
+    let (digit, upper, lower) = (range(window, b'0', b'9'), range(window, b'A', b'Z'), range(window, b'a', b'z'));
+    let letter = upper | lower;
+    // Names and paths rarely have these: `7a` or `a7`, `AbC`, `ABc`, and 14 capitals or digits in a row.
+    let mixed = (digit & (letter >> 1)) | (letter & (digit >> 1));
+    let irregular = mixed | (upper & (lower >> 1) & (upper >> 2)) | (upper & (upper >> 1) & (lower >> 2)) | run::<14>(upper | digit);
+    long & !run::<MIN_TOKEN>(!irregular)
+}
+
+#[inline(always)]
+fn numbers<S: Simd>(window: u8x64<S>) -> u64 {
+    let digit = range(window, b'0', b'9');
+    if run::<2>(digit) == 0 {
+        return 0;
+    }
+    let (upper, plus) = (range(window, b'A', b'Z'), window.simd_eq(b'+').to_bitmask());
+    let separator = (window.simd_eq(b' ') | window.simd_eq(b'-') | window.simd_eq(b'.')).to_bitmask();
+    // `555-0132`. A card number in groups has that too.
+    let grouped = run::<3>(digit) & (separator >> 3) & (run::<4>(digit) >> 4);
+    let phone = plus & (run::<7>(digit | separator | range(window, b'(', b')')) >> 1);
+    let iban = run::<2>(upper) & (run::<2>(digit) >> 2) & run::<14>(upper | digit | separator);
+    grouped | run::<14>(digit) | phone | iban
+}
+
+#[inline(always)]
+fn range<S: Simd>(window: u8x64<S>, low: u8, high: u8) -> u64 {
+    (window - low).simd_le(high - low).to_bitmask()
+}
+
+/// The bits at which `N` set bits in a row begin.
+#[inline(always)]
+fn run<const N: usize>(mut bits: u64) -> u64 {
+    let mut length = 1;
+    while length < N {
+        let shift = length.min(N - length);
+        bits &= bits >> shift;
+        length += shift;
+    }
+    bits
+}
+
+/// What to search for. A closure would not be compiled for the wider vectors.
+const TOKENS: u8 = 0;
+const NUMBERS: u8 = 1;
+const HEADERS: u8 = 2;
+
+/// No shorter token is found.
+pub(super) const MIN_TOKEN: usize = 16;
+/// `555-0132`
+const MIN_NUMBER: usize = 8;
+const WINDOW: usize = 64;
+const STEP: usize = WINDOW - MIN_TOKEN;
+
+const IS_TOKEN: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
+    while byte < 128 {
+        let is_sign =
+            matches!(byte, b'_' | b'-' | b'+' | b'/' | b'=' | b'.' | b'~' | b'%' | b'\\' | b'!' | b'#' | b'$' | b'&' | b'*' | b'@' | b'^');
+        table[byte as usize] = byte.is_ascii_alphanumeric() || is_sign;
+        byte += 1;
+    }
+    table
+};
+
+/// For each lower half of a byte, one bit for each upper half that makes it a token character.
+const TOKEN_ROWS: [u8; 16] = {
+    let (mut table, mut byte) = ([0; 16], 0);
+    while byte < 128 {
+        table[byte % 16] |= (IS_TOKEN[byte] as u8) << (byte / 16);
+        byte += 1;
+    }
+    table
+};
+const ROW_BITS: [u8; 16] = [1, 2, 4, 8, 16, 32, 64, 128, 0, 0, 0, 0, 0, 0, 0, 0];

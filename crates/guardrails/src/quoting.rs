@@ -1,0 +1,80 @@
+//! Fits a restored value into what the model wrote around its placeholder.
+//!
+//! The model cannot know that a placeholder stands for several lines. Pasted as they are, they would break a JSON string or a YAML block.
+
+/// What the current line has shown so far.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Quoting {
+    state: State,
+    /// The last byte that was no white space, also from an earlier line.
+    last: u8,
+    after_space: bool,
+    /// The spaces that begin the line.
+    indent: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Indent,
+    Text,
+    /// In double quotes. `has_escapes` is true for a string of JSON, YAML or a program, and false for one of a shell or of prose.
+    Quoted {
+        has_escapes: bool,
+        after_backslash: bool,
+    },
+}
+
+impl Quoting {
+    /// Takes the next part of the text.
+    pub(crate) fn read(&mut self, text: &str) {
+        for byte in text.bytes() {
+            self.state = match (self.state, byte) {
+                (_, b'\n') => {
+                    self.indent = 0;
+                    State::Indent
+                }
+                (State::Indent, b' ') => {
+                    self.indent += 1;
+                    State::Indent
+                }
+                (State::Quoted { after_backslash: false, .. }, b'"') => State::Text,
+                (State::Quoted { has_escapes, after_backslash }, _) => {
+                    State::Quoted { has_escapes, after_backslash: byte == b'\\' && !after_backslash }
+                }
+                (_, b'"') => {
+                    // A shell allows no space after `=`.
+                    let has_escapes = b"{[(,:".contains(&self.last) || (self.last == b'=' && self.after_space);
+                    State::Quoted { has_escapes, after_backslash: false }
+                }
+                _ => State::Text,
+            };
+            self.after_space = byte.is_ascii_whitespace();
+            self.last = if self.after_space { self.last } else { byte };
+        }
+    }
+
+    /// The value as it must be written here.
+    pub(crate) fn fit(&self, value: &str) -> String {
+        match self.state {
+            // A value that was found in JSON text is escaped already.
+            State::Quoted { has_escapes: true, .. } if tidegate_json::scan::check(format!("\"{value}\"").as_bytes()).is_err() => {
+                escaped(value)
+            }
+            State::Indent if self.indent <= MAX_INDENT && !value.contains("\n ") => {
+                value.replace('\n', &format!("\n{}", " ".repeat(self.indent)))
+            }
+            _ => value.to_owned(),
+        }
+    }
+}
+
+/// The inside of a JSON string.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut out = Vec::with_capacity(text.len());
+    tidegate_json::escape(text, &mut out);
+    String::from_utf8(out).unwrap_or_default()
+}
+
+/// Bounds what indenting adds to a value.
+const MAX_INDENT: usize = 64;
