@@ -199,7 +199,8 @@ pub(crate) fn section_of(kind: Kind) -> &'static str {
         Kind::Organisation => "organisations",
         Kind::Workspace => "workspaces",
         Kind::Key => "keys",
-        // These two are never in files.
+        // These are never in files.
+        Kind::Person => "people",
         Kind::Credential => "credentials",
         Kind::Override => "overrides",
     }

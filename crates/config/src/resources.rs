@@ -106,7 +106,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
             Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
-            Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Key | Kind::Override => {}
+            Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Person | Kind::Key | Kind::Override => {}
         }
     }
     declared.add_mcp_endpoints(&tree);

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use tidegate_admin::Role as AdminRole;
 use tidegate_admin::read::RequestQuery;
+use tidegate_identity::PersonId;
 use tidegate_ledger::Filter;
 
 /// What a binding gives.
@@ -115,6 +116,8 @@ pub(crate) struct Viewer {
     /// For the audit log.
     pub(crate) actor: String,
     pub(crate) grants: Vec<(Role, Scope)>,
+    /// Whose personal keys this viewer creates. `None` if their sign-in was not stored.
+    pub(crate) person: Option<PersonId>,
 }
 
 impl Viewer {
@@ -150,6 +153,8 @@ pub(crate) enum Right {
     ChangeKeys,
     /// Change the keys of everyone in the scope, and their limits.
     ChangeAllKeys,
+    /// Disable and enable people.
+    ChangePeople,
     /// Change organisations or workspaces.
     ChangeTeams,
     /// The cluster, its configuration and the audit log.
@@ -166,6 +171,7 @@ impl Rights {
             Right::AllDetails => matches!(role, Role::Admin(_) | Role::Owner),
             Right::ChangeKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner | Role::Member),
             Right::ChangeAllKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner),
+            Right::ChangePeople => *role == Role::Admin(AdminRole::KeyAdmin),
             Right::ChangeTeams => matches!(role, Role::Admin(AdminRole::Operator) | Role::Owner),
             Right::ReadMesh => matches!(role, Role::Admin(_)),
             Right::Operate => *role == Role::Admin(AdminRole::Operator),
@@ -193,6 +199,7 @@ impl Right {
             Right::AllDetails => "`owner` or a role of the admin API",
             Right::ChangeKeys => "`member`, `owner` or `key-admin`",
             Right::ChangeAllKeys => "`owner` or `key-admin`",
+            Right::ChangePeople => "`key-admin`",
             Right::ChangeTeams => "`owner` of the organization, or `operator`",
             Right::ReadMesh => "a role of the admin API, such as `viewer`",
             Right::Operate => "`operator`",
@@ -205,7 +212,7 @@ mod tests {
     use super::*;
 
     fn viewer(grants: Vec<(Role, Scope)>) -> Viewer {
-        Viewer { name: "Ann".into(), id: "<1@idp>".into(), actor: "Ann <1@idp>".into(), grants }
+        Viewer { name: "Ann".into(), id: "<1@idp>".into(), actor: "Ann <1@idp>".into(), grants, person: None }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use tidegate_admin::{Role as AdminRole, Token};
-use tidegate_identity::matches_pattern;
+use tidegate_identity::{PersonId, matches_pattern};
 use tidegate_runtime::Clock;
 use tokio::sync::Semaphore;
 
@@ -15,7 +15,7 @@ use crate::config::ConsoleConfig;
 use crate::data::Data;
 use crate::demo::Demo;
 use crate::oidc::Oidc;
-use crate::params::encode;
+use crate::people::Issuers;
 use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
 use crate::source::Source;
 
@@ -57,13 +57,14 @@ impl App {
         self.with_demo.as_ref().filter(|_| self.source.catalog().is_ok_and(|catalog| Demo::fits(&catalog)))
     }
 
-    /// The viewer of the session cookie, unless they have signed out since.
+    /// The viewer of the session cookie, unless they have signed out or were disabled since.
     pub(crate) fn viewer_of_cookie(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
         let sealed = session::cookie(headers, &session::cookie_name(&self.config.url, Purpose::Session))?;
         let Session { identity, issued_ms } = self.sealer.open(Purpose::Session, sealed, now_ms)?;
         let viewer = self.viewer(&identity, now_ms)?;
         let signed_out = self.source.has_record(issued_ms, &|actor, action| action == SIGN_OUT && viewer.is(actor));
-        (!signed_out).then_some(viewer)
+        let was_disabled = identity.person_ids().any(|id| self.source.person(&id).is_some_and(|person| person.disabled_ms >= issued_ms));
+        (!signed_out && !was_disabled).then_some(viewer)
     }
 
     /// The viewer of an `Authorization` header, for scripts that read JSON or CSV.
@@ -86,13 +87,14 @@ impl App {
         is_valid.then(|| Identity::Key { id, fingerprint: fingerprint(&digest) })
     }
 
-    /// The roles that an identity has now. `None` if its token, key or issuer is no longer valid.
+    /// The roles that an identity has now. `None` if its token, key or issuer is no longer valid, or its person is disabled.
     pub(crate) fn viewer(&self, identity: &Identity, now_ms: u64) -> Option<Viewer> {
         let mesh_wide = |name: &str, roles: &mut dyn Iterator<Item = &AdminRole>| Viewer {
             name: name.to_owned(),
             id: name.to_owned(),
             actor: name.to_owned(),
             grants: roles.map(|role| (Role::Admin(*role), Scope::default())).collect(),
+            person: None,
         };
         match identity {
             Identity::Link => Some(mesh_wide("sign-in link", &mut AdminRole::ALL.iter())),
@@ -102,15 +104,30 @@ impl App {
             }
             Identity::Key { id, fingerprint: known } => {
                 let key = self.source.key(id).filter(|key| key.valid_secrets(now_ms).any(|digest| fingerprint(digest) == *known))?;
+                if key.person.as_deref().and_then(PersonId::parse).is_some_and(|person| self.is_disabled(&person)) {
+                    return None;
+                }
                 let scope = Scope { organisation: key.organisation, workspace: key.workspace, key: Some(key.id) };
-                Some(Viewer { name: key.name, id: format!("key {id}"), actor: format!("key {id}"), grants: vec![(Role::KeyHolder, scope)] })
+                Some(Viewer {
+                    name: key.name,
+                    id: format!("key {id}"),
+                    actor: format!("key {id}"),
+                    grants: vec![(Role::KeyHolder, scope)],
+                    person: None,
+                })
             }
-            Identity::Person { issuer, subject, name, groups } => {
-                self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer)?;
-                let id = format!("<{}@{}>", encode(subject), issuer.split_once("://").map_or(issuer.as_str(), |(_, rest)| rest));
-                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants: self.grants(subject, groups) })
+            Identity::Person { issuer, subject, name, groups, api_subject, is_stored } => {
+                self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer && !identity.person_ids().any(|id| self.is_disabled(&id)))?;
+                let id = PersonId::new(issuer, subject).actor_suffix();
+                let person = api_subject.as_ref().filter(|_| *is_stored).map(|subject| PersonId::new(issuer, subject));
+                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants: self.grants(subject, groups), person })
             }
         }
+    }
+
+    fn is_disabled(&self, person: &PersonId) -> bool {
+        self.source.person(person).is_some_and(|person| person.disabled)
+            || self.source.catalog().is_ok_and(|catalog| Issuers::of(person.issuer(), &catalog.issuers).disable(person))
     }
 
     fn grants(&self, subject: &str, groups: &[String]) -> Vec<(Role, Scope)> {

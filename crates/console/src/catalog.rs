@@ -17,9 +17,23 @@ pub struct Catalog {
     /// By slug.
     pub(crate) models: BTreeMap<String, ModelInfo>,
     pub(crate) teams: Vec<Team>,
+    pub(crate) issuers: Vec<IssuerInfo>,
     /// In the order of the snapshot's endpoints.
     prices: Vec<Prices>,
     by_name: HashMap<Arc<str>, EndpointIndex>,
+}
+
+/// An entry of `issuers`, as far as it identifies people.
+#[derive(Debug, Clone, Default)]
+pub struct IssuerInfo {
+    /// The value of `iss`.
+    pub issuer: String,
+    /// The claim that identifies a person.
+    pub subject_claim: String,
+    /// People who have no access.
+    pub disabled_subjects: Vec<String>,
+    /// The conditions of each mapping.
+    pub mappings: Vec<Vec<(String, String)>>,
 }
 
 /// What routing does not know of a model.
@@ -55,7 +69,20 @@ impl Catalog {
     pub fn new(snapshot: Snapshot, models: Vec<ModelInfo>, prices: Vec<Prices>, mut teams: Vec<Team>) -> Self {
         let by_name = snapshot.endpoints().iter().zip(0..).map(|(one, index)| (Arc::clone(&one.name), EndpointIndex::new(index))).collect();
         teams.sort_by(|a, b| (&a.organisation, &a.workspace).cmp(&(&b.organisation, &b.workspace)));
-        Self { snapshot, models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(), teams, prices, by_name }
+        Self {
+            snapshot,
+            models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(),
+            teams,
+            issuers: Vec::new(),
+            prices,
+            by_name,
+        }
+    }
+
+    /// With the entries of `issuers`, in their order.
+    #[must_use]
+    pub fn with_issuers(self, issuers: Vec<IssuerInfo>) -> Self {
+        Self { issuers, ..self }
     }
 
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {

@@ -29,6 +29,8 @@ pub struct ConsoleConfig {
     pub oidc: Option<OidcConfig>,
     /// Which groups and people have which roles.
     pub bindings: Vec<Binding>,
+    /// Make the earlier keys of a member personal keys when they sign in.
+    pub bind_existing_keys: bool,
     /// Serve `/status` without sign-in.
     pub status_page: bool,
     /// The archive of requests.

@@ -8,7 +8,7 @@
 //! | `server`, `routes` | the listener, the headers of every response, and the table of routes with the right that each needs |
 //! | `pages` | one file per page: loads a serializable value, and renders it |
 //! | `context` | one request: its parameters, its viewer, links, and the response as HTML, JSON or CSV |
-//! | `access`, `session`, `oidc` | roles and scopes; sealed cookies; OpenID Connect |
+//! | `access`, `session`, `oidc`, `people` | roles and scopes; sealed cookies; OpenID Connect; what is stored of a sign-in |
 //! | `data` | the source, with caches and the demo history |
 //! | `market`, `uptime` | pure figures: rankings, the price index, alternatives; uptime bars and incidents |
 //! | `ui` | charts, number formats and other components |
@@ -29,6 +29,7 @@ pub mod market;
 mod oidc;
 mod pages;
 mod params;
+mod people;
 mod recorder;
 mod routes;
 mod server;
@@ -40,10 +41,10 @@ mod ui;
 mod uptime;
 
 pub use access::{Binding, Role};
-pub use catalog::{Catalog, ModelInfo, PriceHistory, Prices, Team};
+pub use catalog::{Catalog, IssuerInfo, ModelInfo, PriceHistory, Prices, Team};
 pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, SigningAlgorithm};
 pub use recorder::UptimeRecorder;
 pub use server::{Console, StartError};
 pub use session::sign_in_link;
-pub use source::{KeyAccess, KeyInfo, Resolution, Source};
+pub use source::{KeyAccess, KeyInfo, PersonInfo, Resolution, SignIn, Source};
 pub use ui::format;

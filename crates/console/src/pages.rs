@@ -12,6 +12,7 @@ mod limits;
 mod matrix;
 pub(crate) mod models;
 pub(crate) mod overview;
+pub(crate) mod people;
 pub(crate) mod playground;
 pub(crate) mod rankings;
 pub(crate) mod requests;

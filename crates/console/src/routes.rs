@@ -14,7 +14,7 @@ use crate::access::Right;
 use crate::app::App;
 use crate::context::{Context, Format, Visit, forbidden};
 use crate::pages::{
-    budgets, changes, cluster, health, keys, models, overview, playground, rankings, requests, sign_in, status, teams, usage,
+    budgets, changes, cluster, health, keys, models, overview, people, playground, rankings, requests, sign_in, status, teams, usage,
 };
 use crate::params::{Link, Params};
 use crate::ui::assets;
@@ -71,6 +71,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/keys/{id}/rotate" ChangeKeys => keys::changes::rotate;
     POST "/keys/{id}/revoke" ChangeKeys => keys::changes::revoke;
     POST "/keys/{id}/limits" ChangeAllKeys => keys::changes::set_limits;
+    GET "/people" ReadMesh => people::page;
+    POST "/people/disable" ChangePeople => people::disable;
+    POST "/people/enable" ChangePeople => people::enable;
     GET "/team" ChangeTeams => teams::page;
     POST "/team/plan" ChangeTeams => teams::plan;
     POST "/team/apply" ChangeTeams => teams::apply;

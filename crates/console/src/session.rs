@@ -13,6 +13,7 @@ use http::header::COOKIE;
 use secrecy::{ExposeSecret, SecretString};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tidegate_identity::PersonId;
 
 use crate::config::PublicUrl;
 
@@ -32,6 +33,12 @@ pub(crate) enum Identity {
         subject: String,
         name: String,
         groups: Vec<String>,
+        /// The subject by which the API knows them, which need not be `sub`. Absent in a cookie of 0.2.0.
+        #[serde(default)]
+        api_subject: Option<String>,
+        /// The cluster has the claims of this sign-in.
+        #[serde(default)]
+        is_stored: bool,
     },
     Token {
         name: String,
@@ -43,6 +50,19 @@ pub(crate) enum Identity {
     },
     /// Had a sign-in link, and so the session key.
     Link,
+}
+
+impl Identity {
+    /// The ids by which this person can be disabled.
+    pub(crate) fn person_ids(&self) -> impl Iterator<Item = PersonId> {
+        let ids = match self {
+            Identity::Person { issuer, subject, api_subject, .. } => {
+                [Some(subject), api_subject.as_ref().filter(|other| *other != subject)].map(|one| Some(PersonId::new(issuer, one?)))
+            }
+            Identity::Token { .. } | Identity::Key { .. } | Identity::Link => [None, None],
+        };
+        ids.into_iter().flatten()
+    }
 }
 
 /// Says what a sealed value is for, so that it cannot be used as another.

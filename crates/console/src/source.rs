@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{BudgetList, Explanation, Health, Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery};
 use tidegate_admin::{InProcess, Result};
+use tidegate_identity::PersonId;
 use tidegate_ledger::Row;
 use tidegate_routing::Preferences;
 use tidegate_routing::{ModelIndex, Snapshot};
@@ -54,6 +55,13 @@ pub trait Source: Send + Sync + 'static {
     /// The names of keys by id, revoked ones included where they are known.
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>>;
 
+    /// Whether sign-ins and personal keys can be stored. A standalone edge cannot, and neither can a cluster below feature level 4.
+    fn stores_people(&self) -> bool;
+    /// `None` unless they have signed in or were disabled.
+    fn person(&self, id: &PersonId) -> Option<PersonInfo>;
+    /// Stores a sign-in, for all nodes and edges.
+    async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()>;
+
     /// The admin API. `None` where a file is the source of truth, which makes the console read-only.
     fn admin(&self) -> Option<&InProcess>;
     /// Records, for all nodes, that an actor did something that changes no resource.
@@ -90,6 +98,32 @@ impl Resolution {
     }
 }
 
+/// What is stored of a person.
+#[derive(Debug, Clone, Default)]
+pub struct PersonInfo {
+    /// Whether they have no access.
+    pub disabled: bool,
+    /// When they were last disabled, in Unix milliseconds. Sessions from before stay ended.
+    pub disabled_ms: u64,
+    /// See [`SignIn::workspaces`].
+    pub workspaces: Vec<String>,
+}
+
+/// What a sign-in says about a person.
+#[derive(Debug, Clone)]
+pub struct SignIn {
+    /// Who signed in.
+    pub person: PersonId,
+    /// Their display name.
+    pub name: String,
+    /// As JSON.
+    pub claims: Vec<u8>,
+    /// Where they are a member.
+    pub workspaces: Vec<String>,
+    /// The ids of earlier keys that become personal keys.
+    pub keys: Vec<String>,
+}
+
 /// An API key, without its secret.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct KeyInfo {
@@ -111,6 +145,8 @@ pub struct KeyInfo {
     pub created_at: Option<u64>,
     /// The actor who created it.
     pub creator: String,
+    /// For a personal key, the id of its person.
+    pub person: Option<String>,
     /// The revision that last changed it.
     pub revision: u64,
     /// Its limits and restrictions as JSON, as in a configuration file. Empty for the default policy.

@@ -81,6 +81,7 @@ impl Harness {
                 ca: None,
             }),
             bindings,
+            bind_existing_keys: false,
             status_page: false,
             clickhouse: None,
             author_countries: Default::default(),
@@ -98,7 +99,14 @@ impl Harness {
         let (app, issued_ms) = (&self.app, self.app.clock.unix_millis());
         let identity = match who {
             "holder" => app.identify("secret of own-key", issued_ms).unwrap(),
-            _ => Identity::Person { issuer: "https://idp.test".into(), subject: who.into(), name: "Somebody".into(), groups: Vec::new() },
+            _ => Identity::Person {
+                issuer: "https://idp.test".into(),
+                subject: who.into(),
+                name: "Somebody".into(),
+                groups: Vec::new(),
+                api_subject: Some(who.into()),
+                is_stored: true,
+            },
         };
         let sealed = app.sealer.seal(Purpose::Session, &Session { identity, issued_ms }, issued_ms + 60_000);
         format!("{}={sealed}", cookie_name(&app.config.url, Purpose::Session))

@@ -13,6 +13,7 @@ mod history;
 mod keys;
 mod management;
 mod overrides;
+mod people;
 mod privileges;
 mod read;
 mod request;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
-use tidegate_proto::v1::{Bookmark, ControlMessage, Key, Position, Revoke, control_message};
+use tidegate_proto::v1::{Bookmark, ControlMessage, Key, Person, Position, Revoke, control_message};
 use tidegate_proto::{Digest, Kind};
 
 use crate::state::{Id, State};
@@ -125,7 +125,7 @@ impl Cursor {
         }))
     }
 
-    /// Keys that were removed or disabled since the last call, as many as fit into one message.
+    /// Keys and people that were removed or disabled since the last call, as many as fit into one message.
     fn revocations(&mut self, state: &State) -> Option<Revoke> {
         let Some(changes) = state.changes_since(self.revoked) else {
             // What was revoked since is no longer known one by one; the snapshot that follows says what is left.
@@ -137,24 +137,22 @@ impl Cursor {
         // A key that no longer exists was removed by its last change. Earlier changes, such as its creation, revoked nothing.
         let mut last: HashMap<&Id, u64> = HashMap::new();
         for (index, changed) in state.changes_since(self.revoked).into_iter().flatten() {
-            last.extend(changed.ids.iter().filter(|id| id.kind() == Some(Kind::Key)).map(|id| (id, index)));
+            last.extend(changed.ids.iter().filter(|id| id.kind().is_some_and(Kind::is_caller)).map(|id| (id, index)));
         }
         let mut revoke = Revoke { leader_time_ms: state.leader_time_ms(), ..Revoke::default() };
+        let count = |revoke: &Revoke| revoke.public_ids.len() + revoke.people.len();
         for (index, changed) in changes {
-            if !revoke.public_ids.is_empty() && (revoke.public_ids.len() >= REVOKED_AT_ONCE || revoke.kill_streams != changed.kill_streams)
-            {
+            if count(&revoke) > 0 && (count(&revoke) >= REVOKED_AT_ONCE || revoke.kill_streams != changed.kill_streams) {
                 break;
             }
             self.revoked = index;
-            let at_last = changed.ids.iter().filter(|id| last.get(id) == Some(&index));
-            let gone = at_last.filter(|id| is_revoked(id, state)).map(|id| id.name().to_owned());
-            let before = revoke.public_ids.len();
-            revoke.public_ids.extend(gone);
-            if revoke.public_ids.len() > before {
+            for id in changed.ids.iter().filter(|id| last.get(id) == Some(&index) && is_revoked(id, state)) {
+                let list = if id.kind() == Some(Kind::Person) { &mut revoke.people } else { &mut revoke.public_ids };
+                list.push(id.name().to_owned());
                 (revoke.index, revoke.kill_streams) = (index, changed.kill_streams);
             }
         }
-        (!revoke.public_ids.is_empty()).then_some(revoke)
+        (count(&revoke) > 0).then_some(revoke)
     }
 }
 
@@ -169,11 +167,9 @@ fn continues(resume: &Position, state: &State) -> bool {
 }
 
 fn is_revoked(id: &Id, state: &State) -> bool {
-    if id.kind() != Some(Kind::Key) {
-        return false;
-    }
     match state.newest().get(id) {
         None => true,
+        Some(resource) if id.kind() == Some(Kind::Person) => Person::decode(resource.body.clone()).is_ok_and(|person| person.disabled),
         // An edge would not serve a key that cannot be read.
         Some(resource) => Key::decode(resource.body.clone()).is_ok_and(|key| key.disabled),
     }

@@ -17,6 +17,7 @@ mod id;
 mod keys;
 mod overrides;
 mod owners;
+mod people;
 mod prices;
 mod requests;
 mod resources;

@@ -98,6 +98,11 @@ impl Upgrades {
         if problems.is_empty() { Ok(()) } else { Err(problems) }
     }
 
+    /// Names the connected edges that support less than `level`; `None` when there are none.
+    pub(crate) async fn edges_below(&self, level: FeatureLevel) -> Option<String> {
+        support::edges_below(&self.edges.everywhere().await.edges, level, FeatureLevel::V1)
+    }
+
     /// Records level 2 for a cluster that ran that release, and finalizes when the configuration says so. Runs on every node, because the leader
     /// may be an older binary. Ends when the cluster is at the newest level, or with `shutdown`.
     pub(crate) async fn maintain(self, config: UpgradeConfig, shutdown: Shutdown) {

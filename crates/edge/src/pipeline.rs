@@ -36,7 +36,7 @@ pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trace;
-mod user;
+pub(crate) mod user;
 
 use std::sync::Arc;
 

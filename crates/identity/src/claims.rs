@@ -4,6 +4,7 @@
 //! it. An undecided mapping is never skipped: the next one could grant more.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 use tidegate_quota::matches_pattern;
@@ -88,7 +89,7 @@ impl Claims {
             true => Ok(true),
             false if !self.get("_claim_names")[&*top].is_null() => Err(Undecided::Omitted),
             false if top == "groups" && value.is_null() && self.says("hasgroups", "true") => Err(Undecided::Omitted),
-            false if value.is_null() && self.says(INCOMPLETE, "true") => Err(Undecided::Unavailable),
+            false if value.is_null() && self.is_incomplete() => Err(Undecided::Unavailable),
             false => Ok(false),
         }
     }
@@ -105,6 +106,28 @@ impl Claims {
             }
         }
         Ok(None)
+    }
+
+    /// As [`Self::select`], for a personal key and the claims of its person's last sign-in.
+    ///
+    /// A key has no scopes and no client, so conditions on those are not tested. A mapping that has no others says nothing about the person,
+    /// and applies only if no other mapping does.
+    pub fn select_for_key<M: AsRef<[(String, String)]>>(&self, mappings: &[M]) -> Result<Option<usize>, Undecided> {
+        let tested = |position: &usize| mappings[*position].as_ref().iter().filter(|(claim, _)| Self::is_about_person(claim));
+        let mut order: Vec<usize> = (0..mappings.len()).collect();
+        order.sort_by_key(|position| !mappings[*position].as_ref().is_empty() && tested(position).next().is_none());
+        Ok(self.select(order.iter().map(tested))?.map(|found| order[found]))
+    }
+
+    /// False for a claim that describes a token's scopes or client.
+    pub fn is_about_person(claim: &str) -> bool {
+        !SCOPES.iter().chain(&CLIENTS).any(|name| *name == claim.trim_start_matches('/'))
+    }
+
+    /// As JSON, without the claims that differ between two sign-ins of the same person.
+    pub fn to_stored(&self) -> Vec<u8> {
+        let lasting = self.0.as_object().into_iter().flatten().filter(|(name, _)| !OF_ONE_SIGN_IN.contains(&name.as_str()));
+        serde_json::to_vec(&lasting.collect::<BTreeMap<_, _>>()).unwrap_or_default()
     }
 
     /// Adds what the userinfo endpoint says to the claims of an ID token, which win. False if it describes another person.
@@ -130,6 +153,11 @@ impl Claims {
     /// Notes that the userinfo endpoint failed. From here on, a test of a missing claim is undecided.
     pub fn mark_incomplete(&mut self) {
         self.0[INCOMPLETE] = true.into();
+    }
+
+    /// Whether [`Self::mark_incomplete`] was called.
+    pub fn is_incomplete(&self) -> bool {
+        self.says(INCOMPLETE, "true")
     }
 
     /// The name of the top-level claim, and the value that `claim` names within it.
@@ -193,6 +221,11 @@ fn texts(value: &Value) -> impl Iterator<Item = Cow<'_, str>> {
 
 /// Lists that are separated by spaces: `scope` of RFC 9068, and Entra's `scp`. Other claims are not split, because group names have spaces.
 const SCOPES: [&str; 2] = ["scope", "scp"];
+/// Those of OpenID Connect and RFC 9068, Entra's `appid` and Okta's `cid`.
+const CLIENTS: [&str; 5] = ["aud", "azp", "client_id", "appid", "cid"];
+/// Those of OpenID Connect, and Entra's opaque `aio`, `rh` and `uti`. Another such claim only costs a write at each sign-in.
+const OF_ONE_SIGN_IN: [&str; 14] =
+    ["exp", "iat", "nbf", "jti", "nonce", "auth_time", "at_hash", "c_hash", "sid", "session_state", "_claim_sources", "aio", "rh", "uti"];
 /// The second is Entra's: whether the owner of the address's domain is verified.
 const EMAIL_VERIFIED: [&str; 2] = ["email_verified", "xms_edov"];
 /// Our own claim. A token that has it only gets less.

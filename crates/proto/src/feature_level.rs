@@ -56,6 +56,10 @@ impl Command {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
             Some(Body::Change(change)) if !change.bindings.is_empty() || change.credentials.iter().any(is_bound) => FeatureLevel::V4,
             Some(Body::PutCredential(put)) if put.credential.iter().any(is_bound) => FeatureLevel::V4,
+            Some(Body::RecordSignIn(_) | Body::SetPersonDisabled(_)) => FeatureLevel::V4,
+            Some(Body::CreateKey(create)) if create.key.as_ref().is_some_and(|key| !key.person.is_empty() || key.disabled_with_person) => {
+                FeatureLevel::V4
+            }
             Some(Body::Packed(_)) => FeatureLevel::V2,
             Some(Body::PutOverride(put)) if put.value.as_ref().is_some_and(|value| value.started_at != 0) => FeatureLevel::V2,
             Some(Body::HealthBatch(batch)) => {

@@ -35,6 +35,8 @@ pub enum Kind {
     Organisation,
     /// Part of an organisation.
     Workspace,
+    /// Somebody who signs in with an identity provider; body is `Person`.
+    Person,
     /// A caller's key; body is `Key`.
     Key,
     /// What an operator forces; body is `Override`.
@@ -48,7 +50,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 14] = [
+    pub const ALL: [Kind; 15] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -61,6 +63,7 @@ impl Kind {
         Kind::Issuer,
         Kind::Organisation,
         Kind::Workspace,
+        Kind::Person,
         Kind::Key,
         Kind::Override,
     ];
@@ -80,9 +83,15 @@ impl Kind {
             Kind::Issuer => "issuer",
             Kind::Organisation => "organisation",
             Kind::Workspace => "workspace",
+            Kind::Person => "person",
             Kind::Key => "key",
             Kind::Override => "override",
         }
+    }
+
+    /// Whether it is a key or a person. There are many of those, and they change without a new configuration.
+    pub fn is_caller(self) -> bool {
+        matches!(self, Kind::Key | Kind::Person)
     }
 }
 

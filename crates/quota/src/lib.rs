@@ -67,7 +67,7 @@ pub use memory::MemoryStore;
 pub use pattern::matches_pattern;
 pub use period::Period;
 pub use redis::{MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisOptions, RedisStore, RedisTls, RedisTopology};
-pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject};
+pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject, User};
 pub use settlement::{Settled, Settlement};
 pub use share::{
     Allocator, Assign, BudgetAllocator, Due, GRANT_LEASE, GrantRow, Holder, LeaderLink, LimitName, MOST_REPORTS, Member, Quiet,

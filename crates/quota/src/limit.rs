@@ -36,6 +36,9 @@ pub struct Limit {
     /// Each user has the whole amount. A journal does not need it: the counter's name has the user.
     #[serde(skip)]
     pub per_user: bool,
+    /// A limit of the person whose key this is. It has the scope of a key, and the person in the place of the key.
+    #[serde(skip)]
+    pub of_person: bool,
     /// The model to use instead of those that this limit has no room for.
     #[serde(skip)]
     pub fallback: Option<Arc<str>>,
@@ -57,6 +60,7 @@ impl Limit {
             utc_offset_minutes: 0,
             funding: Funding::Postpaid,
             per_user: false,
+            of_person: false,
             fallback: None,
         }
     }

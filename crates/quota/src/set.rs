@@ -22,12 +22,23 @@ pub struct Subject {
     pub key: Arc<str>,
 }
 
+/// Whom limits per user count.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum User {
+    /// The key itself.
+    #[default]
+    Key,
+    /// An end user that the key names.
+    Named(Arc<str>),
+    /// The person whose key it is, by the id under which their tokens are counted. Their keys and tokens share counters.
+    Person(Arc<str>),
+}
+
 /// The limits of one key, its workspace and its organisation, ready to count.
 #[derive(Debug)]
 pub struct LimitSet {
     pub(crate) subject: Subject,
-    /// The end user whom limits per user count. Without one, they count the key.
-    user: Option<Arc<str>>,
+    user: User,
     /// Whose slices and reservations these are: the key, with its end user if there is one.
     pub(crate) holder: Arc<str>,
     pub(crate) slot: Arc<str>,
@@ -139,14 +150,14 @@ impl LimitSet {
     /// # Errors
     /// When two limits count the same, when there are more than 64, when a number is out of range.
     pub fn compile(subject: Subject, limits: &[Limit], on_store_down: StoreDown) -> Result<Self, LimitError> {
-        Self::compile_for(subject, None, limits, on_store_down)
+        Self::compile_for(subject, User::Key, limits, on_store_down)
     }
 
-    /// As [`LimitSet::compile`], for one end user of the key.
+    /// As [`LimitSet::compile`], for one user of the key.
     ///
     /// # Errors
     /// The same.
-    pub fn compile_for(subject: Subject, user: Option<&str>, limits: &[Limit], on_store_down: StoreDown) -> Result<Self, LimitError> {
+    pub fn compile_for(subject: Subject, user: User, limits: &[Limit], on_store_down: StoreDown) -> Result<Self, LimitError> {
         if limits.len() > MOST {
             return Err(LimitError::TooMany { key: subject.key, count: limits.len() });
         }
@@ -155,7 +166,7 @@ impl LimitSet {
         for limit in limits {
             let dimension = limit.dimension.as_str();
             let (letter, owner) = match limit.scope {
-                Scope::Key => ('k', &subject.key),
+                Scope::Key => ('k', user.person().filter(|_| limit.of_person).unwrap_or(&subject.key)),
                 Scope::Workspace => match &subject.workspace {
                     Some(workspace) => ('w', workspace),
                     None => return Err(LimitError::NoWorkspace { key: subject.key, dimension }),
@@ -172,7 +183,7 @@ impl LimitSet {
                 }
             }
             if limit.per_user {
-                key.push_str(&format!(":u={}", escaped(&counted_user(&subject, user))));
+                key.push_str(&format!(":u={}", escaped(&user.counted(&subject))));
             }
             if buckets.iter().any(|bucket| *bucket.key == *key) {
                 return Err(LimitError::Twice { scope: limit.scope, dimension, subject: owner.clone() });
@@ -181,10 +192,18 @@ impl LimitSet {
         }
         buckets.sort_by_key(|bucket| std::cmp::Reverse(bucket.limit.scope));
         let set = Self::of(subject, slot, buckets, on_store_down);
-        Ok(match user {
-            Some(user) => Self { holder: format!("{}\n{user}", set.holder).into(), user: Some(user.into()), ..set },
-            None => set,
-        })
+        let holder = user.named().map_or_else(
+            || Arc::clone(&set.holder),
+            |user| {
+                format!(
+                    "{}
+{user}",
+                    set.holder
+                )
+                .into()
+            },
+        );
+        Ok(Self { holder, user, ..set })
     }
 
     fn of(subject: Subject, slot: Arc<str>, buckets: Vec<Arc<Bucket>>, on_store_down: StoreDown) -> Self {
@@ -193,7 +212,18 @@ impl LimitSet {
         let names_providers = buckets.iter().any(|bucket| bucket.limit.provider.is_some());
         let tells_models_apart = buckets.iter().any(|bucket| is_of_models(&bucket.limit));
         let holder = Arc::clone(&subject.key);
-        Self { subject, user: None, holder, slot, buckets, on_store_down, is_shared: false, general, names_providers, tells_models_apart }
+        Self {
+            subject,
+            user: User::Key,
+            holder,
+            slot,
+            buckets,
+            on_store_down,
+            is_shared: false,
+            general,
+            names_providers,
+            tells_models_apart,
+        }
     }
 
     /// What every storage key of an organisation begins with. The braces are Redis Cluster's hash tag: one slot, so that one script can
@@ -207,7 +237,7 @@ impl LimitSet {
     #[must_use]
     pub fn with_shares(mut self, shares: &Shares, regions: &[Arc<str>], own: &str) -> Self {
         for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.global) {
-            let user = bucket.limit.per_user.then(|| counted_user(&self.subject, self.user.as_deref()).into());
+            let user = bucket.limit.per_user.then(|| self.user.counted(&self.subject).into());
             let name = LimitName { user, ..LimitName::of(&bucket.limit, &self.subject) };
             let floor = Allocator::floor_of(bucket.limit.amount, regions, own);
             let alone = || Self::of(self.subject.clone(), self.slot.clone(), vec![bucket.clone()], self.on_store_down);
@@ -293,7 +323,12 @@ impl LimitSet {
 
     /// The end user that it was compiled for.
     pub fn user(&self) -> Option<&str> {
-        self.user.as_deref()
+        self.user.named()
+    }
+
+    /// The person whose key it was compiled for.
+    pub fn person(&self) -> Option<&Arc<str>> {
+        self.user.person()
     }
 
     /// Whether a limit counts each user alone.
@@ -316,9 +351,23 @@ impl LimitSet {
     }
 }
 
-/// The prefix keeps a client that names its end users from spending the budget of a key or a signed-in person.
-fn counted_user(subject: &Subject, user: Option<&str>) -> String {
-    user.map_or_else(|| format!("key/{}", subject.key), |user| format!("user/{user}"))
+impl User {
+    fn named(&self) -> Option<&str> {
+        if let Self::Named(name) = self { Some(name) } else { None }
+    }
+
+    fn person(&self) -> Option<&Arc<str>> {
+        if let Self::Person(id) = self { Some(id) } else { None }
+    }
+
+    /// The prefix keeps a client that names its end users from spending the budget of a key or a signed-in person.
+    fn counted(&self, subject: &Subject) -> String {
+        match self {
+            Self::Key => format!("key/{}", subject.key),
+            Self::Named(name) => format!("user/{name}"),
+            Self::Person(id) => format!("key/{id}"),
+        }
+    }
 }
 
 fn select(buckets: &[Arc<Bucket>], applies: impl Fn(&Limit) -> bool) -> Selection {

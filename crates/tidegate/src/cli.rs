@@ -21,6 +21,7 @@ use crate::commands::keys::KeysCommand;
 use crate::commands::kubernetes::KubernetesCommand;
 use crate::commands::login::{LoginArgs, SessionArgs};
 use crate::commands::overrides::{DrainArgs, PinArgs};
+use crate::commands::people::PeopleCommand;
 use crate::commands::rankings::RankingsArgs;
 use crate::commands::top::TopArgs;
 use crate::commands::version;
@@ -80,6 +81,9 @@ pub(crate) enum Command {
     /// Manage API keys in the control plane.
     #[command(subcommand)]
     Keys(KeysCommand),
+    /// List the people who sign in, and disable one with their sessions, tokens and keys.
+    #[command(subcommand)]
+    People(PeopleCommand),
     /// Take a provider or endpoint out of service, or return it.
     Drain(DrainArgs),
     /// Keep a provider or endpoint in service regardless of health, or unpin it.

@@ -20,6 +20,7 @@ pub(crate) mod kubernetes;
 pub(crate) mod login;
 mod operations;
 pub(crate) mod overrides;
+pub(crate) mod people;
 mod quota;
 pub(crate) mod rankings;
 mod schema;
@@ -49,6 +50,7 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::History(args) => apply::history(&args, output),
         Command::Rollback(args) => apply::rollback(&args, output),
         Command::Keys(command) => keys::run(&command, output),
+        Command::People(command) => people::run(&command, output),
         Command::Drain(args) => overrides::drain(&args, output),
         Command::Pin(args) => overrides::pin(&args, output),
         Command::Health(args) => health::run(&args, output),

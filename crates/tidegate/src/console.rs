@@ -11,9 +11,9 @@ use base64::Engine;
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Token};
 use tidegate_console::market::{Market, author_of};
-use tidegate_console::{Catalog, Console, ConsoleConfig, KeyAccess, KeyInfo, ModelInfo, Prices, Source, Team, demo};
+use tidegate_console::{Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, ModelInfo, Prices, Source, Team, demo};
 use tidegate_edge::auth::Restrictions;
-use tidegate_edge::config::{MeshConfig, OwnerPolicy};
+use tidegate_edge::config::{IssuerConfig, MeshConfig, OwnerPolicy};
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
 use tidegate_routing::Preferences;
@@ -59,7 +59,13 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         limits: limits_json(&one.limits),
     });
     let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
-    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect()))
+    let issuers = mesh.issuers.iter().map(|one| IssuerInfo {
+        issuer: one.issuer.clone(),
+        subject_claim: one.subject_claim.clone(),
+        disabled_subjects: one.disabled_subjects.clone(),
+        mappings: one.mappings.iter().map(|mapping| mapping.claims.clone()).collect(),
+    });
+    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect()).with_issuers(issuers.collect()))
 }
 
 /// The levels of policy above keys.
@@ -68,20 +74,23 @@ struct Owners {
     defaults: Preferences,
     organisations: HashMap<String, OwnerPolicy>,
     workspaces: HashMap<String, OwnerPolicy>,
+    issuers: Vec<IssuerConfig>,
 }
 
 impl Owners {
     fn of(mesh: &MeshConfig) -> Self {
         Self {
             defaults: mesh.defaults.preferences.clone(),
+            issuers: mesh.issuers.clone(),
             organisations: mesh.organisations.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
             workspaces: mesh.workspaces.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
         }
     }
 
-    fn access(&self, key: &KeyInfo, own: &OwnerPolicy) -> KeyAccess {
+    /// `own` has the levels below the workspace.
+    fn access(&self, key: &KeyInfo, own: &[OwnerPolicy]) -> KeyAccess {
         let organisation = key.organisation.as_ref().and_then(|name| self.organisations.get(name));
-        let levels = organisation.into_iter().chain(key.workspace.as_ref().and_then(|name| self.workspaces.get(name))).chain([own]);
+        let levels = organisation.into_iter().chain(key.workspace.as_ref().and_then(|name| self.workspaces.get(name))).chain(own);
         let all = levels.fold(Restrictions::of_defaults(&self.defaults), |above, level| above.with_owner(level));
         KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows(snapshot, model)) }
     }

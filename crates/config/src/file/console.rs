@@ -29,6 +29,9 @@ pub(crate) struct Console {
     /// The roles of people who sign in with OpenID Connect. Somebody without a binding cannot sign in.
     #[serde(default)]
     pub(crate) bindings: Vec<Binding>,
+    /// Whether keys that members created before feature level 4 become personal keys at their creator's next sign-in. They then count against
+    /// that person's budgets and obey their mapping, as newer keys do. Default: `false`, with a warning if a binding gives `member`.
+    pub(crate) bind_existing_keys: Option<bool>,
     /// Publish `/status`, which shows the names and uptime of providers without sign-in.
     #[serde(default)]
     pub(crate) status_page: bool,

@@ -22,6 +22,10 @@ pub(crate) struct Issuer {
     pub(crate) ca: Option<PathBuf>,
     /// The claim that identifies a user in limits and records: a name, or a JSON pointer. Default: `sub`.
     pub(crate) subject_claim: Option<String>,
+    /// People who have no access, by the value of `subject_claim`: no tokens, console sessions or personal keys. In a mesh, prefer
+    /// `tidegate people disable`, which a rollback does not undo.
+    #[serde(default)]
+    pub(crate) disabled_subjects: Vec<String>,
     /// Lets people sign in with `tidegate login`.
     pub(crate) login: Option<Login>,
     /// What the holders of tokens may do. The first mapping that matches applies, and a token without one is rejected.

@@ -44,11 +44,24 @@ impl Lowering<'_> {
             edge_url,
             oidc,
             bindings,
+            bind_existing_keys: raw.bind_existing_keys.unwrap_or_default(),
             status_page: raw.status_page,
             clickhouse,
             author_countries: raw.author_countries.0.iter().cloned().collect(),
             demo: raw.demo,
         })
+    }
+
+    /// For a control node: a standalone edge has no keys of members.
+    pub(super) fn existing_member_keys(&mut self, raw: &raw::Console, place: Place<'_>) {
+        let member = raw.bindings.iter().position(|binding| binding.role == ConsoleRole::Member);
+        if let Some(index) = member.filter(|_| raw.bind_existing_keys.is_none()) {
+            self.warning(
+                place.get("bindings").item(index).get("role"),
+                "existing keys that members created before 0.3.0 do not count against their person's budgets or obey their mapping",
+                "set `console.bind_existing_keys: true` to change that at each member's next sign-in, or `false` to keep it",
+            );
+        }
     }
 
     fn session_key(&mut self, raw: &raw::Console, place: Place<'_>) -> Option<SecretString> {
@@ -179,10 +192,18 @@ mod tests {
     }
 
     #[test]
+    fn members_need_a_decision_about_their_existing_keys() {
+        let section = "url: 'https://a', session_key: 'env:KEY', oidc: { issuer: 'https://i', client_id: c }, \
+                       bindings: [{ role: member, groups: [g], workspace: w }]";
+        assert_eq!(errors(section), ["console.bindings[0].role"]);
+        assert!(errors(&format!("{section}, bind_existing_keys: true")).is_empty());
+    }
+
+    #[test]
     fn a_role_has_only_the_scopes_that_it_is_made_for() {
         let with = |oidc: &str, binding: &str| {
             errors(&format!(
-                "url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://i', client_id: c, {oidc} }}, bindings: [{{ {binding} }}]"
+                "url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://i', client_id: c, {oidc} }}, bindings: [{{ {binding} }}], bind_existing_keys: false"
             ))
         };
         for good in

@@ -44,7 +44,11 @@ pub(crate) fn control_node(
     let mut lowering = Lowering::new(environment, secrets, Sealed::Nowhere, report, all);
     let node = lowering.control_node(&file, Place::within(&tree, whole.as_ref()));
     let taken: Vec<SocketAddr> = [node.raft_listen, node.sync_listen, node.admin_listen].into_iter().chain(node.operations).collect();
-    let console = file.console.as_ref().and_then(|raw| lowering.console(raw, &taken, Place::within(&tree, whole.as_ref()).get("console")));
+    let console = file.console.as_ref().and_then(|raw| {
+        let place = Place::within(&tree, whole.as_ref()).get("console");
+        lowering.existing_member_keys(raw, place);
+        lowering.console(raw, &taken, place)
+    });
     let mut report = lowering.report;
     crate::permissive::warn(&tree, whole.as_ref(), &mut report);
     report.tidy();

@@ -35,6 +35,7 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Organisation
         | Kind::Workspace
         | Kind::Key
+        | Kind::Person
         | Kind::Override => None,
     };
     Inspection { permissive: permissive::in_resource(kind, body), ..exposed.unwrap_or_default() }

@@ -1,7 +1,7 @@
 //! Issuers of tokens.
 
 use tidegate_edge::config::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
-use tidegate_identity::is_confidential;
+use tidegate_identity::{PersonId, is_confidential};
 
 use super::{Lowering, Names, Place};
 use crate::file::issuer::{Issuer, Login, Mapping};
@@ -39,6 +39,11 @@ impl Lowering<'_> {
                 "add one, such as `{claims: {groups: ai-users}}`",
             );
         }
+        let is_subject = |text: &String| !text.contains('*') && PersonId::split_usage_key(text).is_none_or(|(issuer, _)| issuer != name);
+        if let Some(index) = raw.disabled_subjects.iter().position(|text| !is_subject(text)) {
+            let help = format!("write one exact subject, without `*` and without `jwt:{name}:`");
+            self.error(place.get("disabled_subjects").item(index), "this would disable nobody", help);
+        }
         IssuerConfig {
             name: name.to_owned(),
             issuer: raw.issuer.clone(),
@@ -46,6 +51,7 @@ impl Lowering<'_> {
             keys,
             ca: raw.ca.as_ref().and_then(|path| self.ca_file(path, place.get("ca"))),
             subject_claim: raw.subject_claim.clone().unwrap_or_else(|| "sub".to_owned()),
+            disabled_subjects: raw.disabled_subjects.clone(),
             login: raw.login.as_ref().map(|login| self.login(login, place.get("login"))),
             mappings: raw
                 .mappings

@@ -153,6 +153,7 @@ impl Lowering<'_> {
             model,
             provider,
             per_user: raw.per_user,
+            of_person: false,
             fallback: raw.fallback.as_deref().map(Into::into),
             burst: raw.burst,
             shadow: raw.shadow,

@@ -62,7 +62,7 @@ pub fn compile_resources<'r>(
             Ok(Kind::Override) => overrides.extend(prost::Message::decode(resource.body.clone()).ok()),
             Ok(Kind::Credential) => credentials.extend(prost::Message::decode(resource.body.clone()).ok()),
             // Kinds that only a newer version knows are skipped.
-            Ok(Kind::Key) | Err(_) => {}
+            Ok(Kind::Person | Kind::Key) | Err(_) => {}
             Ok(kind) => assembly.add(kind, id, &resource.body),
         }
     }
@@ -200,6 +200,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::Class
         | Kind::Guardrail
         | Kind::Issuer
+        | Kind::Person
         | Kind::Override => SharedLimits::default(),
     }
 }

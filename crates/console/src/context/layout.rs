@@ -32,6 +32,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
             ("Usage", &["/usage"], Right::Read),
             ("Budgets", &["/budgets"], Right::Read),
             ("Keys and teams", &["/keys", "/team"], Right::Details),
+            ("People", &["/people"], Right::ReadMesh),
         ],
     ),
     ("Operate", &[("Cluster", &["/cluster"], Right::ReadMesh), ("Changes", &["/changes"], Right::ReadMesh)]),

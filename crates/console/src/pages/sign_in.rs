@@ -14,6 +14,7 @@ use crate::app::SIGN_OUT;
 use crate::context::{Visit, forbidden};
 use crate::oidc::{Attempt, Oidc};
 use crate::params::Link;
+use crate::people::{self, Issuers};
 use crate::session::{self, Identity, LIFETIME, Purpose, Session, SignInLink, set_cookie};
 use crate::ui;
 
@@ -83,8 +84,10 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
         let description = visit.query.get("error_description").unwrap_or_default();
         return Err(unauthorized(format!("The identity provider did not sign you in: {error}. {description}")));
     }
-    let groups_claim = &oidc.config.groups_claim;
-    let claims = oidc.finish(&attempt, visit.query.required("code")?, &[groups_claim], visit.now_ms).await?;
+    let (groups_claim, catalog) = (&oidc.config.groups_claim, visit.app.source.catalog());
+    let issuers = Issuers::of(oidc.issuer(), catalog.as_ref().map_or(&[], |catalog| &catalog.issuers));
+    let wanted: Vec<&str> = issuers.claims().chain([&**groups_claim]).collect();
+    let claims = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
     let bound: BTreeSet<&String> = config.bindings.iter().flat_map(|binding| &binding.groups).collect();
     // Bindings only add roles, so one that is undecided can be left out.
     let undecided = bound.iter().find_map(|pattern| claims.matches(groups_claim, pattern).err());
@@ -95,14 +98,35 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
         ));
     }
     let (subject, name) = (claims.get("sub").as_str().unwrap_or_default(), claims.display_name());
-    let identity = Identity::Person { issuer: oidc.issuer().to_owned(), subject: subject.to_owned(), name: name.clone(), groups };
-    if visit.app.viewer(&identity, visit.now_ms).is_none_or(|viewer| viewer.grants.is_empty()) {
+    let person =
+        issuers.identify(&claims).inspect_err(|(claim, error)| tracing::warn!(claim, %error, "a sign-in has no subject for the API"));
+    let identity = |is_stored| Identity::Person {
+        issuer: oidc.issuer().to_owned(),
+        subject: subject.to_owned(),
+        name: name.clone(),
+        groups: groups.clone(),
+        api_subject: person.as_ref().ok().map(|person| person.subject().to_owned()),
+        is_stored,
+    };
+    let viewer = visit.app.viewer(&identity(false), visit.now_ms);
+    let viewer = viewer.ok_or_else(|| forbidden(format!("{name} is disabled here. Ask an administrator.")))?;
+    let mut is_stored = false;
+    // Without a claim that decides their mapping, the person's keys keep the claims of the sign-in before.
+    if let Ok(person) = &person
+        && visit.app.source.stores_people()
+        && catalog.is_ok()
+        && !issuers.lack_a_claim(&claims)
+    {
+        let stored = people::record(&*visit.app.source, person, &viewer, &claims, config.bind_existing_keys).await;
+        is_stored = stored.inspect_err(|error| tracing::warn!(%person, error = error.message, "a sign-in was not stored")).is_ok();
+    }
+    if viewer.grants.is_empty() {
         let cause = undecided.map(|undecided| format!("{} ", undecided.message())).unwrap_or_default();
         let help = format!("Ask an operator to add an entry to `console.bindings` for one of your groups, or for the subject `{subject}`.");
         return Err(forbidden(format!("{name} has no role here. {cause}{help}")));
     }
     let used_up = AppendHeaders([(SET_COOKIE, set_cookie(&config.url, Purpose::SignIn, "", Duration::ZERO))]);
-    Ok((used_up, start_session(visit, identity, Some(&attempt.next))).into_response())
+    Ok((used_up, start_session(visit, identity(is_stored), Some(&attempt.next))).into_response())
 }
 
 pub(crate) async fn sign_out(visit: &Visit) -> Result<Response> {

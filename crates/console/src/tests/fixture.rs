@@ -14,12 +14,13 @@ use tidegate_admin::read::{
     UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
+use tidegate_identity::PersonId;
 use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
 use tidegate_runtime::Clock;
 
 use crate::market::Market;
-use crate::{Catalog, KeyInfo, ModelInfo, PriceHistory, Prices, Resolution, Source, Team};
+use crate::{Catalog, KeyInfo, ModelInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source, Team};
 
 /// Endpoints with their prompt price in cents per million tokens.
 pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) -> Catalog {
@@ -137,6 +138,8 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         ["/status", "/cluster", "/edges", "/rollouts", "/audit", "/history", "/overrides", "/revisions/{n}", "/resources/{kind}/{name}"];
     let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));
     let routes = routes
+        .get("/people", read, Read.to("", ""))
+        .post("/people/{id}/{action}", change, keys)
         .post("/plan", read, Read.to("", ""))
         .post("/apply", change, operator)
         .put("/overrides", change, operator)
@@ -252,6 +255,18 @@ impl Source for Fixture {
 
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
         Ok(ids.into_iter().map(|id| (id.clone(), id)).collect())
+    }
+
+    fn stores_people(&self) -> bool {
+        true
+    }
+
+    fn person(&self, _: &PersonId) -> Option<PersonInfo> {
+        None
+    }
+
+    async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
+        Ok(())
     }
 
     fn admin(&self) -> Option<&InProcess> {

@@ -71,6 +71,9 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/team/apply", "/team/apply?organisation=acme&workspace=search", Some("revision=1"), "ow"),
     ("/team/apply", "/team/apply?organisation=acme", Some("revision=1"), "o"),
     ("/team/apply", "/team/apply?organisation=acme&workspace=globex-claims", Some("revision=1"), ""),
+    ("/people", "/people", None, "voks"),
+    ("/people/disable", "/people/disable", Some("person=jwt:a:1"), "k"),
+    ("/people/enable", "/people/enable", Some("person=jwt:a:1"), "k"),
     ("/cluster", "/cluster", None, "voks"),
     ("/rollouts/{revision}/revert", "/rollouts/1/revert", Some(""), "o"),
     ("/changes", "/changes", None, "voks"),
@@ -142,12 +145,14 @@ async fn no_page_shows_anything_outside_of_the_viewers_scope() {
 #[tokio::test]
 async fn a_members_key_expires_and_has_only_the_settings_of_the_form() {
     let console = Harness::new();
-    let form = "name=n&team=workspace:search&reason=r&nonce=n&spend_per_day=2&store_content=true&role=management&policy={}";
+    let form = "name=n&team=workspace:search&reason=r&nonce=n&spend_per_day=2&store_content=true&role=management&policy={}&person=jwt:a:1";
     assert!(console.post(&console.cookie_of("member"), "/keys", form).await.text.contains("secret"));
     let expires_at = (console.app.clock.unix_seconds() / 86_400 + 90) * 86_400;
     let policy = json!({ "limits": [{ "spend_per_day": "2" }] });
-    let expected =
-        json!({ "name": "n", "organisation": "acme", "workspace": "search", "expires_at": expires_at, "policy": policy, "reason": "r" });
+    let expected = json!({
+        "name": "n", "organisation": "acme", "workspace": "search", "expires_at": expires_at, "policy": policy, "reason": "r",
+        "person": "https://idp.test#member",
+    });
     assert_eq!(*console.source.changes.lock(), [("/admin/v1/keys".to_owned(), expected)]);
 }
 

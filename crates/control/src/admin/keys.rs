@@ -106,6 +106,8 @@ pub(super) struct NewKey {
     role: Role,
     /// Imports a key of LiteLLM instead of generating one: `sha256:` and the 64 hex digits of its digest. Repeating it changes nothing.
     digest: Option<String>,
+    /// Makes it a personal key of this person, who must have signed in to the console.
+    person: Option<String>,
     /// Creates the key in the disabled state.
     #[serde(default)]
     disabled: bool,
@@ -164,6 +166,11 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
     admin.reject_permissive_policy(&[], &policy)?;
     let state = admin.read(context.consistency).await?;
     belongs(&state, &body.organisation, &body.workspace)?;
+    let person = match &body.person {
+        Some(_) if matches!(body.role, Role::Management) => return Err(AdminError::bad_request("a management key cannot have a `person`")),
+        Some(id) => admin.person_for_key(&state, id).await?,
+        None => String::new(),
+    };
     let imported = body.digest.as_deref().map(|digest| imported_secret(digest, &state)).transpose()?;
     let text = ApiKey::from_random(body.env.into(), &imported.as_ref().map_or_else(random, |secret| Ok(seed_of(secret)))?);
     let is_import = imported.is_some();
@@ -177,6 +184,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         expires_at: body.expires_at.unwrap_or_default(),
         role: KeyRole::from(body.role).into(),
         policy,
+        person,
         ..Key::default()
     };
     if is_import {
@@ -192,7 +200,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
 /// Creates a key whose text only its holder knows, unless it is there already.
 async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &State) -> Result<IssuedKey> {
     let (id, warnings) = (key.public_id.clone(), unmatched::warnings(&key.policy, state));
-    let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy);
+    let settings = |key: Key| (key.name, key.organisation, key.workspace, key.disabled, key.expires_at, key.role, key.policy, key.person);
     let applied = match present(state, &id).map(|(stored, _)| settings(stored) == settings(key.clone())) {
         Ok(true) => Applied { revision: state.revision(), ..Applied::default() },
         Ok(false) => {
@@ -360,12 +368,12 @@ pub(super) async fn revoke(
 pub(super) struct WaitQuery {
     /// With `all`, the response waits up to 10 seconds until every live edge has confirmed the change.
     #[serde(default)]
-    wait: Wait,
+    pub(super) wait: Wait,
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-enum Wait {
+pub(super) enum Wait {
     All,
     #[default]
     None,
@@ -401,7 +409,7 @@ struct Unconfirmed {
     silent_ms: u64,
 }
 
-async fn confirm(admin: &Admin, applied: &Applied, wait: Wait) -> KeyBlocked {
+pub(super) async fn confirm(admin: &Admin, applied: &Applied, wait: Wait) -> KeyBlocked {
     let unconfirmed = |edges: Vec<EdgeStatus>| {
         edges
             .into_iter()

@@ -2,7 +2,7 @@
 
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
-use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, rollouts, status, usage};
+use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, people, rollouts, status, usage};
 
 const READ: Permission = Permission::Read;
 const OPERATOR: Permission = Permission::Needs(Role::Operator);
@@ -54,6 +54,10 @@ pub(super) fn api() -> Routes<Admin> {
         .post("/keys/{id}/revoke", keys::revoke, KEYS.to("revokeKey", "Revoke a key permanently"))
         .post("/keys/{id}/disable", keys::disable, KEYS.to("disableKey", "Disable a key"))
         .post("/keys/{id}/enable", keys::enable, KEYS.to("enableKey", "Enable a disabled key"))
+        .get("/people", people::list, READ.to("listPeople", "List the people who have signed in to the console or are disabled"))
+        .get("/people/{id}", people::get, READ.to("getPerson", "One person"))
+        .post("/people/{id}/disable", people::disable, KEYS.to("disablePerson", "End a person's sessions, tokens and keys"))
+        .post("/people/{id}/enable", people::enable, KEYS.to("enablePerson", "Enable a person and the keys that were disabled with them"))
         .get("/credentials", credentials::list, READ.to("listCredentials", "List provider credentials, without their secrets"))
         .put("/credentials", credentials::put, SECRETS.to("putCredential", "Encrypt and store a provider's secret. It cannot be read back"))
         .get("/credentials/sealed", credentials::sealed, SECRETS.to("listSealedKeys", "Wrapped data keys, for `tidegate kek rewrap`"))

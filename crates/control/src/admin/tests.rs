@@ -338,6 +338,44 @@ async fn a_key_is_shown_once_and_known_by_its_digest() {
 }
 
 #[tokio::test]
+async fn a_person_is_disabled_by_either_form_of_their_id() {
+    use tidegate_proto::v1::{Command, RecordSignIn, command};
+
+    let (api, reason) = (Api::start().await, json!({ "reason": "left" }));
+    let agree = async |body| {
+        let command = prost::Message::encode_to_vec(&Command { body: Some(body), ..Command::default() });
+        Agreement::Alone(api.log.clone()).propose(command.into()).await.unwrap();
+    };
+    let ann = "/people/https%3A%2F%2Fidp.test%23ann";
+    let issuer = tidegate_proto::v1::Resource {
+        id: Some((&crate::state::Id::new(tidegate_proto::Kind::Issuer, "company")).into()),
+        body: r#"{"issuer":"https://idp.test","disabled_subjects":["listed"]}"#.into(),
+        revision: 0,
+    };
+    agree(command::Body::Change(tidegate_proto::v1::Change { upserts: vec![issuer], ..Default::default() })).await;
+    let sign_in = RecordSignIn { person: "https://idp.test#ann".into(), name: "ann@corp.test".into(), ..RecordSignIn::default() };
+    agree(command::Body::RecordSignIn(sign_in)).await;
+    let (_, key) = api.post("/keys", KEYS, json!({ "name": "mine", "person": "jwt:company:ann", "reason": "r" })).await;
+
+    for (path, token, status) in [
+        ("jwt:company:ann/disable", OPERATOR, 403),
+        ("ann/disable", KEYS, 400),
+        ("jwt:other:ann/disable", KEYS, 404),
+        ("jwt:company:ann@corp.test/disable", KEYS, 400),
+        ("jwt:company:listed/enable", KEYS, 409),
+        ("jwt:company:never-seen/disable", KEYS, 200),
+    ] {
+        assert_eq!(api.post(&format!("/people/{path}"), token, reason.clone()).await.0, status, "{path}");
+    }
+    let (_, disabled) = api.post("/people/jwt:company:ann/disable?wait=all", KEYS, reason.clone()).await;
+    assert_eq!((&disabled["keys"], &disabled["name"]), (&json!([key["id"]]), &json!("ann@corp.test")));
+    let found = api.get("/people?search=CORP").await;
+    assert_eq!((&found["people"][0]["disabled"], &found["people"][1]), (&json!(true), &Value::Null));
+    assert_eq!(api.post(&format!("{ann}/enable"), KEYS, reason).await.1["changed"], 2);
+    assert_eq!(api.get(ann).await["disabled"], false);
+}
+
+#[tokio::test]
 async fn a_key_belongs_to_what_is_declared_and_its_policy_obeys_the_rules() {
     let api = Api::start().await;
     let stray = api.post("/keys", KEYS, json!({ "name": "k", "organisation": "acme", "reason": "r" })).await;

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tidegate_admin::OverrideView;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Applied, Key, KeyRole, Override, Resource, ResourceId, SealedCredential};
+use tidegate_proto::v1::{Applied, Key, KeyRole, Override, Person, Resource, ResourceId, SealedCredential};
 
 use crate::state::Id;
 
@@ -76,6 +76,7 @@ impl ResourceView {
 #[serde(untagged)]
 pub(super) enum Spec {
     Key(Box<KeySpec>),
+    Person(PersonSpec),
     Credential(CredentialSpec),
     Override(Box<OverrideView>),
     /// The resource's section of a configuration file.
@@ -86,6 +87,7 @@ impl Spec {
     pub(super) fn new(id: &Id, body: &Bytes) -> Spec {
         let spec = match id.kind() {
             Some(Kind::Key) => Key::decode(body.clone()).ok().map(|key| Spec::Key(Box::new(key.into()))),
+            Some(Kind::Person) => Person::decode(body.clone()).ok().map(|person| Spec::Person(person.into())),
             Some(Kind::Credential) => SealedCredential::decode(body.clone()).ok().map(|sealed| {
                 let SealedCredential { provider, credential, version, kek_id, destinations, .. } = sealed;
                 let destinations = destinations.into_iter().map(|destination| destination.address).collect();
@@ -127,6 +129,8 @@ pub(super) struct KeySpec {
     /// Unix seconds.
     created_at: u64,
     creator: String,
+    /// For a personal key, the id of the person whose limits and restrictions apply too.
+    person: Option<String>,
     /// There are two during a rotation.
     secrets: Vec<SecretView>,
     /// Limits and restrictions, as in a configuration file.
@@ -160,6 +164,7 @@ impl From<Key> for KeySpec {
             expires_at: time(key.expires_at),
             created_at: key.created_at,
             creator: key.creator,
+            person: text(key.person),
             secrets: key
                 .secrets
                 .into_iter()
@@ -167,6 +172,22 @@ impl From<Key> for KeySpec {
                 .collect(),
             policy: serde_json::from_slice(&key.policy).unwrap_or_else(|_| json!({})),
         }
+    }
+}
+
+/// Somebody who has signed in to the console, or was disabled.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PersonSpec {
+    /// Null if they have not signed in to the console.
+    name: Option<String>,
+    disabled: bool,
+    /// Where their last sign-in gave them the role `member`.
+    workspaces: Vec<String>,
+}
+
+impl From<Person> for PersonSpec {
+    fn from(Person { name, disabled, workspaces, .. }: Person) -> Self {
+        PersonSpec { name: (!name.is_empty()).then_some(name), disabled, workspaces }
     }
 }
 

@@ -9,7 +9,7 @@ use tidegate_proto::v1::{
 use super::draft::{Draft, is_declared, refuse};
 use super::requests::Seen;
 use super::resources::BODY_BYTES;
-use super::{Id, State, credentials, feature_level, keys, overrides, rollouts};
+use super::{Id, State, credentials, feature_level, keys, overrides, people, rollouts};
 
 /// Longest name, actor, reason and request id, bytes.
 const TEXT_BYTES: usize = 1024;
@@ -89,6 +89,9 @@ fn action(body: &command::Body) -> &'static str {
         command::Body::EditKey(_) => "edit_key",
         command::Body::RotateKey(_) => "rotate_key",
         command::Body::RevokeKeys(_) => "revoke_keys",
+        command::Body::RecordSignIn(_) => "record_sign_in",
+        command::Body::SetPersonDisabled(asked) if asked.disabled => "disable_person",
+        command::Body::SetPersonDisabled(_) => "enable_person",
         command::Body::PutCredential(_) => "put_credential",
         command::Body::RewrapCredentials(_) => "rewrap_credentials",
         command::Body::PutOverride(_) => "put_override",
@@ -116,6 +119,8 @@ fn run<'a>(mut draft: Draft<'a>, body: &'a command::Body) -> Result<(State, Appl
         command::Body::RotateKey(asked) => keys::rotate(&mut draft, asked)?,
         command::Body::RevokeKeys(asked) => keys::revoke(&mut draft, asked)?,
         command::Body::PutCredential(PutCredential { credential: Some(sealed) }) => credentials::put(&mut draft, sealed)?,
+        command::Body::RecordSignIn(asked) => people::record_sign_in(&mut draft, asked)?,
+        command::Body::SetPersonDisabled(asked) => people::set_disabled(&mut draft, asked)?,
         command::Body::RewrapCredentials(asked) => credentials::rewrap(&mut draft, asked)?,
         command::Body::PutOverride(asked) => name = overrides::put(&mut draft, asked)?,
         command::Body::LiftOverride(asked) => overrides::lift(&mut draft, asked)?,

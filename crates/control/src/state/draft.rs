@@ -157,7 +157,7 @@ impl<'a> Draft<'a> {
 /// Whether operators declare it in a file: what history keeps and a rollback touches.
 pub(super) fn is_declared(id: &Id) -> bool {
     match id.kind() {
-        Some(Kind::Key | Kind::Credential | Kind::Override) => false,
+        Some(Kind::Person | Kind::Key | Kind::Credential | Kind::Override) => false,
         Some(
             Kind::Defaults
             | Kind::Routing

@@ -4,10 +4,10 @@ use prost::Message;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{CreateKey, EditKey, Key, KeySecret, RefusalCode, Refused, RevokeKeys, RotateKey};
 
-use super::Id;
 use super::apply::expect_revision;
 use super::draft::{Draft, refuse};
 use super::resources::Reach;
+use super::{Id, people};
 
 /// Time that an expired key stays known, seconds: its caller is told that it has expired, not that it does not exist.
 pub const KEY_TOMBSTONE_SECONDS: u64 = 30 * 24 * 3600;
@@ -30,6 +30,9 @@ pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String,
     for secret in &mut key.secrets {
         secret.created_at = key.created_at;
     }
+    if !key.person.is_empty() {
+        people::add_key(draft, &key.person, &key.public_id)?;
+    }
     put(draft, &id, &key)?;
     Ok(key.public_id)
 }
@@ -41,6 +44,11 @@ pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditKey) -> Result<(), Refused
         let message = format!("{id} was expected as revision {expected} left it, and revision {revision} has changed it: read it again");
         return Err(Refused { revision, ..refuse(RefusalCode::Conflict, message) });
     }
+    if asked.disabled == Some(false) && draft.state.person(&key.person).is_some_and(|person| person.disabled) {
+        return Err(people::disabled(&key.person));
+    }
+    // From here on it has a state of its own.
+    key.disabled_with_person &= asked.disabled.is_none();
     fn set<T: Clone>(field: &mut T, asked: Option<&T>) {
         if let Some(asked) = asked {
             *field = asked.clone();
@@ -96,7 +104,7 @@ pub(super) fn expire(draft: &mut Draft<'_>, public_ids: &[String]) {
     }
 }
 
-fn present(draft: &Draft<'_>, public_id: &str) -> Result<(Id, Key), Refused> {
+pub(super) fn present(draft: &Draft<'_>, public_id: &str) -> Result<(Id, Key), Refused> {
     let id = Id::new(Kind::Key, public_id);
     let Some(body) = draft.body(&id) else { return Err(refuse(RefusalCode::NotFound, format!("no such key: {public_id}"))) };
     match Key::decode(body.clone()) {
@@ -105,7 +113,7 @@ fn present(draft: &Draft<'_>, public_id: &str) -> Result<(Id, Key), Refused> {
     }
 }
 
-fn put(draft: &mut Draft<'_>, id: &Id, key: &Key) -> Result<(), Refused> {
+pub(super) fn put(draft: &mut Draft<'_>, id: &Id, key: &Key) -> Result<(), Refused> {
     let malformed = |what: &str| Err(refuse(RefusalCode::Malformed, format!("{id}: {what}")));
     if key.public_id.is_empty() || key.public_id.len() > NAME_BYTES || key.name.len() > NAME_BYTES {
         return malformed("public id and name have at most 256 bytes, and the public id is not empty");

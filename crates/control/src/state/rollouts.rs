@@ -151,8 +151,15 @@ fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: St
 fn is_risky(id: &Id) -> bool {
     match id.kind() {
         Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class) | None => true,
-        Some(Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace | Kind::Credential | Kind::Key | Kind::Override) => {
-            false
-        }
+        Some(
+            Kind::Guardrail
+            | Kind::Issuer
+            | Kind::Organisation
+            | Kind::Workspace
+            | Kind::Credential
+            | Kind::Person
+            | Kind::Key
+            | Kind::Override,
+        ) => false,
     }
 }

@@ -3,6 +3,7 @@
 mod feature_level;
 mod keys;
 mod owners;
+mod people;
 mod properties;
 mod rollouts;
 

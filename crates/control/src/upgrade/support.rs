@@ -57,7 +57,7 @@ pub(super) fn problem_with(setting: Introduced, current: FeatureLevel, edges: &[
 }
 
 /// Names the edges that support less than `level`; `None` when there are none. An edge that reports no level counts as `unreported`.
-fn edges_below(edges: &[EdgeStatus], level: FeatureLevel, unreported: FeatureLevel) -> Option<String> {
+pub(super) fn edges_below(edges: &[EdgeStatus], level: FeatureLevel, unreported: FeatureLevel) -> Option<String> {
     let below: Vec<_> = edges.iter().filter(|edge| FeatureLevel::new(edge.max_feature_level).unwrap_or(unreported) < level).collect();
     let names: Vec<_> = below.iter().take(NAMED_EDGES).map(|edge| format!("`{}` (version {})", edge.edge, edge.build)).collect();
     match below.len() {

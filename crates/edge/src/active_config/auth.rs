@@ -8,6 +8,7 @@ mod account;
 mod contact;
 mod keys;
 mod limiter;
+mod people;
 mod policy;
 mod restrictions;
 mod revoked;
@@ -21,6 +22,7 @@ use bytes::Bytes;
 use secrecy::SecretString;
 use subtle::ConstantTimeEq;
 use tidegate_http::Fields;
+use tidegate_identity::PersonId;
 use tidegate_quota::{Limit, StoreDown};
 use tidegate_routing::Mode;
 use tidegate_runtime::api_key::Digester;
@@ -33,6 +35,7 @@ pub use account::{UnknownKey, limits_of};
 pub(crate) use contact::Freshness;
 pub(crate) use keys::Keys;
 pub(crate) use limiter::{FailureLimiter, WINDOW};
+pub(crate) use people::{People, Person};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};
 pub use restrictions::Restrictions;
@@ -55,6 +58,8 @@ pub(crate) struct Caller {
     pub(crate) disabled: bool,
     /// Manages other keys; cannot call models.
     pub(crate) management: bool,
+    /// A key that has a `person`.
+    pub(crate) is_personal_key: bool,
     /// A spend budget is near its end, so that the most an answer can cost is reserved.
     pub(crate) near_end: AtomicBool,
     pub(crate) policy: Arc<Policy>,
@@ -74,6 +79,8 @@ pub(crate) struct Caller {
     pub(crate) membership: Arc<Membership>,
     /// Log index of the key's last change; 0 for a key of a file.
     pub(crate) revision: u64,
+    /// Whose personal key or token it is. The holder of a token has it only if the control plane knows them.
+    pub(crate) person: Option<Arc<Person>>,
 }
 
 /// A secret, known by its digest.
@@ -113,6 +120,8 @@ pub(crate) enum AuthFailure {
     Unmapped,
     /// A person is known, and has no access for this reason.
     Forbidden(&'static str),
+    /// The person of a token or personal key is disabled.
+    PersonDisabled,
     /// A JWT's key may exist, and has not been fetched yet.
     KeysPending,
 }
@@ -133,6 +142,7 @@ impl AuthFailure {
             }
             Self::Token(reason) | Self::Forbidden(reason) => reason,
             Self::Unmapped => "The token is valid, but its claims give no access to this gateway. Ask the operator for a mapping.",
+            Self::PersonDisabled => "Your access to this gateway is disabled. Ask an administrator.",
             Self::KeysPending => "This edge has not yet fetched the key that signed the token. Try again shortly.",
         }
     }
@@ -163,6 +173,8 @@ impl Caller {
             revision: 0,
             disabled: key.disabled,
             management: false,
+            is_personal_key: false,
+            person: None,
             membership,
             account: ArcSwapOption::empty(),
             near_end: AtomicBool::new(false),
@@ -182,6 +194,8 @@ impl Caller {
             revision: 0,
             disabled: false,
             management: false,
+            is_personal_key: false,
+            person: None,
             membership: Arc::default(),
             account: ArcSwapOption::empty(),
             near_end: AtomicBool::new(false),
@@ -201,21 +215,25 @@ impl Caller {
         }
     }
 
-    /// The holder of a verified token.
-    pub(crate) fn person(issuer: &str, subject: &str, policy: Arc<Policy>, membership: Arc<Membership>) -> Self {
-        let id: Arc<str> = format!("{PERSON}{issuer}:{subject}").into();
-        let salt = hash::of(&[id.as_bytes()]);
-        Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, ..Self::anonymous() }
+    /// The holder of a verified token, whose use is counted as `id`.
+    pub(crate) fn of_token(id: &str, person: Option<Arc<Person>>, policy: Arc<Policy>, membership: Arc<Membership>) -> Self {
+        let (id, salt): (Arc<str>, _) = (id.into(), hash::of(&[id.as_bytes()]));
+        Self { name: Arc::clone(&id), public_id: id, salt, policy, membership, person, ..Self::anonymous() }
     }
 
-    /// Whether it has a token and no key.
+    /// Whether its use counts as a person's: it has a token or a personal key.
     #[inline]
     pub(crate) fn is_person(&self) -> bool {
-        self.first.digest == [0; 32] && self.public_id.starts_with(PERSON)
+        self.is_personal_key || (self.first.digest == [0; 32] && self.public_id.starts_with(PersonId::USAGE_PREFIX))
     }
 
     /// A key of the agreed state; says what is wrong with it otherwise.
-    pub(crate) fn of_agreed(key: &tidegate_proto::v1::Key, revision: u64, policies: &mut Policies) -> Result<Self, String> {
+    pub(crate) fn of_agreed(
+        key: &tidegate_proto::v1::Key,
+        revision: u64,
+        policies: &mut Policies,
+        people: &People,
+    ) -> Result<Self, String> {
         let mut secrets = key.secrets.iter().map(|secret| match secret.digest.as_ref().try_into() {
             Ok(digest) => Ok(Secret { digest, expires_at: secret.expires_at }),
             Err(_) => Err(format!("a digest has 32 bytes, this one {}", secret.digest.len())),
@@ -229,7 +247,14 @@ impl Caller {
         if public_id.is_empty() {
             return Err("a key without an id".to_owned());
         }
+        let person = match people.get(&key.person) {
+            _ if key.person.is_empty() => None,
+            Some(known) => Some(Arc::clone(known)),
+            None => Some(Arc::new(Person::unknown(PersonId::parse(&key.person).ok_or("a key with an invalid person")?))),
+        };
         Ok(Self {
+            is_personal_key: person.is_some(),
+            person,
             name: if key.name == key.public_id { Arc::clone(&public_id) } else { key.name.as_str().into() },
             // Not made from a secret: a rotation must not move conversations away from the caches that they warmed.
             salt: hash::of(&[public_id.as_bytes()]),
@@ -267,19 +292,25 @@ impl Caller {
             policy: self.policy.source.clone(),
             organisation: self.membership.organisation.as_deref().unwrap_or_default().to_owned(),
             workspace: self.membership.workspace.as_deref().unwrap_or_default().to_owned(),
+            person: self.person.as_ref().map(|person| person.id.to_string()).unwrap_or_default(),
             ..Key::default()
         }
     }
 
     /// The same key, refused from now on.
     pub(crate) fn refused(&self) -> Self {
+        Self { disabled: true, ..self.with_person(self.person.clone()) }
+    }
+
+    /// The same key without its account, which is made again for this version of its person.
+    fn with_person(&self, person: Option<Arc<Person>>) -> Self {
         Self {
             name: Arc::clone(&self.name),
             public_id: Arc::clone(&self.public_id),
             policy: Arc::clone(&self.policy),
             first: self.first.clone(),
             second: self.second.clone(),
-            disabled: true,
+            person,
             membership: Arc::clone(&self.membership),
             account: ArcSwapOption::empty(),
             near_end: AtomicBool::new(false),
@@ -305,10 +336,14 @@ impl Caller {
     /// The account that a request is charged to.
     ///
     /// # Errors
-    /// When the key's owner is not there, or its limits cannot be counted: without them it could spend what it likes.
+    /// When the key's owner is not there, or its limits cannot be counted: without them it could spend what it likes. Also when its
+    /// person has no access.
     pub(crate) fn charged(&self, owners: &Arc<Owners>) -> Result<Arc<Account>, AuthFailure> {
         let account = self.resolve(owners);
         let Some(refusal) = &account.refusal else { return Ok(account) };
+        if refusal.failure != AuthFailure::Ownerless {
+            return Err(refusal.failure);
+        }
         refusal.logged.call_once(|| {
             let (key, error) = (self.counted_as(), &refusal.reason);
             tracing::warn!(%key, error, "this key is rejected: its owner or a guardrail is missing");
@@ -325,7 +360,7 @@ impl Caller {
         let own = self.own();
         let account = Account::of(&own, owners).unwrap_or_else(|error| {
             let alone = Account::of(&Own { membership: &Membership::default(), ..own }, owners).unwrap_or_else(|_| Account::none(owners));
-            alone.refused(error)
+            alone.refused(AuthFailure::Ownerless, error)
         });
         let account = Arc::new(account);
         self.account.store(Some(Arc::clone(&account)));
@@ -338,7 +373,8 @@ impl Caller {
     }
 
     fn own(&self) -> Own<'_> {
-        Own { key: self.counted_as(), membership: &self.membership, policy: &self.policy, user: None }
+        let person = self.person.as_deref();
+        Own { person, is_personal_key: self.is_personal_key, ..Own::new(self.counted_as(), &self.membership, &self.policy) }
     }
 
     /// The account as last put together.
@@ -348,7 +384,7 @@ impl Caller {
 
     /// Whether the prompts and answers of this key may be stored.
     pub(crate) fn stores_content(&self) -> bool {
-        self.policy.own.store_content
+        self.policy.own.store_content || self.is_personal_key && self.account().person.as_ref().is_some_and(|person| person.stores_content)
     }
 
     /// Strategy of this key's requests, unless they say otherwise.
@@ -366,7 +402,8 @@ impl Caller {
 
     /// How long this key is served without contact to the control plane; `None` where the time that the mesh sets applies.
     pub(crate) fn grace(&self) -> Option<Duration> {
-        self.policy.own.grace
+        let of_mapping = self.is_personal_key.then(|| self.account().person.as_ref()?.grace).flatten();
+        self.policy.own.grace.into_iter().chain(of_mapping).min()
     }
 
     /// Whether callers see the provider's own error body.
@@ -382,9 +419,6 @@ impl Caller {
         hasher.finalize().to_hex()[..32].to_owned()
     }
 }
-
-/// What the ID of a token's holder begins with.
-const PERSON: &str = "jwt:";
 
 /// The header in which Google's SDKs send the key.
 pub(crate) const GOOGLES_KEY: &str = "x-goog-api-key";

@@ -7,18 +7,26 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use moka::sync::Cache;
-use tidegate_identity::{Claims, KeySet, TokenError, Unverified};
+use tidegate_identity::{Claims, KeySet, PersonId, TokenError, Unverified};
 
-use crate::active_config::auth::{AuthFailure, Caller, Membership, Policy};
+use crate::active_config::auth::{AuthFailure, Caller, Membership, People, Policy};
 use crate::config::IssuerConfig;
 
 /// The issuers of one configuration.
 pub(crate) struct Issuers {
     pub(crate) all: Vec<Issuer>,
-    /// Verified tokens by their hash, with their expiry: a signature is checked once.
-    tokens: Cache<[u8; 32], (Arc<Caller>, u64)>,
+    /// By their hash: a signature is checked once.
+    tokens: Cache<[u8; 32], Arc<Verified>>,
     /// By issuer, mapping and subject. The next token of a person finds the same caller, with its account.
-    people: Cache<(usize, usize, String), Arc<Caller>>,
+    callers: Cache<(usize, usize, String), Arc<Caller>>,
+}
+
+struct Verified {
+    caller: Arc<Caller>,
+    /// Unix seconds.
+    expires: u64,
+    /// The ID of its holder, then those that other subject claims give them. Disabling any of them rejects the token.
+    ids: Vec<PersonId>,
 }
 
 pub(crate) struct Issuer {
@@ -58,24 +66,43 @@ impl Issuers {
         Some(Arc::new(Self {
             all: configs.iter().map(issuer).collect(),
             tokens: Cache::builder().max_capacity(REMEMBERED).time_to_live(VERIFIED_FOR).build(),
-            people: Cache::new(REMEMBERED),
+            callers: Cache::new(REMEMBERED),
         }))
     }
 
     /// The holder of `token`. [`AuthFailure::Unknown`] if it is no JWT.
-    pub(crate) fn authenticate(&self, token: &[u8], now: u64) -> Result<Arc<Caller>, AuthFailure> {
+    pub(crate) fn authenticate(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Caller>, AuthFailure> {
         let hash = *blake3::hash(token).as_bytes();
-        let (caller, expires) = match self.tokens.get(&hash) {
+        let verified = match self.tokens.get(&hash).filter(|known| is_current(&known.caller, &known.ids[0], people)) {
             Some(known) => known,
-            None => self.verify(token, now).inspect(|verified| self.tokens.insert(hash, verified.clone()))?,
+            None => self.verify(token, people, now).map(Arc::new).inspect(|verified| self.tokens.insert(hash, Arc::clone(verified)))?,
         };
-        if now >= expires.saturating_add(CLOCK_SKEW) {
+        if now >= verified.expires.saturating_add(CLOCK_SKEW) {
             return Err(TokenError::Expired.into());
         }
-        Ok(caller)
+        if verified.ids.iter().any(|id| people.is_disabled(id)) {
+            return Err(AuthFailure::PersonDisabled);
+        }
+        Ok(Arc::clone(&verified.caller))
     }
 
-    fn verify(&self, token: &[u8], now: u64) -> Result<(Arc<Caller>, u64), AuthFailure> {
+    /// The IDs under which this person's tokens are counted.
+    pub(crate) fn usage_keys<'a>(&'a self, person: &'a PersonId) -> impl Iterator<Item = String> {
+        self.entries_of(person.issuer()).map(|entry| person.usage_key(&entry.name))
+    }
+
+    /// The person whose tokens are counted under this ID.
+    pub(crate) fn person_of(&self, usage_key: &str) -> Option<PersonId> {
+        let (name, subject) = PersonId::split_usage_key(usage_key)?;
+        self.all.iter().find(|issuer| issuer.config.name == name).map(|issuer| PersonId::new(&issuer.config.issuer, subject))
+    }
+
+    /// One identity provider can have an entry for each audience.
+    fn entries_of<'a>(&'a self, issuer: &'a str) -> impl Iterator<Item = &'a IssuerConfig> {
+        self.all.iter().map(|issuer| &issuer.config).filter(move |entry| entry.issuer == issuer)
+    }
+
+    fn verify(&self, token: &[u8], people: &People, now: u64) -> Result<Verified, AuthFailure> {
         let token = str::from_utf8(token).ok().and_then(Unverified::parse).ok_or(AuthFailure::Unknown)?;
         let mut named = self.all.iter().enumerate().filter(|(_, issuer)| *token.claims().get("iss") == *issuer.config.issuer).peekable();
         named.peek().ok_or(AuthFailure::Token("The token's issuer (`iss`) is not one that this gateway accepts."))?;
@@ -83,15 +110,27 @@ impl Issuers {
         let (number, issuer) = found.ok_or(AuthFailure::Token("The token is for another audience (`aud`) than this gateway."))?;
         let claims = issuer.keys.verify(token, now)?;
         let expires = claims.check_time(now, CLOCK_SKEW)?;
-        let IssuerConfig { name, subject_claim, mappings, .. } = &issuer.config;
+        let IssuerConfig { name, issuer: iss, subject_claim, mappings, .. } = &issuer.config;
         let subject = claims.subject(subject_claim)?;
+        let others = self.entries_of(iss).map(|entry| &*entry.subject_claim).chain(["sub"]).filter_map(|claim| claims.subject(claim).ok());
+        let ids: Vec<PersonId> =
+            [subject].into_iter().chain(others.filter(|other| *other != subject)).map(|one| PersonId::new(iss, one)).collect();
+        if self.entries_of(iss).any(|entry| ids.iter().any(|id| entry.disables(id.subject()))) {
+            return Err(AuthFailure::PersonDisabled);
+        }
         let mapping = claims.select(mappings.iter().map(|mapping| &mapping.claims));
         let mapping = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))?.ok_or(AuthFailure::Unmapped)?;
         let (policy, membership) = issuer.grants[mapping].clone();
-        let caller =
-            self.people.get_with((number, mapping, subject.to_owned()), || Caller::person(name, subject, policy, membership).into());
-        Ok((caller, expires))
+        let new = || Arc::new(Caller::of_token(&ids[0].usage_key(name), people.get(ids[0].as_str()).cloned(), policy, membership));
+        let entry = self.callers.entry((number, mapping, subject.to_owned()));
+        let caller = entry.or_insert_with_if(new, |known| !is_current(known, &ids[0], people)).into_value();
+        Ok(Verified { caller, expires, ids })
     }
+}
+
+/// Whether the caller was made from the newest version of its person, and so knows all their keys.
+fn is_current(caller: &Caller, id: &PersonId, people: &People) -> bool {
+    caller.person.as_ref().map(|person| person.revision) == people.get(id.as_str()).map(|person| person.revision)
 }
 
 impl SigningKeys {

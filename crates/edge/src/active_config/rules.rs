@@ -1,4 +1,4 @@
-//! The rules of the mesh, an organization, a workspace and a key together.
+//! The rules of the mesh, an organization, a workspace, a person and a key together.
 //!
 //! Lists add up. A switch is off if any level turns it off; otherwise the level nearest to the key decides.
 
@@ -41,7 +41,7 @@ pub(crate) struct Guardrails {
 pub(crate) struct RuleBook {
     mesh: Rules,
     guardrails: Vec<GuardrailConfig>,
-    combined: Mutex<HashMap<[Rules; 3], Arc<ActiveRules>>>,
+    combined: Mutex<HashMap<[Rules; 4], Arc<ActiveRules>>>,
     compiled: Mutex<HashMap<Vec<String>, Arc<Guardrails>>>,
 }
 
@@ -56,8 +56,8 @@ impl RuleBook {
         Self { mesh: mesh.clone(), guardrails: guardrails.to_vec(), ..Self::default() }
     }
 
-    /// `own` has the rules of organization, workspace and key. `None` if no level has any.
-    pub(crate) fn combine(&self, own: [Option<&Rules>; 3]) -> Result<Option<Arc<ActiveRules>>, String> {
+    /// `own` has the rules of organization, workspace, person and key. `None` if no level has any.
+    pub(crate) fn combine(&self, own: [Option<&Rules>; 4]) -> Result<Option<Arc<ActiveRules>>, String> {
         if own.into_iter().flatten().chain([&self.mesh]).all(|rules| *rules == Rules::default()) {
             return Ok(None);
         }
@@ -65,8 +65,8 @@ impl RuleBook {
         if let Some(known) = self.combined.lock().get(&own) {
             return Ok(Some(Arc::clone(known)));
         }
-        let levels = [&self.mesh, &own[0], &own[1], &own[2]];
-        let scopes = [None, Some(Scope::Organisation), Some(Scope::Workspace), Some(Scope::Key)];
+        let levels = [&self.mesh, &own[0], &own[1], &own[2], &own[3]];
+        let scopes = [None, Some(Scope::Organisation), Some(Scope::Workspace), Some(Scope::Key), Some(Scope::Key)];
         let is_on = |switch: fn(&Rules) -> Option<bool>| levels.into_iter().filter_map(switch).min() == Some(true);
         let caches = || levels.iter().filter_map(|rules| rules.cache);
         let max_users = levels.iter().filter_map(|rules| rules.max_users).min().unwrap_or(MAX_USERS);
@@ -131,14 +131,14 @@ mod tests {
         let on = Rules { cache: Some(CacheMode::Always), trust_user: Some(true), store_responses: Some(true), ..Rules::default() };
         let book = RuleBook::default();
         let summary = |own| book.combine(own).unwrap().map(|rules| (rules.cache, rules.trusted_users, rules.store_responses));
-        assert_eq!(summary([Some(&off), None, Some(&on)]), Some((CacheMode::Off, None, true)));
-        assert_eq!(summary([None, Some(&on), None]), Some((CacheMode::Always, Some(MAX_USERS), true)));
-        assert_eq!(summary([None, None, Some(&Rules::default())]), None);
+        assert_eq!(summary([Some(&off), None, None, Some(&on)]), Some((CacheMode::Off, None, true)));
+        assert_eq!(summary([None, Some(&on), None, None]), Some((CacheMode::Always, Some(MAX_USERS), true)));
+        assert_eq!(summary([None, None, None, Some(&Rules::default())]), None);
     }
 
     #[test]
     fn an_unknown_guardrail_is_an_error() {
         let rules = Rules { guardrails: vec!["gone".to_owned()], ..Rules::default() };
-        assert_eq!(RuleBook::default().combine([None, None, Some(&rules)]).unwrap_err(), "there is no guardrail `gone`");
+        assert_eq!(RuleBook::default().combine([None, None, None, Some(&rules)]).unwrap_err(), "there is no guardrail `gone`");
     }
 }

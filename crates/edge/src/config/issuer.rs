@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use tidegate_identity::{Claims, Undecided};
+
 use super::KeyPolicy;
 
 /// An identity provider whose JWTs are accepted in place of API keys.
@@ -19,10 +21,30 @@ pub struct IssuerConfig {
     pub ca: Option<PathBuf>,
     /// The claim that identifies a user.
     pub subject_claim: String,
+    /// Values of that claim that have no access.
+    pub disabled_subjects: Vec<String>,
     /// The client for `tidegate login`.
     pub login: Option<LoginClient>,
     /// The first that matches a token applies.
     pub mappings: Vec<ClaimMapping>,
+}
+
+impl IssuerConfig {
+    /// The entry and mapping for the personal keys of somebody whose last sign-in at `issuer` had these claims.
+    ///
+    /// # Errors
+    /// When the claims do not decide it.
+    pub fn for_key<'a>(all: &'a [Self], issuer: &str, claims: &Claims) -> Result<Option<(&'a Self, &'a ClaimMapping)>, Undecided> {
+        let select = |entry: &'a Self| {
+            let conditions: Vec<_> = entry.mappings.iter().map(|mapping| &mapping.claims).collect();
+            Some(claims.select_for_key(&conditions).transpose()?.map(|found| (entry, &entry.mappings[found])))
+        };
+        all.iter().filter(|entry| entry.issuer == issuer).find_map(select).transpose()
+    }
+
+    pub(crate) fn disables(&self, subject: &str) -> bool {
+        self.disabled_subjects.iter().any(|disabled| disabled == subject)
+    }
 }
 
 /// An OAuth client that runs on people's machines. Everything in it is public.

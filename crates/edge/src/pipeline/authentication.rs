@@ -19,6 +19,7 @@ pub(crate) fn authenticate(
 ) -> Result<Arc<Caller>, EdgeError> {
     let found = match shared.keys.load().authenticate(fields, shared.clock.unix_seconds()) {
         Err(AuthFailure::Unknown) => by_token(shared, fields),
+        Ok(caller) if caller.is_personal_key => with_access(shared, caller),
         found => found,
     };
     let now = now.micros();
@@ -47,7 +48,13 @@ pub(crate) fn authenticate(
 fn by_token(shared: &Shared, fields: &Fields) -> Result<Arc<Caller>, AuthFailure> {
     let state = shared.state.load();
     let (issuers, token) = state.issuers.as_ref().zip(key_of(fields)).ok_or(AuthFailure::Unknown)?;
-    issuers.authenticate(token, shared.clock.unix_seconds())
+    issuers.authenticate(token, shared.keys.load().people(), shared.clock.unix_seconds())
+}
+
+/// A personal key works on no route while its person has no access.
+#[cold]
+fn with_access(shared: &Shared, caller: Arc<Caller>) -> Result<Arc<Caller>, AuthFailure> {
+    caller.charged(&shared.state.load().owners).map(|_| caller)
 }
 
 /// [`authenticate`], for requests that call models.

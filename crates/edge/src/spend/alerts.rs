@@ -59,12 +59,14 @@ impl Alerts {
             if !self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
                 continue;
             }
+            let spender = limits.person().unwrap_or(&caller.name);
             let owner = match limit.scope {
+                Scope::Key if limit.of_person => Arc::clone(spender),
                 Scope::Key => Arc::clone(&caller.name),
                 Scope::Workspace => subject.workspace.clone().unwrap_or_default(),
                 Scope::Organisation => Arc::clone(&subject.organisation),
             };
-            let user = limit.per_user.then(|| limits.user().unwrap_or(&caller.name).to_owned());
+            let user = limit.per_user.then(|| limits.user().unwrap_or(spender).to_owned());
             let alert = Alert { name, webhook: webhook.clone(), level, bucket: Arc::clone(bucket), owner, user, period, remaining };
             if let Err(full) = self.queue.try_send(alert) {
                 self.forget(&full.into_inner());

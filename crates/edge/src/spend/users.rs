@@ -1,4 +1,4 @@
-//! The accounts that no key has: those of token holders, and of the end users that a trusted key names.
+//! The accounts of people, and of the end users that a trusted key names.
 //!
 //! They appear with their first request. The list lets their counters be restored like those of keys, and bounds their number.
 

@@ -50,6 +50,22 @@ fn an_undecided_mapping_is_not_skipped_unless_another_condition_rules_it_out() {
 }
 
 #[test]
+fn a_key_gets_the_mapping_that_describes_its_person() {
+    let intern = Claims(json!({ "aud": "console", "groups": ["interns"] }));
+    let (scope, interns, staff) = (("scp", "llm.use"), ("groups", "interns"), ("groups", "staff"));
+    assert_eq!(intern.select_for_key(&mappings(&[&[scope, staff], &[scope, interns], &[]])), Ok(Some(1)));
+    assert_eq!(intern.select_for_key(&mappings(&[&[("azp", "ci")], &[]])), Ok(Some(1)));
+    assert_eq!(intern.select_for_key(&mappings(&[&[scope], &[staff]])), Ok(Some(0)));
+    assert_eq!(intern.select_for_key(&mappings(&[&[staff]])), Ok(None));
+}
+
+#[test]
+fn two_sign_ins_of_one_person_are_stored_alike() {
+    let stored = |at: u64| Claims(json!({ "sub": "1", "groups": ["a"], "iat": at, "exp": at + 60, "nonce": at })).to_stored();
+    assert_eq!((stored(1), Claims::parse(&stored(1)).unwrap().0), (stored(2), json!({ "sub": "1", "groups": ["a"] })));
+}
+
+#[test]
 fn an_unverified_address_neither_identifies_nor_names_a_person() {
     let claims = Claims(json!({ "sub": "1", "name": "<Ann>", "email": "boss@corp.test", "email_verified": false }));
     assert_eq!(["email", "/email"].map(|claim| claims.subject(claim)), [Err(TokenError::UnverifiedEmail); 2]);

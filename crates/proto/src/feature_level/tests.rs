@@ -9,13 +9,14 @@ use protox::prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kin
 use super::*;
 
 /// The messages that are written to a log, a snapshot, an edge's disk or Redis, besides those named `…Section`.
-const STORED: [&str; 16] = [
+const STORED: [&str; 17] = [
     "Command",
     "RaftEntry",
     "RaftHello",
     "RaftVote",
     "RaftSnapshotHead",
     "Key",
+    "Person",
     "Override",
     "LastGood",
     "Trial",
@@ -120,6 +121,9 @@ fn a_command_loses_exactly_the_fields_above_the_level_or_is_held_back() {
             command.clear_fields_above(level);
             if listed[&body] > level {
                 assert!(command.required_level() > level, "{body} passes at level {level}");
+            } else if body == "Command.create_key" && level < FeatureLevel::V4 {
+                // Without its person, a personal key would have none of their limits.
+                assert!(command.required_level() > level && readable.required_level() <= level, "{body} at level {level}");
             } else {
                 assert_eq!(command, readable, "{body} at level {level}");
                 assert!(command.required_level() <= level, "{body} is held back at level {level}");

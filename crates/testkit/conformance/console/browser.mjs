@@ -24,6 +24,7 @@ export const PAGES = {
   requests: "/requests",
   keys: "/keys",
   team: "/team?organisation=acme&workspace=search",
+  people: "/people",
   cluster: "/cluster",
   changes: "/changes",
   "sign-in": "/sign-in",

@@ -1,4 +1,4 @@
-// A real OpenID provider. It accepts any password, and a person's only group is their login name.
+// A real OpenID provider. It accepts any password, and by default a person's only group is their login name.
 
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
@@ -12,7 +12,7 @@ export function newSigningKey(kid) {
 }
 
 /** It signs with the first of `keys`. `onRequest` sees the context of each request after it was served. */
-export async function startIdentityProvider(port, redirectUri, { keys = [newSigningKey()], onRequest } = {}) {
+export async function startIdentityProvider(port, redirectUri, { keys = [newSigningKey()], onRequest, groupsOf = (id) => [id] } = {}) {
   const commandLine = (client_id) => ({
     client_id,
     token_endpoint_auth_method: "none",
@@ -44,7 +44,7 @@ export async function startIdentityProvider(port, redirectUri, { keys = [newSign
         getResourceServerInfo: () => ({ scope: "", audience: API, accessTokenFormat: "jwt" }),
       },
     },
-    findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, name: `Test ${id}`, groups: [id] }) }),
+    findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, name: `Test ${id}`, groups: groupsOf(id) }) }),
     ttl: { AccessToken: 600, DeviceCode: 600, Grant: 600, IdToken: 600, Interaction: 600, RefreshToken: 600, Session: 600 },
   });
   provider.use((context, next) => next().then(() => onRequest?.(context)));
@@ -53,7 +53,10 @@ export async function startIdentityProvider(port, redirectUri, { keys = [newSign
   return { issuer: provider.issuer, stop: () => server.close().closeAllConnections() };
 }
 
-/** Does what a person does at the address that `tidegate login` prints, without a browser. Without `login`, they decline. */
+/**
+ * Does what a person does at the address of a sign-in, without a browser. Without `login`, they decline.
+ * Returns the last page and the cookies that were sent for it.
+ */
 export async function confirmSignIn(address, login) {
   const cookies = new Map();
   let [url, body] = [address, undefined];
@@ -62,7 +65,7 @@ export async function confirmSignIn(address, login) {
     const response = await fetch(url, { method: body ? "POST" : "GET", body, headers, redirect: "manual" });
     for (const cookie of response.headers.getSetCookie()) cookies.set(...cookie.split(";")[0].split("="));
     const page = await response.text();
-    if (body?.has("abort") || /Sign-in Success|You can close this page/.test(page)) return;
+    if (body?.has("abort") || /Sign-in Success|You can close this page|class="brand"/.test(page)) return { page, cookie: headers.cookie };
     const next = response.headers.get("location") ?? page.match(/<form[^>]* action="([^"]+)"/)?.[1];
     if (!next) throw new Error(page);
     const hidden = [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map((field) => field.slice(1));

@@ -12,7 +12,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Run", &["edge", "control", "kubernetes"]),
     ("Configure", &["check", "diff", "apply", "history", "rollback", "catalog", "import", "schema"]),
     ("Sign in", &["login", "token", "logout"]),
-    ("Keys and certificates", &["keys", "key", "certs", "kek"]),
+    ("Keys and certificates", &["keys", "people", "key", "certs", "kek"]),
     ("Monitor and operate", &["status", "health", "edges", "top", "explain", "drain", "pin"]),
     ("Usage and limits", &["usage", "rankings", "quota"]),
     ("Other", &["completions", "version"]),

@@ -117,6 +117,9 @@ pub(crate) struct CreateArgs {
     /// Create a management key, which manages keys and cannot call models.
     #[arg(long)]
     management: bool,
+    /// Create a personal key of this person, who must have signed in to the console. See `tidegate people list`.
+    #[arg(long, conflicts_with = "management")]
+    person: Option<String>,
     /// Days until it expires.
     #[arg(long, value_name = "DAYS")]
     expires_in_days: Option<u64>,
@@ -150,7 +153,7 @@ pub(super) fn run(command: &KeysCommand, output: &mut Output) -> anyhow::Result<
         KeysCommand::Revoke { id, wait, kill_streams, reason, plane } => {
             let body = json!({ "kill_streams": kill_streams, "reason": reason.or("tidegate keys revoke") });
             let answer = post(plane, &path(id, if *wait { "/revoke?wait=all" } else { "/revoke" }), &body)?;
-            revoked(id, &answer, *wait, plane, output)
+            Ok(report_revocation(&format!("key {id} is revoked"), &answer, plane, output))
         }
         KeysCommand::Disable { id, reason, plane } => switch(id, "disable", reason, plane, output),
         KeysCommand::Enable { id, reason, plane } => switch(id, "enable", reason, plane, output),
@@ -166,7 +169,7 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
         None => None,
     };
     let now = tidegate_runtime::Clock::start().unix_seconds();
-    let body = json!({
+    let mut body = json!({
         "name": args.name,
         "organisation": args.organisation.clone().unwrap_or_default(),
         "workspace": args.workspace.clone().unwrap_or_default(),
@@ -176,6 +179,10 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
         "policy": policy,
         "reason": args.reason.or(format!("tidegate keys create --name {}", args.name)),
     });
+    // Control nodes before 0.3.0 reject the field.
+    if let Some(person) = &args.person {
+        body["person"] = person.as_str().into();
+    }
     let answer = post(&args.plane, "/keys", &body)?;
     warn(&answer, output);
     let id = answer["id"].as_str().unwrap_or_default();
@@ -233,13 +240,14 @@ fn list(workspace: Option<&str>, limit: u32, plane: &ControlPlane, output: &mut 
     Ok(ExitCode::SUCCESS)
 }
 
-fn revoked(id: &str, answer: &Value, waited: bool, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
+/// Prints what was `done`, and the edges that have not confirmed it. Those make it a failure.
+pub(super) fn report_revocation(done: &str, answer: &Value, plane: &ControlPlane, output: &mut Output) -> ExitCode {
     let empty = |key: &str| answer[key].as_array().is_none_or(Vec::is_empty);
     let all = empty("missing") && empty("lost") && empty("unreachable_nodes");
     if plane.json {
         output.line(answer);
-    } else if waited {
-        output.line(format_args!("key {id} is revoked (revision {}), {} edges have confirmed", answer["revision"], answer["confirmed"]));
+    } else if !answer["confirmed"].is_null() {
+        output.line(format_args!("{done} (revision {}), {} edges have confirmed", answer["revision"], answer["confirmed"]));
         for edge in answer["missing"].as_array().into_iter().flatten() {
             let text = |key: &str| edge[key].as_str().unwrap_or("-");
             output.note(format_args!("edge {} in {} has not", text("edge"), text("region")));
@@ -257,9 +265,9 @@ fn revoked(id: &str, answer: &Value, waited: bool, plane: &ControlPlane, output:
             output.note(format_args!("control node {node} did not report its edges"));
         }
     } else {
-        output.line(format_args!("key {id} is revoked (revision {})", answer["revision"]));
+        output.line(format_args!("{done} (revision {})", answer["revision"]));
     }
-    Ok(if all { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn switch(id: &str, what: &str, reason: &Reason, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {

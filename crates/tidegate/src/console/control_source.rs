@@ -14,14 +14,15 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_config::lower::{CompileOptions, compile_resources, key_policy};
-use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PriceHistory, Prices, Resolution, Source};
+use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
 use tidegate_control::admin::Admin;
 use tidegate_control::state::{Id, organisation_of};
 use tidegate_control::{Node, Published, State};
-use tidegate_edge::config::{KeyPolicy, OwnerPolicy};
+use tidegate_edge::config::{IssuerConfig, KeyPolicy, OwnerPolicy};
+use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Filter, Row};
-use tidegate_proto::Kind;
-use tidegate_proto::v1::{Key, KeyRole, Resource};
+use tidegate_proto::v1::{Key, KeyRole, Person, RecordSignIn, Resource};
+use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::api_key::{self, Digester};
 
@@ -66,7 +67,7 @@ impl ControlSource {
     }
 
     fn compile(&self, state: &State, revision: u64) -> Compiled {
-        let resources = state.newest().iter().filter(|(id, _)| id.kind() != Some(Kind::Key)).map(|(_, resource)| &**resource);
+        let resources = state.newest().iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_caller)).map(|(_, resource)| &**resource);
         let mesh = compile_resources(resources, CompileOptions { revision, region: None, open: None, pepper: None, edge: None });
         let mut prices = PriceHistory::default();
         state.prices().changes().for_each(|change| prices.push(&change.endpoint, change.time_ms, Prices::parse(&change.prices)));
@@ -86,6 +87,7 @@ fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Opt
     Some(KeyInfo {
         organisation: text(organisation_of(organisations, &key)),
         workspace: text(&key.workspace),
+        person: text(&key.person),
         management: key.role() == KeyRole::Management,
         secrets: key.secrets.iter().filter_map(|secret| Some((secret.digest.as_ref().try_into().ok()?, time(secret.expires_at)))).collect(),
         expires_at: time(key.expires_at),
@@ -161,13 +163,32 @@ impl Source for ControlSource {
     }
 
     fn key_access(&self, id: &str) -> Option<KeyAccess> {
-        let key = self.key(id)?;
-        let KeyPolicy { allowed_models, preferences, .. } = key_policy(&key.policy).ok()?;
-        Some(self.compiled().owners.access(&key, &OwnerPolicy { allowed_models, preferences }))
+        let (key, compiled) = (self.key(id)?, self.compiled());
+        let mapping = key.person.as_deref().and_then(PersonId::parse).and_then(|person| {
+            let claims = Claims::parse(&self.published.load().person(person.as_str())?.claims)?;
+            Some(IssuerConfig::for_key(&compiled.owners.issuers, person.issuer(), &claims).ok()??.1.policy.clone())
+        });
+        let levels = mapping.into_iter().chain([key_policy(&key.policy).ok()?]);
+        let levels: Vec<_> =
+            levels.map(|KeyPolicy { allowed_models, preferences, .. }| OwnerPolicy { allowed_models, preferences }).collect();
+        Some(compiled.owners.access(&key, &levels))
     }
 
     async fn key_names(&self, ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
         self.admin.key_names(ids).await
+    }
+
+    fn stores_people(&self) -> bool {
+        self.published.load().feature_level() >= FeatureLevel::V4
+    }
+
+    fn person(&self, id: &PersonId) -> Option<PersonInfo> {
+        let Person { disabled, disabled_ms, workspaces, .. } = self.published.load().person(id.as_str())?;
+        Some(PersonInfo { disabled, disabled_ms, workspaces })
+    }
+
+    async fn record_sign_in(&self, actor: &str, SignIn { person, name, claims, workspaces, keys }: SignIn) -> Result<()> {
+        self.admin.record_sign_in(actor, RecordSignIn { person: person.to_string(), name, claims: claims.into(), workspaces, keys }).await
     }
 
     fn admin(&self) -> Option<&InProcess> {

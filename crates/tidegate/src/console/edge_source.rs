@@ -10,10 +10,11 @@ use serde_json::{Value, json};
 use tidegate_admin::read::{
     BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
 };
-use tidegate_admin::{InProcess, Result};
-use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PriceHistory, Resolution, Source, UptimeRecorder};
+use tidegate_admin::{AdminError, InProcess, Result};
+use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
 use tidegate_edge::config::{KeyConfig, MeshConfig, OwnerPolicy};
 use tidegate_edge::{Edge, EdgeSource};
+use tidegate_identity::PersonId;
 use tidegate_ledger::{Period, Row};
 use tidegate_runtime::api_key::Digester;
 use tidegate_runtime::{Clock, Tasks};
@@ -185,12 +186,24 @@ impl Source for StandaloneSource {
 
     fn key_access(&self, id: &str) -> Option<KeyAccess> {
         let compiled = self.compiled();
-        compiled.keys.get(id).map(|(key, own)| compiled.owners.access(key, own))
+        compiled.keys.get(id).map(|(key, own)| compiled.owners.access(key, std::slice::from_ref(own)))
     }
 
     /// The id of a key in a file is its name.
     async fn key_names(&self, _: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
+    }
+
+    fn stores_people(&self) -> bool {
+        false
+    }
+
+    fn person(&self, _: &PersonId) -> Option<PersonInfo> {
+        None
+    }
+
+    async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
+        Err(AdminError::bad_request("a standalone edge stores no sign-ins"))
     }
 
     fn admin(&self) -> Option<&InProcess> {

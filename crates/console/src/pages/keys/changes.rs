@@ -3,7 +3,7 @@
 //! The request to the admin API is built here from a few fields, so no form can set anything else, such as `store_content` or the role.
 
 use axum::response::Response;
-use http::Method;
+use http::{Method, StatusCode};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result, Role};
@@ -28,6 +28,8 @@ const EXPIRIES: [Choice<Option<u32>>; 5] = [
 ];
 /// A member's keys in one workspace. It bounds what one person can add to the configuration and the audit log.
 const MOST_OWN_KEYS: usize = 20;
+const NOT_STORED: &str = "Your sign-in was not stored, so a key could not follow your limits. Sign out and sign in again. \
+    If this stays, the console's log tells an operator why.";
 
 fn expiries(is_member: bool) -> &'static [Choice<Option<u32>>] {
     &EXPIRIES[..if is_member { 3 } else { EXPIRIES.len() }]
@@ -49,7 +51,9 @@ pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
         (ui::field("Models, separated by commas", html! { input name="models" placeholder="All models"; }))
         (limits::fields(&Value::Null))
     };
-    ui::card("New key", "", ui::change_form(&cx.link("/keys"), fields, html! { button.primary { "Create key" } }))
+    let is_personal = !cx.rights.has(Right::ChangeAllKeys) && cx.app.source.stores_people();
+    let note = if is_personal { "Your keys and tokens share your budgets and your list of models." } else { "" };
+    ui::card("New key", note, ui::change_form(&cx.link("/keys"), fields, html! { button.primary { "Create key" } }))
 }
 
 pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
@@ -71,7 +75,7 @@ pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
         policy["allowed_models"] = json!(models);
     }
     limits::apply(&mut policy, &cx.form)?;
-    let body = json!({
+    let mut body = json!({
         "name": cx.form.required("name")?,
         "organisation": team.organisation.unwrap_or_default(),
         "workspace": team.workspace.unwrap_or_default(),
@@ -79,6 +83,10 @@ pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
         "expires_at": days.map(|days| u64::from(cx.today() + days) * 86_400),
         "policy": policy,
     });
+    if is_member && cx.app.source.stores_people() {
+        body["person"] =
+            cx.viewer.person.as_ref().ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "sign_in_again", NOT_STORED))?.as_str().into();
+    }
     Ok(issued(cx, "Key created", &cx.change(Role::KeyAdmin, Method::POST, "/keys", body).await?))
 }
 
@@ -101,8 +109,8 @@ pub(crate) async fn set_limits(cx: &Context<'_>) -> Result<Response> {
     limits::apply(&mut policy, &cx.form)?;
     // If this node's copy of the key is not the one in the form, its other settings must not be written back.
     let revision = cx.form.number::<u64>("revision")?.filter(|revision| *revision == key.revision);
-    let revision = revision
-        .ok_or_else(|| AdminError::new(http::StatusCode::CONFLICT, "conflict", "The key has changed since this form was shown."))?;
+    let revision =
+        revision.ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "conflict", "The key has changed since this form was shown."))?;
     let body = json!({ "policy": policy, "expected_revision": revision });
     cx.change(Role::KeyAdmin, Method::PATCH, &format!("/keys/{}", encode(&key.id)), body).await?;
     Ok(cx.redirect(&cx.link_to("/keys", &key.id)))

@@ -25,6 +25,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             dt { "Id" } dd { (key.id) }
             dt { "State" } dd { (state(&key, cx.now_ms)) @if key.secrets.len() > 1 { " " span.tag { "two secrets, after a rotation" } } }
             dt { "Team" } dd { (team_of(&key)) }
+            @if let Some(person) = &key.person { dt { "Personal key of" } dd { (person) } }
             dt { "Limits" } dd { (limits::summary(&policy["limits"])) }
             dt { "Expires" } dd { (time(key.expires_at)) }
             dt { "Created" } dd { (time(key.created_at)) @if !key.creator.is_empty() { " by " (format::actor(&key.creator)) } }
@@ -32,6 +33,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     let json = match policy.as_object().is_some_and(|settings| !settings.is_empty()) {
         true => ui::snippet("Policy as JSON", &format!("{policy:#}")),
+        false if key.person.is_some() => ui::empty("The default policy", "The restrictions of its person and its team apply."),
         false => ui::empty("The default policy", "This key can call every model that its team can."),
     };
     cx.respond(&key, None, || Page {

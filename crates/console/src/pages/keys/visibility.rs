@@ -44,5 +44,5 @@ pub(super) fn may_change(cx: &Context<'_>, key: &KeyInfo, right: Right) -> bool 
 }
 
 fn is_own(cx: &Context<'_>, key: &KeyInfo) -> bool {
-    cx.viewer.is(&key.creator)
+    cx.viewer.is(&key.creator) || cx.viewer.person.as_ref().is_some_and(|person| key.person.as_deref() == Some(person.as_str()))
 }

@@ -5,22 +5,26 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Once};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidegate_ledger::Fee;
-use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, Subject};
+use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
 
-use super::{Keys, Policy, Restrictions};
+use super::people::{Grant, Person};
+use super::{AuthFailure, Keys, Policy, Restrictions};
 use crate::active_config::hash;
 use crate::active_config::rules::{ActiveRules, RuleBook};
-use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, WorkspaceConfig};
+use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, WorkspaceConfig};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
 #[derive(Debug, Default)]
 pub(crate) struct Owners {
     organisations: HashMap<String, OrganisationConfig>,
     workspaces: HashMap<String, WorkspaceConfig>,
+    /// Their mappings apply to personal keys too.
+    issuers: Vec<IssuerConfig>,
     /// The regions that share global limits; fewer than two share nothing.
     regions: Vec<Arc<str>>,
     own_region: Arc<str>,
@@ -39,6 +43,7 @@ impl PartialEq for Owners {
     fn eq(&self, other: &Self) -> bool {
         self.organisations == other.organisations
             && self.workspaces == other.workspaces
+            && self.issuers == other.issuers
             && self.regions == other.regions
             && self.rules == other.rules
             && self.restrictions == other.restrictions
@@ -70,15 +75,30 @@ pub(crate) struct Account {
     pub(crate) restrictions: Arc<Restrictions>,
     /// `None` if neither the key nor anything above it has rules.
     pub(crate) rules: Option<Arc<ActiveRules>>,
+    /// For a personal key, and for the token of somebody who has had one.
+    pub(crate) person: Option<Box<PersonalAccount>>,
     /// `None` when its owners are there, and its limits can be counted.
     pub(super) refusal: Option<Box<Refusal>>,
     /// What it was put together from.
     owners: Arc<Owners>,
 }
 
+/// What the tokens and personal keys of one person have in common.
+#[derive(Debug)]
+pub(crate) struct PersonalAccount {
+    /// The organization and key under which the ledger has the use of their tokens, and of each of their keys.
+    pub(crate) spenders: Vec<(Option<Arc<str>>, Arc<str>)>,
+    /// The organization of their keys, if their tokens have none. The counters that they share lie with it.
+    pub(crate) host: Option<Account>,
+    /// From the mapping, as is the next.
+    pub(super) stores_content: bool,
+    pub(super) grace: Option<Duration>,
+}
+
 /// Why nobody can be charged for a key.
 #[derive(Debug)]
 pub(super) struct Refusal {
+    pub(super) failure: AuthFailure,
     pub(super) reason: String,
     /// Logged at the first request that is refused, and no earlier: a key may arrive a moment before its owner.
     pub(super) logged: Once,
@@ -92,6 +112,15 @@ pub(super) struct Own<'a> {
     pub(super) policy: &'a Policy,
     /// The end user whom limits per user count.
     pub(super) user: Option<&'a str>,
+    /// The person of a personal key or a token.
+    pub(super) person: Option<&'a Person>,
+    pub(super) is_personal_key: bool,
+}
+
+impl<'a> Own<'a> {
+    pub(super) fn new(key: &'a str, membership: &'a Membership, policy: &'a Policy) -> Self {
+        Self { key, membership, policy, user: None, person: None, is_personal_key: false }
+    }
 }
 
 impl Owners {
@@ -99,6 +128,7 @@ impl Owners {
         let rules = RuleBook::new(&config.defaults.rules, &config.policies.guardrails);
         Self {
             rules,
+            issuers: config.issuers.clone(),
             restrictions: Restrictions::of_defaults(&config.defaults.preferences),
             ..Self::of(&config.organisations, &config.workspaces)
         }
@@ -152,14 +182,14 @@ impl Account {
     pub(crate) fn of_config(key: &KeyConfig, owners: &Arc<Owners>) -> Result<Self, String> {
         let membership = Membership::of_config(key);
         let policy = Policy::new(KeyPolicy::of(key), Bytes::new());
-        Self::of(&Own { key: &key.name, membership: &membership, policy: &policy, user: None }, owners)
+        Self::of(&Own::new(&key.name, &membership, &policy), owners)
     }
 
     /// The account of any holder of a token that this mapping applies to.
     pub(crate) fn of_mapping(mapping: &ClaimMapping, owners: &Arc<Owners>) -> Result<Self, String> {
         let membership = Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) };
         let policy = Policy::new(mapping.policy.clone(), Bytes::new());
-        Self::of(&Own { key: "a token", membership: &membership, policy: &policy, user: None }, owners)
+        Self::of(&Own::new("a token", &membership, &policy), owners)
     }
 
     /// The account of a key that has no limits of its own, to look at those of its owners.
@@ -167,7 +197,7 @@ impl Account {
     /// # Errors
     /// As for [`Self::of_config`].
     pub(crate) fn of_membership(membership: &Membership, owners: &Arc<Owners>) -> Result<Self, String> {
-        Self::of(&Own { key: "-", membership, policy: &Policy::new(KeyPolicy::default(), Bytes::new()), user: None }, owners)
+        Self::of(&Own::new("-", membership, &Policy::new(KeyPolicy::default(), Bytes::new())), owners)
     }
 
     pub(super) fn of(own: &Own<'_>, owners: &Arc<Owners>) -> Result<Self, String> {
@@ -187,20 +217,33 @@ impl Account {
             None => None,
             Some(name) => Some(owners.organisations.get(name).ok_or_else(|| format!("there is no organisation `{name}`"))?),
         };
+        let grant =
+            own.person.filter(|_| own.is_personal_key).map(|person| person.grant(&owners.issuers, own.membership.workspace.as_deref()));
+        let grant = match grant.transpose() {
+            Ok(grant) => grant,
+            Err(failure) => return Ok(Self::none(owners).refused(failure, String::new())),
+        };
+        let mapped = grant.as_ref().and_then(|grant| grant.mapping).map(|mapping| &mapping.policy);
+        let person = own.person.filter(|person| own.is_personal_key || !person.record.keys.is_empty());
+        let person = person.map(|person| PersonalAccount::of(person, own.key, grant.as_ref(), named, owners)).transpose()?.map(Box::new);
+        let of_person = mapped.into_iter().flat_map(|policy| &policy.limits).map(|limit| Limit { of_person: true, ..limit.clone() });
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
-        let limits: Vec<Limit> = own.policy.own.limits.iter().chain(shared).cloned().collect();
+        let limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
+        let counted_in = named.or_else(|| person.as_ref()?.host.as_ref()?.organisation.as_deref());
         let subject = Subject {
             // A key without an organisation counts by itself.
-            organisation: organisation.map_or_else(|| format!("key:{}", own.key).into(), |one| one.name.as_str().into()),
+            organisation: counted_in.map_or_else(|| format!("key:{}", own.key).into(), Into::into),
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
             key: own.key.into(),
         };
         let limits = match limits.is_empty() {
             true => None,
             false => {
-                let limits = LimitSet::compile_for(subject, own.user, &limits, own.policy.own.on_store_down)
-                    .map_err(|error| error.to_string())?
-                    .naming(&owners.names);
+                let named_user = || own.user.map_or(User::Key, |name| User::Named(name.into()));
+                let user = grant.as_ref().map_or_else(named_user, |grant| User::Person(Arc::clone(&grant.counted_as)));
+                let on_store_down = mapped.iter().fold(own.policy.own.on_store_down, |own, mapped| stricter(own, mapped.on_store_down));
+                let limits =
+                    LimitSet::compile_for(subject, user, &limits, on_store_down).map_err(|error| error.to_string())?.naming(&owners.names);
                 Some(Arc::new(if owners.is_shared() {
                     limits.with_shares(&owners.shares, &owners.regions, &owners.own_region)
                 } else {
@@ -210,7 +253,11 @@ impl Account {
         };
         let of_owner = owners.restrictions(own.membership, [organisation.map(|one| &one.policy), workspace.map(|one| &one.policy)]);
         Ok(Self {
-            restrictions: own.policy.narrow(&of_owner),
+            restrictions: match mapped {
+                Some(mapped) => of_owner.with_policy(mapped).with_policy(&own.policy.own),
+                None => own.policy.narrow(&of_owner),
+            },
+            person,
             organisation: organisation.map(|organisation| organisation.name.as_str().into()),
             workspace: workspace.map(|workspace| workspace.name.as_str().into()),
             tenant: hash::of(&[workspace.map_or(own.key, |workspace| workspace.name.as_str()).as_bytes()]),
@@ -219,6 +266,7 @@ impl Account {
             rules: owners.rules.combine([
                 organisation.map(|one| &one.rules),
                 workspace.map(|one| &one.rules),
+                mapped.map(|policy| &policy.rules),
                 Some(&own.policy.own.rules),
             ])?,
             limits,
@@ -238,20 +286,47 @@ impl Account {
             credits: None,
             restrictions: Arc::clone(&owners.restrictions),
             rules: None,
+            person: None,
             refusal: None,
             owners: Arc::clone(owners),
         }
     }
 
     /// The same account, which can be looked at but not charged.
-    pub(super) fn refused(self, reason: String) -> Self {
-        Self { refusal: Some(Box::new(Refusal { reason, logged: Once::new() })), ..self }
+    pub(super) fn refused(self, failure: AuthFailure, reason: String) -> Self {
+        Self { refusal: Some(Box::new(Refusal { failure, reason, logged: Once::new() })), ..self }
     }
 
     /// Whether it was put together from these owners.
     pub(super) fn is_of(&self, owners: &Arc<Owners>) -> bool {
         Arc::ptr_eq(&self.owners, owners)
     }
+}
+
+impl PersonalAccount {
+    /// `grant` is that of a personal key; without one, `key` is the ID of a token. `organisation` is that of the key or token.
+    fn of(person: &Person, key: &str, grant: Option<&Grant<'_>>, organisation: Option<&str>, owners: &Arc<Owners>) -> Result<Self, String> {
+        let organisation_of = |workspace: &String| Some(owners.workspaces.get(workspace)?.organisation.as_str());
+        let mapping = grant.and_then(|grant| grant.mapping);
+        let of_tokens = match grant {
+            Some(grant) => (mapping.and_then(|mapping| organisation_of(mapping.workspace.as_ref()?)), Arc::clone(&grant.counted_as)),
+            None => (organisation, key.into()),
+        };
+        // One script checks all limits of a request, so counters that keys and tokens share must lie with one organization.
+        let of_keys: Option<Arc<str>> = organisation.or_else(|| person.record.workspaces.iter().find_map(organisation_of)).map(Into::into);
+        let host = of_keys.clone().filter(|_| organisation.is_none() && grant.is_none());
+        let keys = person.record.keys.iter().map(|key| (of_keys.clone(), key.as_str().into()));
+        Ok(Self {
+            spenders: std::iter::once((of_tokens.0.map(Into::into), of_tokens.1)).chain(keys).collect(),
+            host: host.map(|name| Account::of_membership(&Membership { organisation: Some(name), workspace: None }, owners)).transpose()?,
+            stores_content: mapping.is_some_and(|mapping| mapping.policy.store_content),
+            grace: mapping.and_then(|mapping| mapping.policy.grace),
+        })
+    }
+}
+
+fn stricter(one: StoreDown, other: StoreDown) -> StoreDown {
+    [StoreDown::Closed, StoreDown::Local].into_iter().find(|strict| [one, other].contains(strict)).unwrap_or(StoreDown::Open)
 }
 
 impl Membership {

@@ -10,7 +10,7 @@ use hashbrown::HashTable;
 use secrecy::SecretString;
 use tidegate_http::Fields;
 
-use super::{AuthFailure, Caller, Digester, key_of};
+use super::{AuthFailure, Caller, Digester, People, Person, key_of};
 use crate::active_config::hash;
 use crate::config::{Defaults, KeyConfig};
 
@@ -23,6 +23,8 @@ pub(crate) struct Keys {
     by_second: Shards,
     by_id: Shards,
     anonymous: Option<Arc<Caller>>,
+    /// They change together with their keys.
+    people: People,
 }
 
 type Shards = Box<[Arc<HashTable<Arc<Caller>>>]>;
@@ -31,7 +33,14 @@ impl Keys {
     /// No keys.
     pub(crate) fn empty(pepper: Option<&SecretString>) -> Self {
         let shards = || (0..SHARDS).map(|_| Arc::default()).collect();
-        Self { digester: Digester::new(pepper), by_first: shards(), by_second: shards(), by_id: shards(), anonymous: None }
+        Self {
+            digester: Digester::new(pepper),
+            by_first: shards(),
+            by_second: shards(),
+            by_id: shards(),
+            anonymous: None,
+            people: People::default(),
+        }
     }
 
     /// As this one, but without a single key.
@@ -79,6 +88,24 @@ impl Keys {
             take(&mut self.by_second, &caller, second_hash);
         }
         take(&mut self.by_id, &caller, id_hash);
+    }
+
+    /// Adds or replaces a person, also in their keys.
+    pub(crate) fn put_person(&mut self, person: &Arc<Person>) {
+        self.people.set(person);
+        for id in &person.record.keys {
+            if let Some(key) = self.by_id(id).filter(|key| key.person.as_ref().is_some_and(|own| own.id == person.id)) {
+                self.put(&Arc::new(key.with_person(Some(Arc::clone(person)))));
+            }
+        }
+    }
+
+    pub(crate) fn remove_person(&mut self, id: &str) {
+        self.people.remove(id);
+    }
+
+    pub(crate) fn people(&self) -> &People {
+        &self.people
     }
 
     fn by_digest(&self, digest: &[u8; 32]) -> Option<&Arc<Caller>> {

@@ -39,6 +39,12 @@ impl RevokedKeys {
         self.added.fetch_add(1, Ordering::Release);
     }
 
+    /// Forgets the keys that work again, so that their next streams are not cut.
+    pub(crate) fn forget(&self, works: impl Fn(&str) -> bool) {
+        let Newest { ids, order } = &mut *self.newest.lock();
+        order.retain(|id| !(works(id) && ids.remove(id)));
+    }
+
     /// Whether a stream of this key is to end. `seen` is what the stream remembers between calls, 0 at first. The key is looked up only
     /// when one was added since.
     pub(crate) fn includes<'a>(&self, public_id: impl FnOnce() -> &'a str, seen: &mut u64) -> bool {
@@ -67,6 +73,8 @@ mod tests {
         assert!(revoked_keys.includes(|| "k1", &mut one));
         assert!(!revoked_keys.includes(|| "k2", &mut other));
         assert_eq!(other, 1, "nothing to look up until the next cut");
+        revoked_keys.forget(|id| id == "k1");
+        assert!(!revoked_keys.includes(|| "k1", &mut 0), "it was enabled again");
     }
 
     #[test]

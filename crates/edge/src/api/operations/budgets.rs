@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidegate_admin::read::{Budget, BudgetList, Owner};
 use tidegate_admin::{AdminError, Result};
-use tidegate_quota::{Funding, LimitSet, Period, Remaining, Scope, Window};
+use tidegate_quota::{Funding, Limit, LimitSet, Period, Remaining, Scope, Window};
 
 use crate::active_config::auth::{Account, Membership};
 use crate::shared::Shared;
@@ -15,7 +15,8 @@ pub(super) async fn list(shared: &Shared, owners: Vec<Owner>) -> Result<BudgetLi
         let Some((scope, limits)) = limits_of(shared, &owner) else { continue };
         let snapshot = shared.quotas.gate().snapshot(&limits, limits.select_all()).await;
         let snapshot = snapshot.map_err(|error| AdminError::unavailable("store_unavailable", error.to_string()))?;
-        let own = snapshot.limits.iter().filter(|one| one.bucket.limit.scope == scope && one.bucket.limit.dimension.is_spend());
+        let is_own = |limit: &Limit| limit.scope == scope && !limit.of_person && limit.dimension.is_spend();
+        let own = snapshot.limits.iter().filter(|one| is_own(&one.bucket.limit));
         budgets.extend(own.map(|one| budget(shared, &owner, one, snapshot.at)));
     }
     Ok(BudgetList { budgets, missing: Vec::new() })

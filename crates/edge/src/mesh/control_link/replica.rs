@@ -1,6 +1,6 @@
 //! The edge's copy of the agreed state: what it received, and how it knows that it is the same.
 //!
-//! Pure: messages in, what they changed out. Keys live in the table that requests use, everything else in a [`ResourceMap`]; one digest
+//! Pure: messages in, what they changed out. Keys and people live in the table that requests use, everything else in a [`ResourceMap`]; one digest
 //! covers both. Nothing of a message in several parts shows before its last part has come and the digest agrees, and the index never
 //! goes back.
 
@@ -31,6 +31,8 @@ pub struct Replica {
     partial: Partial,
     /// Keys that were revoked ahead of the index that is held, with the index of their revocation.
     revoked: BTreeMap<String, u64>,
+    /// The same for people who were disabled.
+    disabled: BTreeMap<String, u64>,
     newest_revocation: u64,
 }
 
@@ -46,7 +48,7 @@ enum Partial {
 pub struct Taken {
     /// Something other than keys.
     pub mesh: bool,
-    /// Keys.
+    /// Keys or people.
     pub keys: bool,
     /// What is held is what the control node holds: nothing is known to be missing.
     pub current: bool,
@@ -103,6 +105,7 @@ impl Replica {
             policies: Policies::new(read_policy),
             partial: Partial::Nothing,
             revoked: BTreeMap::new(),
+            disabled: BTreeMap::new(),
             newest_revocation: 0,
         }
     }
@@ -119,7 +122,7 @@ impl Replica {
         self.position.map(|(index, digest)| Position { index, digest: Bytes::copy_from_slice(&digest.to_bytes()) })
     }
 
-    /// Everything but keys.
+    /// Everything but keys and people.
     #[must_use]
     pub fn mesh(&self) -> &ResourceMap {
         &self.mesh
@@ -196,11 +199,12 @@ impl Replica {
     /// What was kept over a restart.
     pub(crate) fn restore(&mut self, kept: Restored) {
         let Restored { position, floor, mesh, keys, newest_revocation } = kept;
+        let (people, mesh): (Vec<_>, Vec<_>) = mesh.into_iter().partition(|resource| is_caller(resource.id.as_ref()));
         for resource in mesh {
             self.mesh.upsert(resource);
         }
         let mut unusable = Vec::new();
-        for key in keys {
+        for key in people.into_iter().chain(keys) {
             self.keys.put(key, &mut self.policies, &self.revoked, &mut unusable);
         }
         for (id, reason) in unusable {
@@ -235,7 +239,7 @@ impl Replica {
             }
             (Some(snapshot::Part::Chunk(chunk)), Partial::Snapshot { mesh, keys, .. }) => {
                 for resource in chunk.resources {
-                    if is_key(resource.id.as_ref()) {
+                    if is_caller(resource.id.as_ref()) {
                         keys.put(resource, &mut self.policies, &self.revoked, &mut taken.unusable);
                     } else {
                         mesh.upsert(resource);
@@ -299,15 +303,15 @@ impl Replica {
         let mut keys = self.keys.clone();
         let mut mesh = None;
         for id in removes {
-            if is_key(Some(&id)) {
-                keys.remove(&id.name);
+            if is_caller(Some(&id)) {
+                keys.remove(&id);
                 taken.keys = true;
             } else {
                 mesh.get_or_insert_with(|| self.mesh.clone()).remove(&id);
             }
         }
         for resource in upserts {
-            if is_key(resource.id.as_ref()) {
+            if is_caller(resource.id.as_ref()) {
                 keys.put(resource, &mut self.policies, &self.revoked, &mut taken.unusable);
                 taken.keys = true;
             } else {
@@ -361,6 +365,10 @@ impl Replica {
                 keys.table.put(&Arc::new(caller.refused()));
             }
         }
+        for name in revoke.people.iter().filter(|_| ahead) {
+            self.disabled.insert(name.clone(), revoke.index);
+            taken.keys |= self.keys.disable_person(name, revoke.index);
+        }
         if revoke.kill_streams {
             taken.cut.clone_from(&revoke.public_ids);
         }
@@ -383,6 +391,11 @@ impl Replica {
         self.leader_time_ms = self.leader_time_ms.max(leader_time_ms);
         // From their index on, revocations are part of the state itself.
         self.revoked.retain(|_, revoked| *revoked > index);
+        self.disabled.retain(|_, disabled| *disabled > index);
+        // A snapshot or difference that was on its way has them as they were before.
+        for (name, disabled) in &self.disabled {
+            self.keys.disable_person(name, *disabled);
+        }
         self.newest_revocation = self.newest_revocation.max(index);
     }
 }
@@ -396,8 +409,8 @@ pub(crate) struct Restored {
     pub(crate) newest_revocation: u64,
 }
 
-fn is_key(id: Option<&ResourceId>) -> bool {
-    id.is_some_and(|id| id.kind == Kind::Key.as_str())
+fn is_caller(id: Option<&ResourceId>) -> bool {
+    id.is_some_and(|id| id.kind.parse().is_ok_and(Kind::is_caller))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ pub(crate) fn explain(refusal: &Refusal) -> Explanation {
     };
     let limit = &bucket.limit;
     let whose = match limit.scope {
+        Scope::Key if limit.of_person => "The person of this API key",
         Scope::Key => "This API key",
         Scope::Workspace => "The workspace of this API key",
         Scope::Organisation => "The organisation of this API key",

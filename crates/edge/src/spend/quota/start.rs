@@ -87,6 +87,12 @@ pub(crate) struct Budgets(BTreeMap<Arc<str>, Vec<Due>>);
 struct Due {
     entry: SpentEntry,
     window: Window,
+    /// They add up. Only the counter of a person has several: one for their tokens, and one for each of their keys.
+    parts: Vec<Part>,
+}
+
+/// Some sums, and their owner in the region's ledger.
+struct Part {
     owner: String,
     filter: Filter,
 }
@@ -105,6 +111,14 @@ pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &HashSet<Arc<str
 impl Budgets {
     /// Adds those budgets of an account whose counters are `wanted`.
     pub(crate) fn add(&mut self, key: &str, account: &Account, spent: &Spent<'_>, now_us: u64, mut wanted: impl FnMut(&Arc<str>) -> bool) {
+        self.add_wanted(key, account, spent, now_us, &mut wanted);
+        // Restoring any counter of an organization opens its prepaid credits, so those must be restored with it.
+        if let Some(host) = account.person.as_ref().and_then(|person| person.host.as_ref()) {
+            self.add_wanted(key, host, spent, now_us, &mut wanted);
+        }
+    }
+
+    fn add_wanted(&mut self, key: &str, account: &Account, spent: &Spent<'_>, now_us: u64, wanted: &mut dyn FnMut(&Arc<str>) -> bool) {
         let Some(limits) = &account.limits else { return };
         for bucket in limits.buckets(limits.select_all()) {
             let Meter::Budget(window) = bucket.meter() else { continue };
@@ -127,9 +141,22 @@ impl Budgets {
                 continue;
             }
             let period = Period::containing(now_us, window, limit.utc_offset_minutes);
-            let own = || used_of(spent.own.lock().rollups(), &filter, &Counted::of(limit, spent.state), bucket, window, period);
-            let entry = SpentEntry { bucket: Arc::clone(bucket), period, used: if filter.user.is_some() { 0 } else { own() } };
-            let due = Due { entry, window, owner: owner_of(account.organisation.as_ref(), key), filter };
+            // All limits of a token are its person's. A personal key may have some of its own.
+            let is_of_person = if limit.scope == Scope::Key { limit.of_person || limits.person().is_none() } else { limit.per_user };
+            let parts: Vec<Part> = match account.person.as_ref().filter(|_| is_of_person) {
+                Some(person) => {
+                    let part = |(organisation, key): &(Option<Arc<str>>, Arc<str>)| Part {
+                        owner: owner_of(organisation.as_ref(), key),
+                        filter: Filter { key: Some(key.to_string()), ..filter.clone() },
+                    };
+                    person.spenders.iter().map(part).collect()
+                }
+                None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
+            };
+            let counted = Counted::of(limit, spent.state);
+            let own = |part: &Part| used_of(spent.own.lock().rollups(), &part.filter, &counted, bucket, window, period);
+            let used = parts.iter().filter(|part| part.filter.user.is_none()).map(own).sum();
+            let due = Due { entry: SpentEntry { bucket: Arc::clone(bucket), period, used }, window, parts };
             self.0.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
         }
     }
@@ -150,21 +177,26 @@ impl Budgets {
         // Without Redis, each edge has an allocation of its own of a global budget, and must count only what it has spent itself.
         let mut all: Vec<&mut Due> =
             self.0.values_mut().flatten().filter(|due| mesh.shares_counters || !due.entry.bucket.is_shared()).collect();
-        for some in all.chunks_mut(ASKED_AT_ONCE) {
-            let question = |due: &&mut Due| {
-                let (first, last) = periods_of(&due.entry, due.window, &due.filter, spent.retention, now_us);
-                let (from, until, region) = (first.number(), last.number() + 1, Some(mesh.region.to_owned()));
-                let is_everything = Counted::of(&due.entry.bucket.limit, spent.state).is_everything();
-                let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
-                UsageQuestion::new(first.into(), &Filter { from, until, region, ..due.filter.clone() }, by)
-            };
-            let questions = some.iter().map(question).collect();
+        let question = |due: &Due, filter: &Filter| {
+            let (first, last) = periods_of(&due.entry, due.window, filter, spent.retention, now_us);
+            let (from, until, region) = (first.number(), last.number() + 1, Some(mesh.region.to_owned()));
+            let is_everything = Counted::of(&due.entry.bucket.limit, spent.state).is_everything();
+            let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
+            UsageQuestion::new(first.into(), &Filter { from, until, region, ..filter.clone() }, by)
+        };
+        let parts: Vec<(usize, usize)> =
+            all.iter().enumerate().flat_map(|(at, due)| (0..due.parts.len()).map(move |part| (at, part))).collect();
+        let mut sums = vec![0; all.len()];
+        for some in parts.chunks(ASKED_AT_ONCE) {
+            let questions = some.iter().map(|(at, part)| question(all[*at], &all[*at].parts[*part].filter)).collect();
             let (answers, is_in_flux) = mesh.totals.for_budgets(mesh.region, questions).await?;
             if is_in_flux && mesh.waits_for_flux {
                 return Ok(false);
             }
-            for (due, rows) in some.iter_mut().zip(answers) {
-                due.entry.used = due.entry.used.max(Counted::of(&due.entry.bucket.limit, spent.state).sum(rows.iter()));
+            for ((at, _), rows) in some.iter().zip(answers) {
+                let entry = &mut all[*at].entry;
+                sums[*at] += Counted::of(&entry.bucket.limit, spent.state).sum(rows.iter());
+                entry.used = entry.used.max(sums[*at]);
             }
         }
         Ok(true)
@@ -188,17 +220,20 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
     // Limits of one organisation read the same sums.
     let mut read: HashMap<(String, SumPeriod, SumPeriod), Vec<Row>> = HashMap::new();
     let mut entries = Vec::with_capacity(due.len());
-    for Due { mut entry, window, owner, filter } in due {
-        let (first, last) = periods_of(&entry, window, &filter, spent.retention, now_us);
-        let rows = match read.entry((owner, first, last)) {
-            std::collections::hash_map::Entry::Occupied(rows) => rows.into_mut(),
-            std::collections::hash_map::Entry::Vacant(place) => {
-                let rows = region.between(&place.key().0, first, last).await?;
-                place.insert(rows)
-            }
-        };
-        let counted = Counted::of(&entry.bucket.limit, spent.state);
-        entry.used = entry.used.max(counted.sum(rows.iter().filter(|row| filter.wants(row))));
+    for Due { mut entry, window, parts } in due {
+        let (counted, mut sum) = (Counted::of(&entry.bucket.limit, spent.state), 0);
+        for Part { owner, filter } in parts {
+            let (first, last) = periods_of(&entry, window, &filter, spent.retention, now_us);
+            let rows = match read.entry((owner, first, last)) {
+                std::collections::hash_map::Entry::Occupied(rows) => rows.into_mut(),
+                std::collections::hash_map::Entry::Vacant(place) => {
+                    let rows = region.between(&place.key().0, first, last).await?;
+                    place.insert(rows)
+                }
+            };
+            sum += counted.sum(rows.iter().filter(|row| filter.wants(row)));
+        }
+        entry.used = entry.used.max(sum);
         entries.push(entry);
     }
     Ok(entries)

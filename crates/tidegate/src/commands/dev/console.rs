@@ -23,6 +23,7 @@ pub(super) fn start(edge: &Edge, api: SocketAddr, address: Option<SocketAddr>, t
             edge_url: Some(url_of(api)?),
             oidc: None,
             bindings: Vec::new(),
+            bind_existing_keys: false,
             status_page: false,
             clickhouse: None,
             author_countries: Default::default(),

@@ -30,7 +30,7 @@ fn agreed(id: &str, secrets: &[(&str, u64)]) -> Arc<Caller> {
         ..KeySecret::default()
     });
     let key = Key { public_id: id.to_owned(), name: id.to_owned(), secrets: secrets.collect(), ..Key::default() };
-    Arc::new(Caller::of_agreed(&key, 7, &mut policies()).unwrap())
+    Arc::new(Caller::of_agreed(&key, 7, &mut policies(), &People::default()).unwrap())
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_secret_belongs_to_one_key() {
 #[test]
 fn what_is_kept_over_a_restart_is_the_key() {
     let caller = agreed("k", &[("new", 5), ("old", 100)]);
-    let again = Caller::of_agreed(&caller.to_agreed(), caller.revision, &mut policies()).unwrap();
+    let again = Caller::of_agreed(&caller.to_agreed(), caller.revision, &mut policies(), &People::default()).unwrap();
     assert_eq!((&again.first, &again.second, again.salt), (&caller.first, &caller.second, caller.salt));
 }
 

@@ -15,6 +15,7 @@ use crate::active_config::state::RoutingState;
 use crate::api::handler::value_answer;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
+use crate::pipeline::user::own_account;
 use crate::shared::Shared;
 
 /// Describes the calling key in OpenRouter's fields; every limit with its use stands in `tidegate`.
@@ -23,6 +24,10 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
     let now_ms = shared.clock.unix_millis();
     let used = Used::read(shared, caller, now_ms).await?;
     let account = caller.account();
+    // A person's counters learn what was spent before a restart at their first request, which may be this one.
+    if caller.is_person() {
+        Box::pin(own_account(shared, reading.state, (caller, &account), None)).await?;
+    }
     let preferences = &account.restrictions.preferences;
     // A store that gives no answer leaves out what is left; what was used comes from the ledger.
     let limits = match &account.limits {
@@ -59,7 +64,7 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
         "is_free_tier": false,
         "is_management_key": caller.management,
         "is_provisioning_key": caller.management,
-        "creator_user_id": null,
+        "creator_user_id": caller.person.as_ref().filter(|_| caller.is_personal_key).map(|person| person.id.as_str()),
         "organization_id": account.organisation.as_deref(),
         "workspace_id": account.workspace.as_deref(),
         "effective_budget": null,
@@ -151,6 +156,7 @@ fn shown(limit: &Remaining, now_ms: u64) -> Value {
         "remaining": amount(u64::try_from(limit.remaining).unwrap_or(0)),
         "resets_at": limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
         "shadow": declared.shadow,
+        "of_person": declared.of_person,
         "prepaid": money && declared.funding == Funding::Prepaid,
     })
 }

@@ -58,7 +58,7 @@ impl Link {
             Ok(state) => {
                 self.route_by(Arc::new(state), self.replica.mesh().clone(), index);
                 self.routed.good = self.routed.mesh.clone();
-                self.kept = Kept { digest: Some(self.replica.digest()), at_micros: shared.clock.micros() };
+                self.kept = Kept { digest: Some(self.replica.digest()), at_micros: shared.clock.micros(), is_urgent: false };
                 tracing::info!(index, age_seconds = age_ms / 1000, keys = self.replica.key_count(), "started with the kept state");
             }
             Err(refusal) => {

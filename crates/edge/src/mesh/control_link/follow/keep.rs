@@ -2,23 +2,28 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use tidegate_proto::v1::{LastGood, Resource, ResourceId};
 use tidegate_proto::{Digest, FeatureLevel, Kind};
 
 use super::super::last_good::StoreError;
 use super::{Link, micros};
+use crate::active_config::auth::{Caller, Person};
 
 #[derive(Default)]
 pub(super) struct Kept {
     pub(super) digest: Option<Digest>,
     pub(super) at_micros: u64,
+    /// The next change is kept without the usual pause.
+    pub(super) is_urgent: bool,
 }
 
 impl Link {
     /// Keeps what is good, at most every ten seconds, and now and then only to say that it is still current.
     pub(super) fn keep(&mut self, now: u64) {
         let Some(store) = &self.store else { return };
-        if self.keeping.is_some() || !self.routed.ever || self.kept.at_micros.saturating_add(micros(KEEP_EVERY)) > now {
+        let pauses = !self.kept.is_urgent && self.kept.at_micros.saturating_add(micros(KEEP_EVERY)) > now;
+        if self.keeping.is_some() || !self.routed.ever || pauses {
             return;
         }
         let digest = self.keepable_digest();
@@ -28,7 +33,7 @@ impl Link {
         if self.routed.good.is_empty() {
             return;
         }
-        self.kept = Kept { digest: Some(digest), at_micros: now };
+        self.kept = Kept { digest: Some(digest), at_micros: now, is_urgent: false };
         let (store, what) = (store.clone(), self.keepable());
         self.keeping = Some(self.offload.run(move || store.keep(&what())));
     }
@@ -55,7 +60,8 @@ impl Link {
             position,
             floor,
             confirmed_ms,
-            mesh: good.iter().cloned().collect(),
+            // People are where an older binary has them, which takes them for a part of the configuration.
+            mesh: good.iter().cloned().chain(keys.people().iter().filter_map(|person| resource_of_person(person))).collect(),
             keys: keys.iter().map(|caller| resource_of(caller)).collect(),
             revoked,
             build: BUILD.to_owned(),
@@ -107,10 +113,15 @@ impl Link {
     }
 }
 
-fn resource_of(caller: &crate::active_config::auth::Caller) -> Resource {
-    use prost::Message;
+fn resource_of(caller: &Caller) -> Resource {
     let id = ResourceId { kind: Kind::Key.as_str().to_owned(), name: caller.public_id.to_string() };
     Resource { id: Some(id), body: caller.to_agreed().encode_to_vec().into(), revision: caller.revision }
+}
+
+/// `None` for one who was disabled ahead of their resource.
+fn resource_of_person(Person { id, record, revision }: &Person) -> Option<Resource> {
+    let id = ResourceId { kind: Kind::Person.as_str().to_owned(), name: id.to_string() };
+    (*revision != 0).then(|| Resource { id: Some(id), body: record.encode_to_vec().into(), revision: *revision })
 }
 
 /// What tells one build from another.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_identity::PersonId;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{ControlMessage, EdgeQuery, ResourceId, Revoke, control_message, edge_message};
 
@@ -90,7 +91,14 @@ impl Link {
     }
 
     pub(super) fn revoke(&mut self, revoke: &Revoke) -> Taken {
-        let taken = self.replica.revoke(revoke);
+        let mut taken = self.replica.revoke(revoke);
+        if let Some(issuers) = self.shared().state.load().issuers.as_ref().filter(|_| revoke.kill_streams) {
+            for person in revoke.people.iter().filter_map(|name| PersonId::parse(name)) {
+                taken.cut.extend(issuers.usage_keys(&person));
+            }
+        }
+        // Their tokens have no other end, so a crash must not lose this.
+        self.kept.is_urgent |= !revoke.people.is_empty();
         if revoke.leader_time_ms > 0 {
             let lag_ms = self.shared().clock.unix_millis().saturating_sub(revoke.leader_time_ms);
             // The revocation is in force as soon as the calling function publishes the keys, which takes microseconds.
@@ -129,7 +137,12 @@ impl Link {
     }
 
     pub(super) fn publish_keys(&self) {
-        self.shared().accept_keys(self.replica.keys().clone());
+        let (keys, state) = (self.replica.keys(), self.shared().state.load());
+        self.shared().revoked_keys.forget(|id| match state.issuers.as_ref().and_then(|issuers| issuers.person_of(id)) {
+            Some(person) => !keys.people().is_disabled(&person),
+            None => keys.by_id(id).is_some_and(|key| !key.disabled),
+        });
+        self.shared().accept_keys(keys.clone());
         let index = i64::try_from(self.replica.index()).unwrap_or(i64::MAX);
         self.shared().metrics.state_revision.with_label_values(&["keys"]).set(index);
     }

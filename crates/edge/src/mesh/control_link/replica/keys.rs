@@ -1,13 +1,14 @@
-//! The keys of a replica.
+//! The keys and people of a replica. They change without a new configuration, and also while one is rejected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
-use tidegate_proto::v1::{Key, Resource, ResourceId};
+use tidegate_identity::PersonId;
+use tidegate_proto::v1::{self, Key, Resource, ResourceId};
 use tidegate_proto::{Digest, Kind};
 
-use crate::active_config::auth::{Caller, Keys, Policies};
+use crate::active_config::auth::{Caller, Keys, Person, Policies};
 
 /// All keys, with the digest that shows whether one is missing.
 #[derive(Clone)]
@@ -27,11 +28,19 @@ impl KeySet {
         unusable: &mut Vec<(String, String)>,
     ) {
         let Some(id) = resource.id else { return };
-        self.remove(&id.name);
+        self.remove(&id);
         self.digest.add(&id, resource.revision);
+        if id.kind == Kind::Person.as_str() {
+            // What cannot be read gives no access.
+            let record = v1::Person::decode(resource.body).unwrap_or_else(|_| v1::Person { disabled: true, ..v1::Person::default() });
+            if let Some(id) = PersonId::parse(&id.name) {
+                self.table.put_person(&Arc::new(Person { id, record, revision: resource.revision }));
+            }
+            return;
+        }
         let read = Key::decode(resource.body).map_err(|error| error.to_string()).and_then(|mut key| {
             key.public_id.clone_from(&id.name);
-            Caller::of_agreed(&key, resource.revision, policies)
+            Caller::of_agreed(&key, resource.revision, policies, self.table.people())
         });
         let mut fault = None;
         match read {
@@ -50,11 +59,29 @@ impl KeySet {
         }
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
-        let known = self.table.by_id(name).map(|caller| caller.revision);
-        if let Some(revision) = known.or_else(|| self.unusable.remove(name)) {
-            self.digest.remove(&ResourceId { kind: Kind::Key.as_str().to_owned(), name: name.to_owned() }, revision);
-            self.table.remove(name);
+    pub(super) fn remove(&mut self, id: &ResourceId) {
+        let revision = if id.kind == Kind::Person.as_str() {
+            let known = self.table.people().get(&id.name).map(|person| person.revision).filter(|revision| *revision != 0);
+            self.table.remove_person(&id.name);
+            known
+        } else {
+            let known = self.table.by_id(&id.name).map(|caller| caller.revision);
+            self.table.remove(&id.name);
+            known.or_else(|| self.unusable.remove(&id.name))
+        };
+        if let Some(revision) = revision {
+            self.digest.remove(id, revision);
         }
+    }
+
+    /// Disables a person ahead of the change at `index` that does so. The digest stays. Returns whether that changed anything.
+    pub(super) fn disable_person(&mut self, name: &str, index: u64) -> bool {
+        let Some(id) = PersonId::parse(name) else { return false };
+        let (record, revision) = self.table.people().get(name).map(|known| (known.record.clone(), known.revision)).unwrap_or_default();
+        let is_news = revision < index && !record.disabled;
+        if is_news {
+            self.table.put_person(&Arc::new(Person { id, record: v1::Person { disabled: true, ..record }, revision }));
+        }
+        is_news
     }
 }

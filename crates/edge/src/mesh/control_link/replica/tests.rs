@@ -135,7 +135,7 @@ fn a_key_that_cannot_be_used_is_part_of_the_state_all_the_same() {
 fn a_revocation_holds_at_once_and_over_a_snapshot_that_is_older() {
     let k = key("k", "", 2);
     let mut replica = holding(5, std::slice::from_ref(&k));
-    let revoke = Revoke { public_ids: vec!["k".to_owned()], index: 8, kill_streams: true, leader_time_ms: 0 };
+    let revoke = Revoke { public_ids: vec!["k".to_owned()], index: 8, kill_streams: true, ..Revoke::default() };
     replica.snapshot(begin(7)).unwrap();
     replica.snapshot(chunk(std::slice::from_ref(&k))).unwrap();
     let taken = replica.revoke(&revoke);
@@ -170,4 +170,28 @@ fn what_was_kept_goes_on_where_it_was() {
     let mut other = replica();
     other.restore(kept(Some(position(5, &[]))));
     assert!(other.serves("k") && other.position().is_none(), "served, but not trusted to be the same");
+}
+
+#[test]
+fn a_person_is_disabled_ahead_of_a_snapshot_and_is_no_part_of_the_configuration() {
+    let ann = tidegate_identity::PersonId::new("https://idp.test", "ann");
+    let person = |disabled, revision| Resource {
+        id: Some(id(Kind::Person, ann.as_str())),
+        body: tidegate_proto::v1::Person { disabled, ..Default::default() }.encode_to_vec().into(),
+        revision,
+    };
+    let is_disabled = |replica: &Replica| replica.keys().people().is_disabled(&ann);
+    for older in [vec![], vec![person(false, 4)]] {
+        let mut replica = holding(3, &[]);
+        replica.snapshot(begin(5)).unwrap();
+        assert!(replica.revoke(&Revoke { people: vec![ann.to_string()], index: 6, ..Revoke::default() }).keys && is_disabled(&replica));
+        replica.snapshot(chunk(&older)).unwrap();
+        replica.snapshot(end(position(5, &older))).unwrap();
+        assert!(is_disabled(&replica), "the older snapshot does not enable her");
+        for (from, disabled) in [(5, true), (6, false)] {
+            let newer = vec![person(disabled, from + 1)];
+            let taken = replica.delta(delta(from, position(from + 1, &newer), newer, vec![])).unwrap();
+            assert_eq!((taken.keys, taken.mesh, is_disabled(&replica)), (true, false, disabled));
+        }
+    }
 }

@@ -1,0 +1,225 @@
+//! People: listing them, and disabling one with their sessions, tokens and keys.
+
+use http::StatusCode;
+use prost::Message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidegate_admin::{AdminError, Json, Path, Query, Result};
+use tidegate_identity::{Claims, PersonId};
+use tidegate_proto::v1::{Command, Key, Person, RecordSignIn, SetPersonDisabled, command};
+use tidegate_proto::{FeatureLevel, Kind};
+
+use super::Admin;
+use super::keys::{KeyBlocked, WaitQuery, confirm};
+use super::request::{Consistency, ReasonOnly, Write};
+use super::views::{PersonSpec, Written};
+use crate::state::State;
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct PersonPath {
+    /// `jwt:NAME:SUBJECT` as usage shows it, where NAME is an entry of `issuers`; or `ISSUER#SUBJECT` with the value of `iss`.
+    id: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct PeopleQuery {
+    /// Only people after this id.
+    after: Option<String>,
+    /// Only people whose name or id contains this text, in any case.
+    search: Option<String>,
+    /// The page size: 100 by default, at most 10,000.
+    limit: Option<usize>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PeopleList {
+    /// The revision that was read.
+    revision: u64,
+    people: Vec<PersonView>,
+    /// Whether there are more people after the last one.
+    more: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Person")]
+pub(super) struct PersonView {
+    /// `ISSUER#SUBJECT`.
+    id: String,
+    #[serde(flatten)]
+    person: PersonSpec,
+    /// The ids of their personal keys that are not revoked.
+    keys: Vec<String>,
+    /// The claims of their last sign-in to the console. Absent in a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claims: Option<Value>,
+}
+
+impl PersonView {
+    fn new(id: &str, mut person: Person, state: &State) -> Self {
+        let keys = std::mem::take(&mut person.keys).into_iter().filter(|key| state.get(Kind::Key, key).is_some()).collect();
+        Self { id: id.to_owned(), person: person.into(), keys, claims: None }
+    }
+}
+
+pub(super) async fn list(admin: Admin, consistency: Consistency, Query(query): Query<PeopleQuery>) -> Result<Json<PeopleList>> {
+    let (state, limit) = (admin.read(consistency).await?, query.limit.unwrap_or(PAGE).min(LARGEST_PAGE));
+    let search = query.search.unwrap_or_default().to_lowercase();
+    let is_found = |(id, person): &(&str, Person)| [id, &*person.name].iter().any(|text| text.to_lowercase().contains(&search));
+    let mut found = people_after(&state, query.after.as_deref().unwrap_or_default()).filter(is_found);
+    let people = found.by_ref().take(limit).map(|(id, person)| PersonView::new(id, person, &state)).collect();
+    Ok(Json(PeopleList { revision: state.revision(), people, more: found.next().is_some() }))
+}
+
+pub(super) async fn get(admin: Admin, Path(path): Path<PersonPath>, consistency: Consistency) -> Result<Json<PersonView>> {
+    let state = admin.read(consistency).await?;
+    let id = resolve(&state, &path.id)?;
+    let person = state.person(id.as_str());
+    let person = person.ok_or_else(|| AdminError::not_found(format!("`{id}` has neither signed in to the console nor been disabled")))?;
+    Ok(Json(PersonView { claims: serde_json::from_slice(&person.claims).ok(), ..PersonView::new(id.as_str(), person, &state) }))
+}
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Disable {
+    /// Also cuts the responses that their tokens and keys are streaming.
+    #[serde(default)]
+    kill_streams: bool,
+    /// Disables only their personal keys, and not the other keys that they created in the console.
+    #[serde(default)]
+    keep_team_keys: bool,
+    /// The reason for the change, for the audit log.
+    #[serde(default, rename = "reason")]
+    _reason: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PersonDisabled {
+    #[serde(flatten)]
+    blocked: KeyBlocked,
+    /// `ISSUER#SUBJECT`.
+    id: String,
+    /// Their name at their last sign-in to the console. Null if there was none: then check the subject for typing errors.
+    name: Option<String>,
+    /// The ids of the keys that are disabled with them.
+    keys: Vec<String>,
+    /// Names connected edges that are too old to reject their tokens. Those edges do reject their keys.
+    outdated_edges: Option<String>,
+}
+
+pub(super) async fn disable(
+    admin: Admin,
+    Path(path): Path<PersonPath>,
+    Query(query): Query<WaitQuery>,
+    Write(context, body): Write<Disable>,
+) -> Result<Json<PersonDisabled>> {
+    context.needs_reason()?;
+    let state = admin.read(context.consistency).await?;
+    let id = resolve(&state, &path.id)?;
+    let known = state.person(id.as_str());
+    if known.is_none() {
+        reject_display_name(&state, &id)?;
+    }
+    let keys: Vec<String> =
+        keys_of(&state, &id).filter(|key| !body.keep_team_keys || !key.person.is_empty()).map(|key| key.public_id).collect();
+    let set = SetPersonDisabled { person: id.to_string(), disabled: true, other_keys: keys.clone(), kill_streams: body.kill_streams };
+    let applied = admin.write(&context, command::Body::SetPersonDisabled(set)).await?;
+    Ok(Json(PersonDisabled {
+        blocked: confirm(&admin, &applied, query.wait).await,
+        id: id.to_string(),
+        name: known.map(|person| person.name).filter(|name| !name.is_empty()),
+        keys,
+        outdated_edges: admin.upgrades().edges_below(FeatureLevel::V4).await,
+    }))
+}
+
+pub(super) async fn enable(
+    admin: Admin,
+    Path(path): Path<PersonPath>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<Written>> {
+    context.needs_reason()?;
+    let state = admin.read(context.consistency).await?;
+    let id = resolve(&state, &path.id)?;
+    if issuers(&state).any(|(_, issuer)| issuer.issuer == id.issuer() && issuer.disabled_subjects.iter().any(|one| one == id.subject())) {
+        let message = format!("`{id}` is in `disabled_subjects` of their issuer: remove them there, and apply the file");
+        return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
+    }
+    let other_keys = keys_of(&state, &id).map(|key| key.public_id).collect();
+    let set = SetPersonDisabled { person: id.to_string(), disabled: false, other_keys, kill_streams: false };
+    Ok(Json((&admin.write(&context, command::Body::SetPersonDisabled(set)).await?).into()))
+}
+
+impl Admin {
+    /// Stores what a sign-in to the console says about a person. One that changes nothing needs no leader.
+    pub async fn record_sign_in(&self, actor: &str, sign_in: RecordSignIn) -> Result<()> {
+        let said = (&sign_in.name, &sign_in.claims, &sign_in.workspaces);
+        let known = self.parts.published.load().person(&sign_in.person);
+        if sign_in.keys.is_empty() && known.is_some_and(|known| (&known.name, &known.claims, &known.workspaces) == said) {
+            return Ok(());
+        }
+        let (request_id, body) = (format!("sign-in-{:032x}", fastrand::u128(..)), command::Body::RecordSignIn(sign_in));
+        self.parts.proposer.submit(Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() }).await?;
+        Ok(())
+    }
+
+    /// The name of the person of a new personal key. An older edge would serve that key without the person's limits.
+    pub(super) async fn person_for_key(&self, state: &State, id: &str) -> Result<String> {
+        if let Some(edges) = self.upgrades().edges_below(FeatureLevel::V4).await {
+            let message = format!("a personal key needs feature level 4, which is not supported by {edges}: upgrade those edges");
+            return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
+        }
+        Ok(resolve(state, id)?.to_string())
+    }
+}
+
+/// What this file reads of an entry of `issuers`.
+#[derive(Deserialize)]
+struct Issuer {
+    issuer: String,
+    #[serde(default)]
+    disabled_subjects: Vec<String>,
+}
+
+fn issuers(state: &State) -> impl Iterator<Item = (&str, Issuer)> {
+    state.newest().of_kind(Kind::Issuer).filter_map(|(id, resource)| Some((id.name(), serde_json::from_slice(&resource.body).ok()?)))
+}
+
+fn people_after<'a>(state: &'a State, after: &'a str) -> impl Iterator<Item = (&'a str, Person)> {
+    let all = state.newest().of_kind(Kind::Person).skip_while(move |(id, _)| id.name() <= after);
+    all.filter_map(|(id, resource)| Some((id.name(), Person::decode(resource.body.clone()).ok()?)))
+}
+
+/// The person that either form of an id names.
+fn resolve(state: &State, text: &str) -> Result<PersonId> {
+    let Some((name, subject)) = PersonId::split_usage_key(text) else {
+        let forms = "write `jwt:NAME:SUBJECT` as usage shows it, or `ISSUER#SUBJECT` as `tidegate people list` does";
+        return PersonId::parse(text).ok_or_else(|| AdminError::bad_request(format!("`{text}` is not the id of a person: {forms}")));
+    };
+    let found = issuers(state).find(|(known, _)| *known == name);
+    let (_, Issuer { issuer, .. }) = found.ok_or_else(|| AdminError::not_found(format!("`issuers` has no entry `{name}`")))?;
+    Ok(PersonId::new(&issuer, subject))
+}
+
+/// Disabling an e-mail address in place of a subject would succeed, and stop nobody.
+fn reject_display_name(state: &State, id: &PersonId) -> Result<()> {
+    let is_meant = |(other, person): &(&str, Person)| {
+        person.name.eq_ignore_ascii_case(id.subject()) && PersonId::parse(other).is_some_and(|other| other.issuer() == id.issuer())
+    };
+    match people_after(state, "").find(is_meant) {
+        Some((meant, _)) => Err(AdminError::bad_request(format!("`{}` is a name and not a subject: use `{meant}`", id.subject()))),
+        None => Ok(()),
+    }
+}
+
+/// Their personal keys, and the other keys that they created in the console.
+fn keys_of<'a>(state: &'a State, id: &'a PersonId) -> impl Iterator<Item = Key> {
+    // The console names an actor by `sub`, also where another claim is the subject.
+    let claims = state.person(id.as_str()).and_then(|person| Claims::parse(&person.claims)).unwrap_or_default();
+    let creator = PersonId::new(id.issuer(), claims.subject("sub").unwrap_or(id.subject())).actor_suffix();
+    let keys = state.newest().of_kind(Kind::Key).filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok());
+    keys.filter(move |key| key.person == id.as_str() || key.creator.ends_with(&creator))
+}
+
+const PAGE: usize = 100;
+const LARGEST_PAGE: usize = 10_000;

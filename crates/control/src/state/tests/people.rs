@@ -1,0 +1,65 @@
+//! People and their keys.
+
+use prost::Message as _;
+use tidegate_proto::v1::{EditKey, RecordSignIn, SetPersonDisabled};
+
+use super::*;
+
+const ANN: &str = "https://idp.test#ann";
+
+fn sign_in(keys: &[&str]) -> Command {
+    let keys = keys.iter().map(|id| (*id).to_owned()).collect();
+    command(command::Body::RecordSignIn(RecordSignIn { person: ANN.into(), claims: "{}".into(), keys, ..RecordSignIn::default() }))
+}
+
+fn create(id: &str, person: &str) -> Command {
+    command(command::Body::CreateKey(CreateKey { key: Some(Key { person: person.into(), ..key(id) }), expected_revision: None }))
+}
+
+fn set_disabled(disabled: bool) -> Command {
+    let set = SetPersonDisabled { person: ANN.into(), disabled, other_keys: vec!["team".into(), "gone".into()], kill_streams: false };
+    command(command::Body::SetPersonDisabled(set))
+}
+
+fn switch(id: &str, disabled: bool) -> Command {
+    command(command::Body::EditKey(EditKey { public_id: id.into(), disabled: Some(disabled), ..EditKey::default() }))
+}
+
+fn disabled_keys(cluster: &Cluster) -> Vec<String> {
+    let keys = cluster.state.newest().of_kind(Kind::Key).map(|(_, resource)| Key::decode(resource.body.clone()).unwrap());
+    keys.filter(|key| key.disabled).map(|key| key.public_id).collect()
+}
+
+#[test]
+fn enabling_a_person_enables_only_the_keys_that_were_disabled_with_them() {
+    let mut cluster = Cluster::default();
+    assert_eq!(cluster.refused(&create("a", ANN)).code(), RefusalCode::NotFound, "she has not signed in");
+    for step in [create("earlier", ""), create("team", ""), create("foreign", ""), sign_in(&["earlier", "gone"])] {
+        cluster.done(&step);
+    }
+    for step in [create("before", ANN), create("during", ANN), switch("before", true), set_disabled(true), switch("during", true)] {
+        cluster.done(&step);
+    }
+    assert_eq!(disabled_keys(&cluster), ["before", "during", "earlier", "team"]);
+    for refused in [create("new", ANN), switch("earlier", false), sign_in(&[])] {
+        assert_eq!(cluster.refused(&refused).code(), RefusalCode::Conflict);
+    }
+    cluster.done(&command(command::Body::Rollback(Rollback::default())));
+    assert!(cluster.state.person(ANN).unwrap().disabled, "a rollback enables nobody");
+    cluster.done(&set_disabled(false));
+    assert_eq!(disabled_keys(&cluster), ["before", "during"]);
+}
+
+#[test]
+fn a_person_keeps_revoked_keys_until_the_list_is_full() {
+    let mut cluster = Cluster::default();
+    cluster.done(&sign_in(&[]));
+    for number in 0..200 {
+        cluster.done(&create(&format!("k{number}"), ANN));
+    }
+    assert_eq!(cluster.refused(&create("new", ANN)).code(), RefusalCode::Limit);
+    cluster.done(&command(command::Body::RevokeKeys(RevokeKeys { public_ids: vec!["k1".into(), "k2".into()], kill_streams: false })));
+    cluster.done(&create("new", ANN));
+    let keys = cluster.state.person(ANN).unwrap().keys;
+    assert_eq!([&*keys[0], &*keys[1], &*keys[199]], ["k0", "k2", "new"]);
+}

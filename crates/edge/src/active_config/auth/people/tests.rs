@@ -1,0 +1,113 @@
+use bytes::Bytes;
+use serde_json::{Value, json};
+use tidegate_quota::{Dimension, Limit, Scope, StoreDown, Window};
+
+use super::*;
+use crate::active_config::auth::{Account, Caller, Keys, Membership, Owners, Policies, Policy};
+use crate::config::{KeyPolicy, KeySource, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
+
+const ISSUER: &str = "https://idp.test";
+
+fn daily(scope: Scope, amount: u64) -> Limit {
+    Limit::new(scope, Dimension::Spend(Window::Day), amount)
+}
+
+/// Interns have a mapping. The organization has a budget per user.
+fn config(workspace: Option<&str>) -> MeshConfig {
+    let policy = KeyPolicy {
+        allowed_models: vec!["small".into()],
+        limits: vec![daily(Scope::Key, 5)],
+        deny_paid_tools: true,
+        store_content: true,
+        on_store_down: StoreDown::Closed,
+        rules: Rules { mcp_tools: Some(vec!["wiki/*".into()]), ..Rules::default() },
+        ..KeyPolicy::default()
+    };
+    let issuer = IssuerConfig {
+        name: "company".into(),
+        issuer: ISSUER.into(),
+        audiences: Vec::new(),
+        keys: KeySource::Discovery,
+        ca: None,
+        subject_claim: "sub".into(),
+        disabled_subjects: vec!["listed".into()],
+        login: None,
+        mappings: vec![ClaimMapping { claims: vec![("groups".into(), "interns".into())], workspace: workspace.map(Into::into), policy }],
+    };
+    let per_user = Limit { per_user: true, ..daily(Scope::Organisation, 9) };
+    MeshConfig {
+        issuers: vec![issuer],
+        organisations: vec![OrganisationConfig { limits: vec![per_user], ..OrganisationConfig::new("acme") }],
+        workspaces: vec![WorkspaceConfig::new("eng", "acme")],
+        ..crate::control_link::nothing()
+    }
+}
+
+fn person(subject: &str, claims: &Value, workspaces: &[&str]) -> Arc<Person> {
+    let (workspaces, keys) = (workspaces.iter().map(|name| (*name).to_owned()).collect(), vec!["k".into(), "revoked".into()]);
+    let record = v1::Person { claims: claims.to_string().into(), workspaces, keys, ..v1::Person::default() };
+    Arc::new(Person { id: PersonId::new(ISSUER, subject), record, revision: 1 })
+}
+
+/// The key has a budget of its own, and arrives before its person.
+fn key_of(person: &Arc<Person>) -> Arc<Caller> {
+    let mut policies = Policies::new(Arc::new(|_| Ok(KeyPolicy { limits: vec![daily(Scope::Key, 7)], ..KeyPolicy::default() })));
+    let key = v1::Key {
+        public_id: "k".into(),
+        workspace: "eng".into(),
+        person: person.id.to_string(),
+        policy: "{}".into(),
+        secrets: vec![v1::KeySecret { digest: vec![1; 32].into(), ..v1::KeySecret::default() }],
+        ..v1::Key::default()
+    };
+    let mut keys = Keys::empty(None);
+    keys.put(&Arc::new(Caller::of_agreed(&key, 1, &mut policies, keys.people()).unwrap()));
+    keys.put_person(person);
+    Arc::clone(keys.by_id("k").unwrap())
+}
+
+fn counters(account: &Account) -> Vec<String> {
+    let limits = account.limits.as_ref().unwrap();
+    limits.buckets(limits.select_all()).map(|bucket| bucket.key.to_string()).collect()
+}
+
+#[test]
+fn a_personal_key_has_the_counters_of_its_persons_tokens_and_one_of_its_own() {
+    let ann = person("ann", &json!({ "groups": ["interns"] }), &["eng"]);
+    for (workspace, shared) in [(Some("eng"), 2), (None, 1)] {
+        let config = config(workspace);
+        let (owners, policy) =
+            (Arc::new(Owners::of_config(&config)), Policy::new(config.issuers[0].mappings[0].policy.clone(), Bytes::new()));
+        let membership = Arc::new(Membership { organisation: None, workspace: workspace.map(Into::into) });
+        let token = Caller::of_token(&ann.id.usage_key("company"), Some(Arc::clone(&ann)), policy, membership).charged(&owners).unwrap();
+        let key = key_of(&ann).charged(&owners).unwrap();
+        assert_eq!((counters(&token).len(), counters(&key).len()), (shared, 3));
+        assert!(counters(&token).iter().all(|counter| counters(&key).contains(counter)), "{:?} {:?}", counters(&token), counters(&key));
+        let spenders = |account: &Account| account.person.as_ref().unwrap().spenders.clone();
+        assert_eq!(spenders(&token), spenders(&key));
+        assert_eq!(spenders(&key).iter().map(|(_, key)| &**key).collect::<Vec<_>>(), ["jwt:company:ann", "k", "revoked"]);
+    }
+}
+
+#[test]
+fn a_personal_key_has_the_restrictions_of_the_mapping() {
+    let (key, owners) = (key_of(&person("ann", &json!({ "groups": "interns" }), &[])), Arc::new(Owners::of_config(&config(Some("eng")))));
+    let account = key.charged(&owners).unwrap();
+    assert!(account.restrictions.limits_models() && account.restrictions.deny_paid_tools && key.stores_content());
+    assert_eq!(account.rules.as_ref().unwrap().mcp_tools, [["wiki/*"]]);
+    assert_eq!(account.limits.as_ref().unwrap().on_store_down(), StoreDown::Closed);
+}
+
+#[test]
+fn a_key_works_only_while_the_last_sign_in_gives_access() {
+    let owners = Arc::new(Owners::of_config(&config(Some("eng"))));
+    let omitted = AuthFailure::Forbidden(tidegate_identity::Undecided::Omitted.message());
+    for (subject, claims, workspaces, expected) in [
+        ("ann", json!({ "groups": ["support"] }), &["eng"][..], None),
+        ("ann", json!({ "groups": [] }), &["other"], Some(AuthFailure::Forbidden(NO_ACCESS))),
+        ("ann", json!({ "_claim_names": { "groups": "src1" } }), &["eng"], Some(omitted)),
+        ("listed", json!({ "groups": ["interns"] }), &["eng"], Some(AuthFailure::PersonDisabled)),
+    ] {
+        assert_eq!(key_of(&person(subject, &claims, workspaces)).charged(&owners).err(), expected, "{subject} {claims}");
+    }
+}
