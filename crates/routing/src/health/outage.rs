@@ -226,7 +226,10 @@ impl Tracker {
     fn probe_sent(&mut self, settings: &Settings, now: Timestamp) {
         self.probes.sent = self.probes.sent.saturating_add(1);
         let wait = match self.probes.sent {
-            sent if sent < CONFIRMING_PROBES => SECOND_PROBE.min(settings.breaker_open),
+            // It counts from when the first was due, so that the waits for 2 suitable requests do not add up.
+            sent if sent < CONFIRMING_PROBES => {
+                SECOND_PROBE.saturating_sub(now.since(self.probes.next)).max(FIRST_PROBE).min(settings.breaker_open)
+            }
             CONFIRMING_PROBES => settings.breaker_open,
             _ => settings.breaker_open.saturating_mul(2).min(settings.breaker_open_cap),
         };

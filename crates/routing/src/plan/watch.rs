@@ -182,19 +182,20 @@ impl Plan {
         }
         // A stream needs no probes, because nothing has been generated yet. It waits on if the provider is known to be merely slow, or if the
         // baseline is another model's.
-        let is_trusted = watch.baseline.is_some_and(|baseline| !baseline.is_inherited) || outage.is_some();
+        let has_own_baseline = watch.baseline.is_some_and(|baseline| !baseline.is_inherited);
+        let is_trusted = has_own_baseline || outage.is_some();
         let mut pools = self.candidates.iter().filter_map(|one| Some(health.scopes(one.endpoint)?.pool));
         let has_slowed_down = pools.any(Scope::has_slowed_down);
-        let multiple = if has_slowed_down && outage.is_none() {
+        let limit = match (has_slowed_down, outage) {
             // The baseline is out of date, or the alternative is no faster.
-            SLOWDOWN_MULTIPLE
-        } else if has_slowed_down || scopes.pool.has_several_late(now) {
+            (true, None) => SLOWDOWN_MULTIPLE * timeout,
+            // Nothing responds. Only a short timeout is extended, so that the alternative has had time to fall silent too.
+            (false, Some(_)) if has_own_baseline => timeout.max(2 * settings.first_token_timeout_least),
             // That may turn out to be slowness.
-            2
-        } else {
-            1
+            _ if has_slowed_down || scopes.pool.has_several_late(now) => 2 * timeout,
+            _ => timeout,
         };
-        if !self.intent.needs.buffered && is_trusted && waited >= multiple * timeout && !scopes.pool.responds_late(LATE_MEMORY, now) {
+        if !self.intent.needs.buffered && is_trusted && waited >= limit && !scopes.pool.responds_late(LATE_MEMORY, now) {
             return Check::Abandon(Abandoned::Timeout);
         }
         Check::Overdue(RECHECK)

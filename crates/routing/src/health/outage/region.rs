@@ -134,7 +134,9 @@ impl RegionOutages {
         let notice = |scope: &u64| {
             let Tracker { outage, probes, .. } = self.scopes.get(scope)?.tracker;
             // A probe needs a client's request. So the turn goes to about one edge, and to twice as many each second that none has taken it.
-            let invited = 1_u64 << now.since(probes.next).as_secs().min(20);
+            // That goes twice as fast until the outage is confirmed, because overdue attempts wait for these probes.
+            let step_ms = if outage?.is_confirmed { 1_000 } else { 500 };
+            let invited = 1_u64 << (now.since(probes.next).as_millis() / step_ms).min(20);
             let position = mix(stable_hash(&[edge]) ^ scope ^ u64::from(probes.sent)) % edges.max(1) as u64;
             Some(OutageNotice { scope: *scope, outage: outage?, may_probe: now >= probes.next && position < invited })
         };

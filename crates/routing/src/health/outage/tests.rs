@@ -130,6 +130,17 @@ fn waiting_attempts_fail_over_only_after_two_failed_probes_and_unless_switched_o
 }
 
 #[test]
+fn a_late_first_probe_does_not_delay_the_second() {
+    let mut world = usual();
+    (0..5).for_each(|model| end(&world, intent(&world, model % 3, 1), FAILS));
+    world.pass(SECOND_PROBE);
+    end(&world, intent(&world, 3, 1), FAILS);
+    assert!(!goes_to_a(&world, 4, 1));
+    world.pass(FIRST_PROBE);
+    assert!(goes_to_a(&world, 4, 1));
+}
+
+#[test]
 fn one_tenants_silence_moves_only_its_own_requests() {
     let mut world = usual();
     for (mut plan, attempt) in hang(&mut world, 8, 2) {
@@ -219,6 +230,21 @@ fn a_stream_outlasts_its_usual_timeout_while_a_provider_has_slowed_down() {
             is_abandoned,
             "{provider} {millis}"
         );
+    }
+}
+
+#[test]
+fn in_a_suspected_outage_only_a_short_timeout_is_extended() {
+    for (p95_ms, seconds) in [(500, 10), (2_000, 10), (3_000, 12)] {
+        let mut world = World::new(vec![endpoint("a", 1), endpoint("b", 1)]);
+        world.health.set_region_first_token(world.index("a"), Duration::from_millis(p95_ms));
+        let mut streams: Vec<_> = (0..5).map(|_| start(&world, intent(&world, 0, 1))).collect();
+        let abandoned_after = (1..=30).find(|_| {
+            world.pass(Duration::from_secs(1));
+            let checks: Vec<_> = streams.iter_mut().map(|one| check(&world, one, Progress::Waiting)).collect();
+            checks.contains(&Check::Abandon(Abandoned::Timeout))
+        });
+        assert_eq!(abandoned_after, Some(seconds), "{p95_ms}");
     }
 }
 
