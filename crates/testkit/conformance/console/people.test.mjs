@@ -166,7 +166,10 @@ test("they share it also if the mapping has no workspace", async () => {
   await waitFor("a token is served", async () => (await status(tokenOf("cat"))) === 200);
   const key = await (await signIn("cat")).newKey();
   await waitFor("the key knows of it", async () => (await remaining(key)) === 2.5);
-  assert.deepEqual([await status(key), await status(tokenOf("cat")), await status(key), await status(tokenOf("cat"))], [200, 200, 402, 402]);
+  assert.deepEqual(
+    [await status(key), await status(tokenOf("cat")), await status(key), await status(tokenOf("cat"))],
+    [200, 200, 402, 402],
+  );
 });
 
 test("a key follows the groups of the last sign-in", async () => {
@@ -194,7 +197,10 @@ test("disabling a person ends their session, token, key and streams, and enablin
   for (const credential of credentials) {
     await becomes(credential, 200);
     let text = "";
-    for await (const chunk of (await openStream(credential)).body) if ((text += Buffer.from(chunk)).split('"more"').length > 4) break;
+    for await (const chunk of (await openStream(credential)).body) {
+      text += Buffer.from(chunk);
+      if (text.split('"more"').length > 4) break;
+    }
     assert.doesNotMatch(text, /was revoked/);
   }
   assert.deepEqual([await ann.isValid(), await (await signIn("ann")).isValid()], [false, true]);
