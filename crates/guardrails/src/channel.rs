@@ -2,7 +2,7 @@
 
 use tidegate_wire::Signing;
 
-use crate::detect::{Field, LOOK_BEHIND};
+use crate::detect::{Field, LOOK_BEHIND, Siblings};
 use crate::quoting::{Quoting, escaped};
 use crate::redactor::{Placeholders, Redactor};
 use crate::scanner::{Scan, Scanner};
@@ -36,8 +36,9 @@ struct JsonState {
     partial: String,
     /// The first half of a surrogate pair.
     surrogate: Option<u16>,
-    /// The field of the next value, if the last string turns out to be its name.
-    named: Field,
+    siblings: Siblings,
+    /// What `siblings` becomes if the last string turns out to be a name.
+    if_name: Siblings,
 }
 
 impl Channel {
@@ -63,15 +64,17 @@ impl Channel {
                     out.push(c);
                     json.in_string = c == '"';
                     if c == ':' {
-                        self.text.field = json.named;
-                    } else if "{},".contains(c) {
-                        self.text.field = Field::Other;
+                        json.siblings = json.if_name;
+                    }
+                    if ":{},".contains(c) {
+                        self.text.field = json.siblings.field(c != ':');
                     }
                 } else {
                     json.partial.push(c);
                 }
             } else if c == '"' && json.partial.is_empty() {
-                *json = JsonState { named: Field::named(&self.text.text), ..JsonState::default() };
+                let (siblings, if_name) = (json.siblings.after_value(&self.text.text), json.siblings.after_name(&self.text.text));
+                *json = JsonState { siblings, if_name, ..JsonState::default() };
                 out.push_str(&escaped(&self.text.flush(scanner, redactor)));
                 out.push(c);
             } else {
@@ -182,6 +185,9 @@ impl JsonState {
     /// A number that is replaced becomes a string.
     fn finish_token(&mut self, scanner: &Scanner, redactor: &mut Redactor) -> String {
         let token = std::mem::take(&mut self.partial);
+        if token.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
+            self.siblings = self.siblings.after_value(&token);
+        }
         redactor.edit(scanner, &token, 0).map_or(token, |edited| format!("\"{}\"", escaped(&edited)))
     }
 }

@@ -6,10 +6,13 @@
 //! after it only what [`in_progress`] or [`private_key_readings`] makes a stream hold back.
 
 mod assignment;
+mod aws;
 mod email;
 mod escape;
+mod field;
 mod formats;
 mod number;
+mod password;
 mod prefilter;
 mod private_key;
 mod randomness;
@@ -21,6 +24,7 @@ use std::ops::Range;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub(crate) use self::field::{Field, Siblings};
 pub(crate) use self::private_key::readings as private_key_readings;
 use crate::builtin::{Builtin, Builtins};
 use crate::rule::Detector;
@@ -31,17 +35,6 @@ pub(crate) struct Subject<'a> {
     pub(crate) field: Field,
     pub(crate) enabled: Builtins,
     pub(crate) stop: &'a AtomicBool,
-}
-
-/// What the place of a text in its document says about it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Field {
-    /// The value of a JSON field such as `client_secret`.
-    Secret,
-    /// A URL that the provider fetches, and so needs with its signature.
-    MediaUrl,
-    #[default]
-    Other,
 }
 
 /// Finds the first value that begins at this position or later. Successive calls take linear time together.
@@ -56,13 +49,6 @@ impl Subject<'_> {
     /// The context that a check may read before a position.
     fn before(&self, at: usize) -> &[u8] {
         &self.text.as_bytes()[at.saturating_sub(LOOK_BEHIND)..at]
-    }
-}
-
-impl Field {
-    /// The JSON field with this name.
-    pub(crate) fn named(name: &str) -> Self {
-        if assignment::is_secret_name(name.as_bytes()) { Self::Secret } else { Self::Other }
     }
 }
 
@@ -88,8 +74,9 @@ pub(crate) fn finders(enabled: Builtins) -> Vec<Finder> {
 /// A pattern that is partly matched wherever a value may be incomplete. Some end with a NUL, because a full match would hold back one more byte.
 pub(crate) fn in_progress(builtin: Builtin) -> &'static str {
     match builtin {
-        Builtin::ApiKey => r"[A-Za-z0-9_+/=.~%\\!#$&*@^-]+\x00|:(?://|\\/\\/)[!-.0-?A-~]*\x00",
-        Builtin::PrivateKey => r"[A-Za-z0-9_+/=.~%\\!#$&*@^-]+\x00|---- BEGIN",
+        // A word, the password in a URL, and what may be an AWS secret before its key ID.
+        Builtin::ApiKey => r#"[!#-~\x1b]+\x00|:(?://|\\/\\/)[!-.0-?A-~]*\x00|[A-Za-z0-9+/]{40}[ \t\r\n"',]{1,8}A"#,
+        Builtin::PrivateKey => r"[!#-~\x1b]+\x00|---- BEGIN",
         Builtin::Email => email::IN_PROGRESS,
         Builtin::CardNumber => number::CARD,
         Builtin::Iban => number::IBAN,
@@ -97,9 +84,15 @@ pub(crate) fn in_progress(builtin: Builtin) -> &'static str {
     }
 }
 
-/// The value that a match stands for. An address in JSON text may have `\u00fc` for a letter.
+/// The value that a match stands for. An address in JSON text may have `\u00fc` for a letter, and `grep` colors a part of a token.
 pub(crate) fn meant<'a>(detector: &Detector, matched: &'a str) -> Cow<'a, str> {
-    if *detector == Detector::Builtin(Builtin::Email) && matched.contains('\\') { email::decoded(matched).into() } else { matched.into() }
+    match detector {
+        Detector::Builtin(Builtin::Email) if matched.contains('\\') => email::decoded(matched).into(),
+        Detector::Builtin(Builtin::ApiKey) if matched.contains('[') => {
+            String::from_utf8_lossy(&escape::without_colors(matched.as_bytes())).into_owned().into()
+        }
+        _ => matched.into(),
+    }
 }
 
 /// Bytes before a word that a check may read.

@@ -9,6 +9,8 @@ pub(crate) struct Quoting {
     /// The last byte that was no white space, also from an earlier line.
     last: u8,
     after_space: bool,
+    /// The last byte has opened a string that is not the value of a JSON field.
+    opens_literal: bool,
     /// The spaces that begin the line.
     indent: usize,
 }
@@ -29,6 +31,7 @@ impl Quoting {
     /// Takes the next part of the text.
     pub(crate) fn read(&mut self, text: &str) {
         for byte in text.bytes() {
+            self.opens_literal = byte == b'"' && self.last != b':' && !matches!(self.state, State::Quoted { .. });
             self.state = match (self.state, byte) {
                 (_, b'\n') => {
                     self.indent = 0;
@@ -57,6 +60,8 @@ impl Quoting {
     /// The value as it must be written here.
     pub(crate) fn fit(&self, value: &str) -> String {
         match self.state {
+            // It was found as one string literal per line, and has the quotes between them.
+            _ if self.opens_literal && value.split_once('\n').is_some_and(|(line, _)| line.contains('"')) => value.to_owned(),
             // A value that was found in JSON text is escaped already.
             State::Quoted { has_escapes: true, .. } if tidegate_json::scan::check(format!("\"{value}\"").as_bytes()).is_err() => {
                 escaped(value)

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tidegate_wire::{TextForm, TextRef, TextRole, Texts};
 
 use crate::builtin::Builtin;
-use crate::detect::{self, Field};
+use crate::detect::{self, Field, Siblings};
 use crate::placeholder;
 use crate::quoting::Quoting;
 use crate::rule::{Action, Detector};
@@ -164,8 +164,8 @@ impl Redactor {
                         self.blocked_line.get_or_insert_with(|| text[..range.start].matches('\n').count() + 1);
                     }
                     let known = self.values.len();
-                    let placeholder =
-                        self.found(&rule.guardrail, rule.detector.name(), rule.action, &detect::meant(&rule.detector, value))?;
+                    let value = &*detect::meant(&rule.detector, value);
+                    let placeholder = self.found(&rule.guardrail, rule.detector.name(), rule.action, value)?;
                     let is_new_key = self.values.len() > known && rule.detector == Detector::Builtin(Builtin::ApiKey);
                     if is_new_key
                         && self.named.len() < MAX_NAMED
@@ -234,20 +234,22 @@ impl Redactor {
 /// Follows the texts of a document, to tell the field of each. JSON arguments and results are listed as names and values.
 #[derive(Default)]
 pub(crate) struct Fields {
-    /// Given by the last text, if that was a name.
-    named: Field,
+    siblings: Siblings,
 }
 
 impl Fields {
     pub(crate) fn next(&mut self, text: &TextRef<'_>) -> Field {
-        let named = std::mem::take(&mut self.named);
+        let siblings = std::mem::take(&mut self.siblings);
         match (text.info.form, text.info.role) {
             (TextForm::FieldName, _) => {
-                self.named = Field::named(&text.text);
-                Field::Other
+                self.siblings = siblings.after_name(&text.text);
+                siblings.field(true)
             }
             (_, TextRole::MediaUrl) => Field::MediaUrl,
-            (_, TextRole::ToolArguments | TextRole::ToolResult) => named,
+            (_, TextRole::ToolArguments | TextRole::ToolResult) => {
+                self.siblings = siblings.after_value(&text.text);
+                siblings.field(false)
+            }
             _ => Field::Other,
         }
     }

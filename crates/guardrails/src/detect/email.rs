@@ -13,7 +13,10 @@ pub(super) fn find(subject: &Subject<'_>, from: usize) -> Option<Found> {
         let end = sign + 1 + domain(&text[sign + 1..])?;
         let address = &text[start..end];
         let is_file = address.rsplit('.').next().is_some_and(|last| FILE_TYPES.contains(&last));
-        let is_password = url_password::password(subject.before(sign)).is_some_and(|password| password.len() == sign - start);
+        // `user:hunter2@host` in a URL passes for an address, which hides a password that `api_key` does not find.
+        let before = subject.before(sign);
+        let is_password = url_password::ends_with_variable(before)
+            || (subject.enabled.contains(Builtin::ApiKey) && url_password::random_length(before).is_some());
         (!address.starts_with("git@") && !is_file && !is_password).then_some((start..end, Builtin::Email))
     })
 }

@@ -1,5 +1,7 @@
 //! The escapes and color codes in a tool's output. Their letters and digits are no part of the word that follows.
 
+use std::borrow::Cow;
+
 /// The length of the escape or color code that `bytes` begin with. JSON in JSON repeats the backslash, which counts as an escape of its own.
 pub(super) fn length(bytes: &[u8]) -> Option<usize> {
     let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
@@ -75,6 +77,50 @@ pub(super) fn base64_char(bytes: &[u8]) -> Option<(u8, usize)> {
     }
 }
 
+/// Like [`base64_char`], after any color codes. `grep` colors the part of a token that it was asked for.
+#[inline(always)]
+pub(super) fn visible_char(bytes: &[u8]) -> Option<(u8, usize)> {
+    match *bytes.first()? {
+        ESC_BYTE | b'\\' | b'%' => escaped_char(bytes),
+        plain => Some((plain, 1)),
+    }
+}
+
+#[cold]
+fn escaped_char(bytes: &[u8]) -> Option<(u8, usize)> {
+    let colors = std::iter::successors(Some(0), |at| Some(at + color_length(&bytes[*at..])?)).take(MAX_COLORS).last()?;
+    base64_char(&bytes[colors..]).map(|(byte, length)| (byte, colors + length))
+}
+
+/// The length of the color code that `bytes` begin with, as a terminal or JSON has it.
+pub(super) fn color_length(bytes: &[u8]) -> Option<usize> {
+    let backslashes = bytes.iter().take(MAX_BACKSLASHES).take_while(|byte| **byte == b'\\').count();
+    let esc = match &bytes[backslashes..] {
+        [ESC_BYTE, b'[', ..] if backslashes == 0 => 1,
+        [b'u', b'0', b'0', b'1', b'b' | b'B', b'[', ..] if backslashes > 0 => backslashes + 5,
+        _ => return None,
+    };
+    Some(esc + length(&bytes[esc..])?)
+}
+
+pub(super) fn without_colors(mut bytes: &[u8]) -> Cow<'_, [u8]> {
+    if !memchr::memchr_iter(b'[', bytes).any(|at| matches!(bytes[..at], [.., ESC_BYTE] | [.., b'1', b'b' | b'B'])) {
+        return bytes.into();
+    }
+    let mut visible = Vec::new();
+    while let Some(first) = bytes.first() {
+        let color = color_length(bytes);
+        visible.extend(color.is_none().then_some(first));
+        bytes = &bytes[color.unwrap_or(1)..];
+    }
+    visible.into()
+}
+
+/// The position after the padding of base64 at `at`, or `at`.
+pub(super) fn after_padding(bytes: &[u8], at: usize) -> usize {
+    base64_chars(bytes, at).take(2).take_while(|(byte, _)| *byte == b'=').last().map_or(at, |(_, end)| end)
+}
+
 /// The characters of [`base64_char`] from `at` on, each with its end.
 pub(super) fn base64_chars(bytes: &[u8], mut at: usize) -> impl Iterator<Item = (u8, usize)> {
     std::iter::from_fn(move || {
@@ -88,9 +134,12 @@ fn is_parameter(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b';' | b'?')
 }
 
+pub(super) const ESC_BYTE: u8 = 0x1B;
 /// ESC, and how JSON, Python, shells and `cat -v` write it.
 const ESC: [&str; 8] = ["\x1b", r"\u001b", r"\u001B", r"\x1b", r"\x1B", r"\033", r"\e", "^["];
 /// Enough for two 24-bit colors.
 const MAX_PARAMETERS: usize = 40;
+/// In a row.
+const MAX_COLORS: usize = 8;
 /// JSON in JSON in JSON.
 const MAX_BACKSLASHES: usize = 7;

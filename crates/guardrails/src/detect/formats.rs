@@ -22,7 +22,7 @@ pub(super) struct Table {
     /// For each two bytes, whether a search within a run must stop there: at a prefix, an escape, `=`, or the end of the run.
     #[serde(skip)]
     stops: Vec<bool>,
-    /// For each two letters, whether the name of a secret ends with them.
+    /// For each two letters, whether the name of a secret or a filler ends with them, apart from a number.
     #[serde(skip)]
     name_ends: Vec<bool>,
 }
@@ -47,6 +47,8 @@ pub(super) struct Format {
     pub(super) detector: Option<Builtin>,
     #[serde(default)]
     pub(super) signs_urls: bool,
+    #[serde(default)]
+    pub(super) is_aws_key_id: bool,
 }
 
 #[derive(Deserialize)]
@@ -92,11 +94,15 @@ pub(super) static TABLE: LazyLock<Table> = LazyLock::new(|| {
         *first = if *first == 0 { position } else { *first };
     }
     let stops = |[first, second]: [u8; 2]| {
-        !prefilter::is_token(first) || b"=\\%".contains(&first) || second == b'\\' || table.by_pair[pair(first, second)] != 0
+        !prefilter::is_token(first)
+            || b"=\\%".contains(&first)
+            || matches!(second, b'\\' | escape::ESC_BYTE)
+            || table.by_pair[pair(first, second)] != 0
     };
     table.stops = (0..=u16::MAX).map(|bytes| stops(bytes.to_le_bytes())).collect();
     table.name_ends = vec![false; 128 * 128];
-    for [first, second] in table.names.secret.iter().chain(&table.names.words).filter_map(|name| name.as_bytes().last_chunk()) {
+    let names = table.names.secret.iter().chain(&table.names.words).chain(&table.names.filler);
+    for [first, second] in names.filter_map(|name| name.trim_end_matches(|c: char| c.is_ascii_digit()).as_bytes().last_chunk()) {
         table.name_ends[pair(*first, *second)] = true;
     }
     table
@@ -116,12 +122,14 @@ impl Table {
     }
 
     /// The formats with a prefix at `at`, each with the range of that prefix.
+    #[inline(always)]
     pub(super) fn at<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = (&'a Format, Range<usize>)> {
-        let mut chars = escape::base64_chars(bytes, at).map(|(byte, _)| byte);
-        let begin = [chars.next().unwrap_or_default(), chars.next().unwrap_or_default()];
+        let (first, length) = escape::base64_char(&bytes[at..]).unwrap_or_default();
+        let begin = [first, escape::visible_char(&bytes[at + length..]).unwrap_or_default().0];
         let prefixes = usize::from(self.by_pair[pair(begin[0], begin[1])]).checked_sub(1).map_or(&[][..], |first| &self.prefixes[first..]);
         prefixes.iter().take_while(move |(prefix, _)| prefix.as_bytes()[..2] == begin).filter_map(move |(prefix, format)| {
-            let step = |end, wanted| escape::base64_char(&bytes[end..]).filter(|(byte, _)| *byte == wanted).map(|(_, length)| end + length);
+            let step =
+                |end, wanted| escape::visible_char(&bytes[end..]).filter(|(byte, _)| *byte == wanted).map(|(_, length)| end + length);
             Some((&self.formats[*format], at..prefix.bytes().try_fold(at, step)?))
         })
     }
@@ -135,7 +143,7 @@ impl Format {
         if (prefix.len() < DISTINCTIVE && !escape::is_word_start(before)) || !before.ends_with(self.after.as_bytes()) {
             return None;
         }
-        let body = || escape::base64_chars(bytes, prefix.end).take_while(|(byte, _)| self.has(*byte));
+        let body = || self.body(bytes, prefix.end);
         let limit = self.max.map_or(self.min.max(randomness::SAMPLE), |max| max + 2);
         let (mut length, mut end) = body().take(limit).fold((0, prefix.end), |(length, _), (_, end)| (length + 1, end));
         // A full stop ends the sentence.
@@ -147,7 +155,7 @@ impl Format {
             return None;
         }
         let random = if self.offset > self.min { &bytes[start..prefix.start] } else { &bytes[prefix.end..end] };
-        if !is_generated(random) || (prefix.len() < DISTINCTIVE && is_in_blob(before)) {
+        if !is_generated(&escape::without_colors(random)) || (prefix.len() < DISTINCTIVE && is_in_blob(before)) {
             return None;
         }
         if let Some(part) = &self.contains {
@@ -155,6 +163,16 @@ impl Format {
             memchr::memmem::find(&bytes[prefix.end..searched.min(self.max.map_or(usize::MAX, |_| end))], part.as_bytes())?;
         }
         Some(start..body().filter(|(byte, _)| *byte != b'.').last()?.1)
+    }
+
+    /// The characters of the alphabet from `at` on, each with its end. After a token of full length, a color code may begin the next one.
+    fn body<'a>(&'a self, bytes: &'a [u8], mut at: usize) -> impl Iterator<Item = (u8, usize)> {
+        (0..).map_while(move |count| {
+            let read = if self.max == Some(count) { escape::base64_char(&bytes[at..]) } else { escape::visible_char(&bytes[at..]) };
+            let (byte, length) = read.filter(|(byte, _)| self.has(*byte))?;
+            at += length;
+            Some((byte, at))
+        })
     }
 
     fn start(&self, bytes: &[u8], mut at: usize) -> Option<usize> {

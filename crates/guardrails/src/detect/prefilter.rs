@@ -5,7 +5,9 @@
 
 use fearless_simd::{Level, dispatch, prelude::*, u8x16, u8x64};
 
-/// The first place from `from` on with [`MIN_TOKEN`] token characters in a row that are not just words.
+use super::escape::ESC_BYTE;
+
+/// The first place from `from` on with [`MIN_TOKEN`] bytes of one [word](is_word) that are not just names.
 pub(super) fn next_token(bytes: &[u8], from: usize) -> Option<usize> {
     if bytes.len() - from < MIN_TOKEN {
         return None;
@@ -30,6 +32,12 @@ pub(super) fn next_header(bytes: &[u8], from: usize) -> Option<usize> {
 #[inline]
 pub(super) fn is_token(byte: u8) -> bool {
     IS_TOKEN[usize::from(byte)]
+}
+
+/// Whether a password with symbols or a token with color codes can have this byte. A stream does not cut a run of these.
+#[inline]
+pub(super) fn is_word(byte: u8) -> bool {
+    IS_WORD[usize::from(byte)]
 }
 
 #[inline(always)]
@@ -66,18 +74,33 @@ fn headers<S: Simd>(window: u8x64<S>) -> u64 {
 
 #[inline(always)]
 fn tokens<S: Simd>(simd: S, window: u8x64<S>) -> u64 {
-    let rows = u8x64::block_splat(u8x16::from_slice(simd, &TOKEN_ROWS)).swizzle_dyn_within_blocks(window & 0x0F);
     let row = u8x64::block_splat(u8x16::from_slice(simd, &ROW_BITS)).swizzle_dyn_within_blocks(window >> 4);
-    let long = run::<MIN_TOKEN>(!(rows & row).simd_eq(0).to_bitmask());
-    if long == 0 {
+    let long_word = run::<MIN_TOKEN>(members(simd, window, row, &WORD_ROWS));
+    if long_word == 0 {
         return 0;
     }
     let (digit, upper, lower) = (range(window, b'0', b'9'), range(window, b'A', b'Z'), range(window, b'a', b'z'));
-    let letter = upper | lower;
-    // Names and paths rarely have these: `7a` or `a7`, `AbC`, `ABc`, and 14 capitals or digits in a row.
-    let mixed = (digit & (letter >> 1)) | (letter & (digit >> 1));
-    let irregular = mixed | (upper & (lower >> 1) & (upper >> 2)) | (upper & (upper >> 1) & (lower >> 2)) | run::<14>(upper | digit);
-    long & !run::<MIN_TOKEN>(!irregular)
+    // Code rarely has these: `7a`, `A7`, `AbC` and `ABc`.
+    let rare = (digit & ((upper | lower) >> 1)) | (upper & ((digit >> 1) | ((lower >> 1) & (upper >> 2)) | ((upper >> 1) & (lower >> 2))));
+    // Names and paths also rarely have `a7`, or 14 capitals or digits in a row.
+    let irregular = rare | (lower & (digit >> 1)) | run::<14>(upper | digit);
+    if irregular == 0 {
+        return 0;
+    }
+    let candidates = long_word & !run::<MIN_TOKEN>(!irregular);
+    if candidates == 0 {
+        return 0;
+    }
+    // Code and links have symbols too, but with words of 5 letters between them.
+    let with_symbols = !run::<MIN_TOKEN>(!rare) & run::<{ MIN_TOKEN - 4 }>(!run::<5>(lower));
+    candidates & (with_symbols | run::<MIN_TOKEN>(members(simd, window, row, &TOKEN_ROWS)))
+}
+
+/// The bytes that are in a class. `row` has the bit of each byte's upper half.
+#[inline(always)]
+fn members<S: Simd>(simd: S, window: u8x64<S>, row: u8x64<S>, class: &[u8; 16]) -> u64 {
+    let rows = u8x64::block_splat(u8x16::from_slice(simd, class)).swizzle_dyn_within_blocks(window & 0x0F);
+    !(rows & row).simd_eq(0).to_bitmask()
 }
 
 #[inline(always)]
@@ -135,13 +158,25 @@ const IS_TOKEN: [bool; 256] = {
     table
 };
 
-/// For each lower half of a byte, one bit for each upper half that makes it a token character.
-const TOKEN_ROWS: [u8; 16] = {
-    let (mut table, mut byte) = ([0; 16], 0);
+const IS_WORD: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte < 128 {
-        table[byte % 16] |= (IS_TOKEN[byte] as u8) << (byte / 16);
+        table[byte as usize] = matches!(byte, b'!' | b'#'..=b'~' | ESC_BYTE);
         byte += 1;
     }
     table
 };
+
+/// For each lower half of a byte, one bit for each upper half that puts it in the class.
+const fn rows(class: &[bool; 256]) -> [u8; 16] {
+    let (mut table, mut byte) = ([0; 16], 0);
+    while byte < 128 {
+        table[byte % 16] |= (class[byte] as u8) << (byte / 16);
+        byte += 1;
+    }
+    table
+}
+
+const TOKEN_ROWS: [u8; 16] = rows(&IS_TOKEN);
+const WORD_ROWS: [u8; 16] = rows(&IS_WORD);
 const ROW_BITS: [u8; 16] = [1, 2, 4, 8, 16, 32, 64, 128, 0, 0, 0, 0, 0, 0, 0, 0];

@@ -1,21 +1,42 @@
-//! Finds tokens: those with a known format, and random values that are assigned to the name of a secret.
+//! Finds tokens: those with a known format, and random values that follow the name of a secret or the ID of an AWS key.
 
 use super::formats::TABLE;
-use super::prefilter::{self, is_token};
-use super::{Field, Found, Subject, assignment, escape};
+use super::prefilter::{self, MIN_TOKEN, is_token, is_word};
+use super::{Field, Found, Subject, assignment, aws, escape};
 use crate::builtin::Builtin;
 
 pub(super) fn find(subject: &Subject<'_>, mut from: usize) -> Option<Found> {
     let bytes = subject.text.as_bytes();
     while !subject.is_stopped() {
         let inside = prefilter::next_token(bytes, from)?;
-        let start = inside - bytes[from..inside].iter().rev().take_while(|byte| is_token(**byte)).count();
-        match in_run(subject, start) {
-            Ok(found) => return Some(found),
-            Err(end) => from = end,
+        from = inside - bytes[from..inside].iter().rev().take_while(|byte| is_word(**byte)).count();
+        while !subject.is_stopped() {
+            let end = match plain_run_end(bytes, from).map_or_else(|| in_run(subject, from), Err) {
+                Ok(found) => return Some(found),
+                Err(end) => end,
+            };
+            from = end + usize::from(bytes.get(end).is_some_and(|byte| is_word(*byte)));
+            if from == end {
+                break;
+            }
         }
     }
     None
+}
+
+/// The end of the run at `start`, if it is too short for a token, no color code continues it, and no password begins in it.
+#[inline]
+fn plain_run_end(bytes: &[u8], start: usize) -> Option<usize> {
+    let may_begin_password = match bytes[..start] {
+        [.., b':', b':'] => false,
+        [.., last] => matches!(last, b' ' | b'"' | b'\'' | b'`' | b':'),
+        [] => true,
+    };
+    if may_begin_password {
+        return None;
+    }
+    let end = start + bytes[start..].iter().take(MIN_TOKEN).position(|byte| !is_token(*byte) || *byte == b'=')?;
+    (!matches!(bytes[end], b'=' | b'[' | escape::ESC_BYTE)).then_some(end)
 }
 
 /// The first token in the run of token characters that begins at `start`, or else the end of that run.
@@ -23,6 +44,9 @@ fn in_run(subject: &Subject<'_>, start: usize) -> Result<Found, usize> {
     let (bytes, table) = (subject.text.as_bytes(), &*TABLE);
     // Where the value of an assignment would begin.
     let mut value = after_escapes(bytes, escape::after_color(bytes, start));
+    if bytes[start..].starts_with(b"-p") && assignment::is_mysql_command(subject.before(start)) {
+        value = start + 2;
+    }
     let mut at = start;
     while let [first, second, ..] = bytes[at..]
         && is_token(first)
@@ -34,12 +58,9 @@ fn in_run(subject: &Subject<'_>, start: usize) -> Result<Found, usize> {
             return Ok(found);
         }
         if at == value
-            && subject.enabled.contains(Builtin::ApiKey)
-            && assignment::is_assigned(subject, at)
-            && !signs_url(subject, at)
-            && let Some(range) = assignment::value_at(bytes, at)
+            && let Some(found) = without_format(subject, at)
         {
-            return Ok((range, Builtin::ApiKey));
+            return Ok(found);
         }
         if matches!(first, b'=' | b'\\' | b'%') && at >= value {
             value = after_escapes(bytes, at + usize::from(first == b'='));
@@ -49,7 +70,19 @@ fn in_run(subject: &Subject<'_>, start: usize) -> Result<Found, usize> {
             at += table.plain_length(&bytes[at..]);
         }
     }
-    Err(at + 1)
+    // A password may begin with a symbol.
+    if at == value && bytes.get(at).is_some_and(|byte| is_word(*byte)) { without_format(subject, at).ok_or(at) } else { Err(at) }
+}
+
+fn without_format(subject: &Subject<'_>, at: usize) -> Option<Found> {
+    let bytes = subject.text.as_bytes();
+    // Most runs within a word are too close to its end.
+    if !bytes.get(at + MIN_TOKEN - 1).is_some_and(|last| is_word(*last)) || !subject.enabled.contains(Builtin::ApiKey) {
+        return None;
+    }
+    let end = assignment::end_of_value(subject, at).filter(|_| !signs_url(subject, at));
+    let range = end.and_then(|end| assignment::value_at(bytes, at, end)).or_else(|| aws::secret_at(subject, at))?;
+    Some((range, Builtin::ApiKey))
 }
 
 fn known_format(subject: &Subject<'_>, at: usize, from: usize) -> Option<Found> {
@@ -66,9 +99,7 @@ fn known_format(subject: &Subject<'_>, at: usize, from: usize) -> Option<Found> 
 /// Whether a value is a parameter of a signed URL. AWS's parameters give nothing away. Others grant access, and pass only where the provider needs them.
 fn signs_url(subject: &Subject<'_>, value: usize) -> bool {
     let before = subject.before(value);
-    let Some(name) = [b"=".as_slice(), b"%3D", br"\u003d"].iter().find_map(|sign| before.strip_suffix(*sign)) else { return false };
-    let is_name = |known: &&str| name.len().checked_sub(known.len()).is_some_and(|at| name[at..].eq_ignore_ascii_case(known.as_bytes()));
-    AWS_PARAMETERS.iter().any(is_name) || (subject.field == Field::MediaUrl && SIGNATURE_PARAMETERS.iter().any(is_name))
+    aws::is_url_parameter(before) || (subject.field == Field::MediaUrl && assignment::is_parameter(before, &SIGNATURE_PARAMETERS))
 }
 
 fn after_escapes(bytes: &[u8], mut at: usize) -> usize {
@@ -82,5 +113,4 @@ fn after_escapes(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-const AWS_PARAMETERS: [&str; 4] = ["X-Amz-Credential", "SHA256 Credential", "AWSAccessKeyId", "X-Amz-Security-Token"];
 const SIGNATURE_PARAMETERS: [&str; 5] = ["sig", "token", "jwt", "auth", "credential"];

@@ -19,32 +19,105 @@ fn texts(api: Api, document: &Value) -> Texts {
     api.response_texts(document.to_string().into()).unwrap().with_other_strings()
 }
 
+/// The parts between « and » are masked and no others, also in a stream of single characters.
+fn assert_masks_the_marked_parts(templates: &[&str]) {
+    let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
+    for text in templates.iter().map(|template| made(template)) {
+        let plain = text.replace(['«', '»'], "");
+        let masked = masked(&scanner, &plain);
+        let mut kept = masked.split("TG_");
+        let kept: Vec<_> = kept.next().into_iter().chain(kept.map(|rest| &rest[rest.find('_').unwrap() + 13..])).collect();
+        assert_eq!(kept, text.split(['«', '»']).step_by(2).collect::<Vec<_>>());
+        let deltas: Vec<_> = plain.split_inclusive(|_| true).collect();
+        assert_eq!(filtered(&scanner, &mut Redactor::new([1; 32]), Api::Chat, false, &deltas).0.concat(), masked);
+    }
+}
+
 #[test]
 fn exactly_the_marked_part_is_masked() {
-    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
-    for template in [
+    assert_masks_the_marked_parts(&[
         "Write to «sean.o'brien@corp.example».",
         "'«jürgen.müller@bücher.example»', f'«ann@example.com»'",
         "«иван@пример.рф», 请发给«ann@example.com»谢谢",
         r#""Ann \u003c«ann@example.com»\u003e\n«bob@example.com»\n@pytest.fixture\n+@app.route""#,
         "\x1b[1;32m«ann@example.com»\x1b[0m \x1b[31m«4111 1111 1111 1111»\x1b[m mailto%3A«ann@example.com»",
         "DB_PASSWORD=«{a6}#{a4}&{a3}%z@{a6}» ?token=«{a20}»&page=2 https://oauth2:«{a20}»@git.example/a",
-        "postgres://app:«{a14}»@db.example.com/app",
+        "postgres://app:«{a14}»@db.example.com/app postgres://app:«hunter2@db.example.com»/app",
         "curl -H 'Authorization: Bearer «{a32}»' --token «{x40}».",
         "const API_KEY: &str = \"«{a32}»\"; set(\"secret\", \"«{a24}»\"); my password is «{a18}»",
         "https://a.blob.example/c?sv=2024&sig=«{a20}%2B{a22}%3D»&se=1",
         "aws_access_key_id = «AKIA{U16}»\naws_secret_access_key = «/{b39}»\n",
+        "| client_secret | «{a32}» |",
         "https://api.telegram.org/bot{d10}:«AA{u33}»/getMe",
         "«-----BEGIN PRIVATE KEY-----\n{b64}\n{b64}»\n\nWhy does my service refuse this file? Its hash is {x64}.",
         "«-----BEGIN PRIVATE KEY-----\n{b64}»\nand this is the code that reads it: strip(\"-----END PRIVATE KEY-----\")",
         "«-----BEGIN PRIVATE KEY-----\n{b64}\n[the tool has left out 20 lines of the output]\n{b40}\n-----END PRIVATE KEY-----» ok",
         "«-----BEGIN PRIVATE KEY-----\n{b64}»\n-----BEGIN CERTIFICATE-----\n{b64}\n-----END CERTIFICATE-----",
+    ]);
+}
+
+#[test]
+fn the_secret_of_an_aws_key_is_found_next_to_its_id() {
+    assert_masks_the_marked_parts(&[
+        "Access key ID,Secret access key\r\n«AKIA{U16}»,«{b40}»\r\n",
+        "CREDENTIALS\t«ASIA{U16}»\t2026-01-01T00:00:00+00:00\t«{b40}»\t«{b300}==»\n",
+        r#"new BasicAWSCredentials("«AKIA{U16}»", "«/{b38}+»"); "«AKIA{U16}»\n«{a20}\/{a19}»\n""#,
+        "s3://«AKIA{U16}»:«{a20}%2F{a19}»@bucket",
+        "connect('«{b40}»', '«AKIA{U16}»')",
+        "AWS Secret Access Key [None]: «{b40}»\nAWS Secret Access Key [****************Qx7b]: «{b40}»",
+        "«AKIA{U16}» was added in {x40} with {a41}",
+        "AKIA{U9}EXAMPLE,{a40} https://b.example/a?AWSAccessKeyId=AKIA{U16}&versionId={a40}",
+    ]);
+}
+
+#[test]
+fn a_password_with_symbols_is_masked_whole() {
+    assert_masks_the_marked_parts(&[
+        "SECRET_KEY = '«django-insecure-{l7}({l5}&k={l9}){l4}@x.{l8}#{l9}=»'",
+        "SECRET_KEY=«{l12}&k={l9}){l14}@{l12}»\nDEBUG=1",
+        "DB_PASSWORD=\"«x9$Kq!7v#Lm2@Zr8&Tb4^Wn6»\" \"password\":\"«({a5}'{a4}<{a6}?»\",",
+        "DB_PASSWORD=«{a17}({a3};{a3},{a9}»\npassword: «]{a6}|{a5}:{a7}»\n",
+        "APP_KEY=base64:«{b43}=»",
+        "curl -u admin:«{a24}» --user 'ci-bot:«{a9}({a4};{a7}»' https://a.example; mysql -uroot -p«{a24}» shop",
+        "export API_KEY=«{a24}»;make (token: «{a24}»), Pwd=«{a24}»;Uid=x7Y",
+    ]);
+}
+
+#[test]
+fn a_color_code_within_a_token_or_its_name_hides_nothing() {
+    let grep = |text: &str| text.replace('<', "\x1b[01;31m\x1b[K").replace('>', "\x1b[m\x1b[K");
+    let templates = [
+        "<«ghp_>{a36}» <«g>hp_{a36}» «sk-<ant>-api03-{u40}<{a4}>{u40}»",
+        "<«AKIA>{U16}»,«{b40}»",
+        "<«AKIA{U16}»><«AKIA{U16}»>",
+        "DB_<PASS>WORD=«{a8}<{a4}>{a8}» APP_<KEY>=«{a20}»",
+        "<sk->your-key-goes-here-and-nowhere-else",
+    ];
+    for template in templates.map(grep) {
+        assert_masks_the_marked_parts(&[&template, &template.replace('\x1b', r"\u001b")]);
+    }
+    let scanner = Scanner::new(&rules(Action::Mask)).unwrap();
+    assert_eq!(masked(&scanner, &made(&grep("ghp_<{a36}"))), masked(&scanner, &made("ghp_{a36}")));
+}
+
+#[test]
+fn one_json_field_tells_the_secret_in_another() {
+    let scanner = Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap();
+    let (secret, password, id, key_id) = (made("{b40}"), made("({a6};{a5}'{a7}"), made("{x32}"), made("AKIA{U16}"));
+    for (arguments, hidden) in [
+        (json!([{ "name": "DB_PASSWORD", "value": secret }, { "name": "BUILD", "value": id }]), &secret),
+        (json!([{ "Name": "/prod/db/password", "Type": "SecureString", "Value": password }, { "Value": id }]), &password),
+        (json!([{ "ParameterKey": "ApiKey", "ParameterValue": secret }, { "name": "token" }, { "name": "a", "value": id }]), &secret),
+        (json!([{ "secret": { "value": secret } }, { "secret": 1, "value": id }]), &secret),
+        (json!({ "rows": [[key_id, "2026-01-01", secret, id]] }), &secret),
     ] {
-        let text = made(template);
-        let masked = masked(&scanner, &text.replace(['«', '»'], ""));
-        let mut kept = masked.split("TG_");
-        let kept: Vec<_> = kept.next().into_iter().chain(kept.map(|rest| &rest[rest.find('_').unwrap() + 13..])).collect();
-        assert_eq!(kept, text.split(['«', '»']).step_by(2).collect::<Vec<_>>());
+        let arguments = arguments.to_string();
+        let mut whole = texts(Api::Chat, &json!({ "choices": [{ "message": { "function_call": { "arguments": arguments } } }] }));
+        Redactor::new([1; 32]).edit_all(&scanner, &mut whole);
+        let deltas: Vec<_> = arguments.split_inclusive(|_| true).collect();
+        let streamed = filtered(&scanner, &mut Redactor::new([1; 32]), Api::Chat, true, &deltas).0.concat();
+        assert!(!streamed.contains(hidden) && streamed.contains(&id), "{streamed}");
+        assert_eq!(whole.finish(), json!({ "choices": [{ "message": { "function_call": { "arguments": streamed } } }] }).to_string());
     }
 }
 
@@ -61,6 +134,9 @@ fn examples_names_and_ids_are_no_secrets() {
         "https://b.example/a?X-Amz-Credential=ASIA{U16}%2F20260101&X-Amz-Security-Token={a90}&X-Amz-Signature={x64}",
         "EC_KEY *d2i_EC_PUBKEY_fp(FILE *fp); arn:aws:secretsmanager:eu-west-1:1:secret:MyDatabaseSecret-a1b2c3 Sig = {x64} GrantToken: {a40}",
         "e.token=t&&t.Xq*n.yZ!==r.Qk&&i.jW redis://u:%23%40%3C%3E%24@localhost",
+        "checksum/secret: {x64}\nchecksum/db-password: \"{x64}\"\n\"token\": \"0x{x40}\" passwd_1%3a4.13.1+dfsg1-0+deb12u1_amd64.deb",
+        "TOKEN = '[A-Za-z0-9_]+[a-f0-9]*' password: ENC[AES256_GCM,data:{a32},iv:x] \"auth\": \"https://a.example/{a30}?b\"",
+        "token = b64decode(s3Obj[0].x5c) API_KEY=$(cat<k8s/v1b2/x509.b64) \"auth\": \"x7Yq:TG_APIKEY_3F9A0C71B2E4\"",
         "postgres://user:password@localhost postgres://user:$DB_PASS_2X@localhost API_KEY=TG_APIKEY_3F9A0C71B2E4",
         "-----BEGIN PRIVATE KEY-----\n...\n-----END PRIVATE KEY-----\n-----BEGIN PUBLIC KEY-----\n{b64}\n-----END PUBLIC KEY-----",
     ] {
@@ -112,10 +188,14 @@ fn the_signature_of_a_url_passes_only_where_the_provider_fetches_it() {
 fn a_restored_key_fits_the_syntax_around_it() {
     let (scanner, key) = (Scanner::restoring(&rules(Action::Mask)).unwrap(), private_key());
     let (quoted, indented) = (key.replace('\n', r"\n"), key.replace('\n', "\n  "));
+    let literals = key.replace('\n', "\\n\"\n    \"");
+    let in_json = json!(literals).to_string().trim_matches('"').to_owned();
     let long = format!("{{\n  \"note\": \"a \\\"{}@@\"}}", "word ".repeat(60));
     for (sent, written, expected) in [
         (&key, r#"{"key": "@@"}"#, &quoted),
         (&key, &long, &quoted),
+        (&literals, "KEY = (\n    \"@@\"\n)", &literals),
+        (&literals, r#"{"file": "KEY = (\"@@\")", "key": "@@"}"#, &in_json),
         (&quoted, r#"{"key": "@@"}"#, &quoted),
         (&key, "key = \"@@\"", &quoted),
         (&key, "key: |\n  @@\nnext: 1", &indented),
@@ -158,7 +238,8 @@ fn any_mix_of_fragments_gives_the_same_text_in_a_stream() {
     let scanner = Scanner::restoring(&rules(Action::Mask)).unwrap();
     let fragments = concat!(
         "-----BEGIN PRIVATE KEY-----|-----END PRIVATE KEY-----|BEGIN|Private-Lines|{b40}|{a20}|{x32}|{U16}|sk-|AKIA|eyJ|.eyJ|-us1|token|=|: | |\n|",
-        "\\|\\n|\\u00|fc|%|2B|\x1b[|1;3|m|ü|语|’|'|\"|@|a.de|://|u:|.|-|+49 |4111 1111 |(|TG_EMAIL_|ab"
+        "\\|\\n|\\u00|fc|%|2B|\x1b[|1;3|m|ü|语|’|'|\"|@|a.de|://|u:|.|-|+49 |4111 1111 |(|TG_EMAIL_|ab|",
+        "A_KEY=|AKIA{U16}|{s9}|,|;|\x1b[m|\\u001b[K| -u a:|mysql -p"
     );
     let fragments: Vec<_> = fragments.split('|').collect();
     for seed in 0..1500 {

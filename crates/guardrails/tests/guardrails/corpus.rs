@@ -96,6 +96,23 @@ fn at_least_98_percent_of_the_secrets_are_hidden() {
     assert!(missed * 50 <= count && parts[2].1 * 100 <= parts[2].0, "{parts:?}");
 }
 
+/// Such a password may have no 8 letters or digits in a row, so no 5 of its characters in a row may be left.
+#[test]
+fn most_passwords_with_symbols_are_hidden() {
+    let (scanner, mut rng) = (Scanner::new(&rules_of_secrets(Action::Mask)).unwrap(), Rng::with_seed(1));
+    for (kind, least) in [("{s16}", 750), ("{s24}", 890), ("django-insecure-{j50}", 950)] {
+        let layouts = ["DB_PASSWORD=@@\n", "password: @@\n", "SECRET_KEY = '@@'\n", r#"{"password":"@@"}"#];
+        let is_hidden = |layout: &&str| {
+            let secret = generate(kind, &mut rng);
+            let masked = masked(&scanner, &layout.replace("@@", &secret));
+            (5..=secret.len()).all(|end| !masked.contains(&secret[end - 5..end]))
+        };
+        let hidden = layouts.into_iter().cycle().take(1000).filter(is_hidden).count();
+        println!("{kind}: {hidden} of 1000 hidden");
+        assert!(hidden >= least, "{kind}: {hidden}");
+    }
+}
+
 #[test]
 fn a_stream_gives_the_same_text_as_the_whole() {
     let (scanner, mut rng) = (Scanner::restoring(&rules_of_secrets(Action::Mask)).unwrap(), Rng::with_seed(3));

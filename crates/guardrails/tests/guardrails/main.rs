@@ -247,6 +247,8 @@ fn repetitive_texts_are_scanned_within_the_limit() {
         "#",
         "eyJa1B2c3D4-",
         "token=",
+        "A_KEY=a1(",
+        "sk-\x1b[m",
         "://a:b@",
         "-----BEGIN PRIVATE KEY-----",
     ] {

@@ -20,6 +20,8 @@ pub(crate) fn generate(template: &str, rng: &mut Rng) -> String {
             "d" => ALL[26..36].to_owned(),
             "x" => "0123456789abcdef".to_owned(),
             "p" => format!("{ALL}!#%&*@^"),
+            "j" => format!("{}!@#$%^&*(-_=+)", &ALL[..36]),
+            "s" => format!("{ALL}!#$%&()*+,-./:;<=>?@[]^_|~"),
             other => panic!("no alphabet `{other}`"),
         };
         secret.extend((0..field[1..].parse().unwrap()).map(|_| char::from(rng.choice(alphabet.bytes()).unwrap())));
