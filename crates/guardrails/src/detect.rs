@@ -76,7 +76,7 @@ pub(crate) fn in_progress(builtin: Builtin) -> &'static str {
     match builtin {
         // A word, the password in a URL, and what may be an AWS secret before its key ID.
         Builtin::ApiKey => r#"[!#-~\x1b]+\x00|:(?://|\\/\\/)[!-.0-?A-~]*\x00|[A-Za-z0-9+/]{40}[ \t\r\n"',]{1,8}A"#,
-        Builtin::PrivateKey => r"[!#-~\x1b]+\x00|---- BEGIN",
+        Builtin::PrivateKey => r"[!#-~\x1b]+\x00|---- BEGIN|LS0tLS1CRUdJTi[!#-~\x1b\r\n]*\x00",
         Builtin::Email => email::IN_PROGRESS,
         Builtin::CardNumber => number::CARD,
         Builtin::Iban => number::IBAN,

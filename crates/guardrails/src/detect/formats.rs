@@ -143,7 +143,7 @@ impl Format {
         if (prefix.len() < DISTINCTIVE && !escape::is_word_start(before)) || !before.ends_with(self.after.as_bytes()) {
             return None;
         }
-        let body = || self.body(bytes, prefix.end);
+        let body = || self.body(bytes, prefix.clone());
         let limit = self.max.map_or(self.min.max(randomness::SAMPLE), |max| max + 2);
         let (mut length, mut end) = body().take(limit).fold((0, prefix.end), |(length, _), (_, end)| (length + 1, end));
         // A full stop ends the sentence.
@@ -165,9 +165,13 @@ impl Format {
         Some(start..body().filter(|(byte, _)| *byte != b'.').last()?.1)
     }
 
-    /// The characters of the alphabet from `at` on, each with its end. After a token of full length, a color code may begin the next one.
-    fn body<'a>(&'a self, bytes: &'a [u8], mut at: usize) -> impl Iterator<Item = (u8, usize)> {
+    /// The characters of the alphabet after the prefix, each with its end. After a token of full length, a color code may begin the next one.
+    fn body<'a>(&'a self, bytes: &'a [u8], prefix: Range<usize>) -> impl Iterator<Item = (u8, usize)> {
+        let (mut at, may_wrap) = (prefix.end, bytes[prefix.start..].starts_with(WRAPPED));
         (0..).map_while(move |count| {
+            if may_wrap && LINE_WIDTHS.iter().any(|width| (prefix.len() + count).is_multiple_of(*width)) {
+                at += [b"\n".as_slice(), b"\r\n", br"\n"].iter().find(|end| bytes[at..].starts_with(end)).map_or(0, |end| end.len());
+            }
             let read = if self.max == Some(count) { escape::base64_char(&bytes[at..]) } else { escape::visible_char(&bytes[at..]) };
             let (byte, length) = read.filter(|(byte, _)| self.has(*byte))?;
             at += length;
@@ -217,6 +221,10 @@ fn pair(first: u8, second: u8) -> usize {
     (usize::from(first & 0x7F) << 7) | usize::from(second & 0x7F)
 }
 
+/// `-----BEGIN` in base64. A stream holds back the lines that follow: see [`super::in_progress`].
+const WRAPPED: &[u8] = b"LS0tLS1CRUdJTi";
+/// Of `openssl base64` and of `base64`.
+const LINE_WIDTHS: [usize; 2] = [64, 76];
 /// A prefix of this length counts also in the middle of a word.
 const DISTINCTIVE: usize = 7;
 const MIN_IRREGULARITY: usize = 20;

@@ -48,6 +48,8 @@ fn exactly_the_marked_part_is_masked() {
         "https://a.blob.example/c?sv=2024&sig=«{a20}%2B{a22}%3D»&se=1",
         "aws_access_key_id = «AKIA{U16}»\naws_secret_access_key = «/{b39}»\n",
         "| client_secret | «{a32}» |",
+        "$ base64 key.pem\n«LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0t{b40}\n{b76}\n{b22}==»\ndone",
+        r"«LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0t{b28}\n{b64}\n{b64}»\n$ ls",
         "https://api.telegram.org/bot{d10}:«AA{u33}»/getMe",
         "«-----BEGIN PRIVATE KEY-----\n{b64}\n{b64}»\n\nWhy does my service refuse this file? Its hash is {x64}.",
         "«-----BEGIN PRIVATE KEY-----\n{b64}»\nand this is the code that reads it: strip(\"-----END PRIVATE KEY-----\")",
