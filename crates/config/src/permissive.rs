@@ -73,6 +73,10 @@ impl Search<'_> {
                 let problem = Problem::at(self.root, value, format!("`{key}` has no value, so it restricts nothing"));
                 self.found.push((problem.help("give it a value, or remove it"), IfNew::Accept));
             }
+            for mapping in value.items().iter().filter(|item| key == "mappings" && item.is_null()) {
+                let problem = Problem::at(self.root, mapping, "the mapping is empty, so every token matches");
+                self.found.push((problem.help("give it `claims`, remove its `-`, or write `{}` to admit every token"), IfNew::Reject));
+            }
             match key {
                 _ if PATTERNS.contains(&key) => self.patterns(value),
                 // Its keys are the user's own names.

@@ -7,11 +7,11 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use tidegate_admin::Result;
-use tidegate_identity::{Claims, PersonId, TokenError, Undecided};
+use tidegate_identity::{Claims, PersonId, TokenError};
 
 use crate::access::{Right, Role, Scope, Viewer};
 use crate::catalog::IssuerInfo;
-use crate::source::{KeyInfo, SignIn, Source};
+use crate::source::{KeyInfo, PersonInfo, SignIn, Source};
 
 /// The entries of `issuers` for one identity provider.
 pub(crate) struct Issuers<'a> {
@@ -21,7 +21,7 @@ pub(crate) struct Issuers<'a> {
 
 impl<'a> Issuers<'a> {
     pub(crate) fn of(issuer: &'a str, all: &'a [IssuerInfo]) -> Self {
-        Self { issuer, entries: all.iter().filter(|entry| entry.issuer == issuer).collect() }
+        Self { issuer, entries: all.iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).collect() }
     }
 
     /// The claims that they read.
@@ -32,39 +32,49 @@ impl<'a> Issuers<'a> {
 
     /// Who has these claims. The error has the claim that should say it.
     pub(crate) fn identify(&self, claims: &Claims) -> std::result::Result<PersonId, (&'a str, TokenError)> {
-        let entry = self.deciding(claims).map(|(entry, _)| entry).or(self.entries.first().copied());
+        let entry = self.deciding(claims).or(self.entries.first().copied());
         let claim = entry.map_or("sub", |entry| &entry.subject_claim);
         claims.subject(claim).map(|subject| PersonId::new(self.issuer, subject)).map_err(|error| (claim, error))
-    }
-
-    /// Whether the mapping depends on a claim that a failure has withheld.
-    pub(crate) fn lack_a_claim(&self, claims: &Claims) -> bool {
-        matches!(self.deciding(claims), Some((_, Err(Undecided::Unavailable))))
     }
 
     pub(crate) fn disable(&self, person: &PersonId) -> bool {
         self.entries.iter().flat_map(|entry| &entry.disabled_subjects).any(|subject| subject == person.subject())
     }
 
-    fn deciding(&self, claims: &Claims) -> Option<(&'a IssuerInfo, std::result::Result<usize, Undecided>)> {
-        self.entries.iter().find_map(|entry| Some((*entry, claims.select_for_key(&entry.mappings).transpose()?)))
+    fn deciding(&self, claims: &Claims) -> Option<&'a IssuerInfo> {
+        self.entries.iter().copied().find(|entry| claims.select_for_key(&entry.mappings) != Ok(None))
     }
 }
 
-/// Stores a sign-in. Somebody without a role is stored only if they are known, so that their keys follow the loss of their groups.
-pub(crate) async fn record(source: &dyn Source, person: &PersonId, viewer: &Viewer, claims: &Claims, binds_keys: bool) -> Result<()> {
-    let known = source.person(person);
-    if known.is_none() && viewer.grants.is_empty() {
+/// Whether the subject is an e-mail address under which another account has keys. Addresses are reassigned, and `sub` is not.
+pub(crate) fn is_taken(person: &PersonId, known: Option<PersonInfo>, sub: &str) -> bool {
+    person.subject().contains('@') && known.and_then(|known| known.key_holder).is_some_and(|holder| holder != sub)
+}
+
+/// Stores a sign-in, under `person` and under every id that the same `sub` had before.
+///
+/// Incomplete claims are stored too, and so is somebody who is known and has lost their role or subject: their keys must not keep more access.
+pub(crate) async fn record(
+    source: &dyn Source,
+    issuers: &Issuers<'_>,
+    person: Option<&PersonId>,
+    viewer: &Viewer,
+    claims: &Claims,
+    binds_keys: bool,
+) -> Result<()> {
+    let mut other_ids = source.ids_of_sub(issuers.issuer, claims.get("sub").as_str().unwrap_or_default());
+    let Some(person) = person.or(other_ids.first()).cloned() else { return Ok(()) };
+    if viewer.grants.is_empty() && other_ids.is_empty() && source.person(&person).is_none() {
         return Ok(());
     }
+    other_ids.retain(|other| *other != person);
     let memberships = viewer.grants.iter().filter(|(role, _)| *role == Role::Member);
     let mut workspaces: Vec<String> = memberships.filter_map(|(_, scope)| scope.workspace.clone()).collect();
-    // A failure of the identity provider takes no membership away.
-    workspaces.extend(known.filter(|_| claims.is_incomplete()).into_iter().flat_map(|known| known.workspaces));
     workspaces.sort();
     workspaces.dedup();
     let keys = if binds_keys && !workspaces.is_empty() { keys_to_bind(source, viewer) } else { Vec::new() };
-    let sign_in = SignIn { person: person.clone(), name: viewer.name.clone(), claims: claims.to_stored(), workspaces, keys };
+    let has_issuer = !issuers.entries.is_empty();
+    let sign_in = SignIn { person, name: viewer.name.clone(), claims: claims.to_stored(), workspaces, keys, other_ids, has_issuer };
     let timed_out = || tidegate_admin::AdminError::unavailable("no_leader", "the cluster did not store it in time");
     tokio::time::timeout(TIMEOUT, source.record_sign_in(&viewer.actor, sign_in)).await.map_err(|_| timed_out())?
 }
@@ -85,3 +95,19 @@ fn keys_to_bind(source: &dyn Source, viewer: &Viewer) -> Vec<String> {
 
 /// People must be able to sign in while the cluster has no leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_does_not_give_the_keys_of_another_account() {
+        let taken = |subject, holder: Option<&str>| {
+            let known = PersonInfo { key_holder: holder.map(Into::into), ..PersonInfo::default() };
+            is_taken(&PersonId::new("https://idp.test", subject), Some(known), "1")
+        };
+        assert!(taken("eve@corp.test", Some("2")));
+        // Entra gives another `sub` for the same `oid` when the console's client changes.
+        assert!(!taken("eve@corp.test", Some("1")) && !taken("eve@corp.test", None) && !taken("an-oid", Some("2")));
+    }
+}

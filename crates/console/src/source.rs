@@ -59,7 +59,9 @@ pub trait Source: Send + Sync + 'static {
     fn stores_people(&self) -> bool;
     /// `None` unless they have signed in or were disabled.
     fn person(&self, id: &PersonId) -> Option<PersonInfo>;
-    /// Stores a sign-in, for all nodes and edges.
+    /// The ids under which somebody with this `sub` has signed in. One that has keys comes first.
+    fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId>;
+    /// Stores a sign-in, for all nodes and edges. It goes on if the caller stops waiting.
     async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()>;
 
     /// The admin API. `None` where a file is the source of truth, which makes the console read-only.
@@ -105,8 +107,8 @@ pub struct PersonInfo {
     pub disabled: bool,
     /// When they were last disabled, in Unix milliseconds. Sessions from before stay ended.
     pub disabled_ms: u64,
-    /// See [`SignIn::workspaces`].
-    pub workspaces: Vec<String>,
+    /// The `sub` of their last sign-in, if they have a key that is not revoked.
+    pub key_holder: Option<String>,
 }
 
 /// What a sign-in says about a person.
@@ -122,6 +124,10 @@ pub struct SignIn {
     pub workspaces: Vec<String>,
     /// The ids of earlier keys that become personal keys.
     pub keys: Vec<String>,
+    /// The ids that they had at earlier sign-ins.
+    pub other_ids: Vec<PersonId>,
+    /// Whether `issuers` has an entry for the identity provider.
+    pub has_issuer: bool,
 }
 
 /// An API key, without its secret.

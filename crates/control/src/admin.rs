@@ -19,6 +19,7 @@ mod read;
 mod request;
 mod rollouts;
 mod routes;
+mod sign_ins;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -105,6 +106,7 @@ pub struct AdminParts {
 #[derive(Clone)]
 pub struct Admin {
     parts: Arc<AdminParts>,
+    sign_ins: Arc<sign_ins::Pending>,
 }
 
 /// Serves until the admin's tasks are asked to stop or the listener is closed.
@@ -122,7 +124,7 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
-        Admin { parts: Arc::new(parts) }
+        Admin { parts: Arc::new(parts), sign_ins: Arc::default() }
     }
 
     /// Whether this node's disk is nearly full.

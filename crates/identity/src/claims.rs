@@ -150,6 +150,12 @@ impl Claims {
         true
     }
 
+    /// Only `sub`, for a sign-in whose claims cannot be stored. Every test of another claim is undecided.
+    #[must_use]
+    pub fn withheld(&self) -> Self {
+        Self(serde_json::json!({ "sub": self.get("sub"), INCOMPLETE: true }))
+    }
+
     /// Notes that the userinfo endpoint failed. From here on, a test of a missing claim is undecided.
     pub fn mark_incomplete(&mut self) {
         self.0[INCOMPLETE] = true.into();
@@ -205,7 +211,10 @@ impl Undecided {
                  An operator can limit the claim to the groups that are assigned to the application, or use app roles."
             }
             Self::UnverifiedEmail => "Your e-mail address decides your access, and the identity provider has not verified it.",
-            Self::Unavailable => "A claim that decides your access is missing, because the identity provider's userinfo endpoint failed.",
+            Self::Unavailable => {
+                "A claim that decides your access is missing, because the identity provider's userinfo endpoint failed or your sign-in \
+                 could not be stored. Sign in to the console again."
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ pub struct Client<'a> {
     pub id: &'a str,
     /// Absent for a public client.
     pub secret: Option<&'a str>,
-    /// Where the secret goes, unless the provider lists only the other way.
+    /// Where the secret goes if the provider lists both ways.
     pub secret_in: SecretIn,
 }
 
@@ -99,9 +99,10 @@ impl Client<'_> {
     fn supported_way(&self) -> SecretIn {
         let lists = |method: &str| self.provider.token_endpoint_auth_methods_supported.iter().flatten().any(|listed| listed == method);
         match (lists("client_secret_basic"), lists("client_secret_post")) {
-            (true, false) => SecretIn::Header,
+            // A provider that lists none takes the header (OpenID Connect Discovery 1.0, section 3).
+            (_, false) => SecretIn::Header,
             (false, true) => SecretIn::Form,
-            (true, true) | (false, false) => self.secret_in,
+            (true, true) => self.secret_in,
         }
     }
 }
@@ -152,11 +153,13 @@ mod tests {
         for (listed, secret, secret_in, expected) in [
             ("", None, SecretIn::Header, (None, "client_id=c&x=1")),
             ("", Some("a b"), SecretIn::Header, header),
-            ("", Some("a b"), SecretIn::Form, form),
+            ("", Some("a b"), SecretIn::Form, header),
+            ("client_secret_basic client_secret_post", Some("a b"), SecretIn::Form, form),
             ("client_secret_post", Some("a b"), SecretIn::Header, form),
             ("client_secret_basic", Some("a b"), SecretIn::Form, header),
         ] {
-            let provider = Metadata { token_endpoint_auth_methods_supported: Some(vec![listed.into()]), ..Metadata::default() };
+            let methods = (!listed.is_empty()).then(|| listed.split(' ').map(Into::into).collect());
+            let provider = Metadata { token_endpoint_auth_methods_supported: methods, ..Metadata::default() };
             let (request, body) = Client { provider: &provider, id: "c", secret, secret_in }.post(&[("x", "1")]);
             let sent = request.headers_ref().unwrap().get(AUTHORIZATION).map(|value| value.to_str().unwrap());
             assert_eq!((sent, str::from_utf8(&body).unwrap()), expected, "{listed} {secret_in:?}");

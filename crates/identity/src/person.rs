@@ -32,6 +32,16 @@ impl PersonId {
         self.0.split_once('#').map_or("", |(issuer, _)| issuer)
     }
 
+    /// Whether two URLs name one identity provider. A trailing slash is easy to get wrong, and must not lift a person's restrictions.
+    pub fn is_same_issuer(one: &str, other: &str) -> bool {
+        one.trim_end_matches('/') == other.trim_end_matches('/')
+    }
+
+    /// Whether this person is known by that identity provider.
+    pub fn is_at(&self, issuer: &str) -> bool {
+        Self::is_same_issuer(self.issuer(), issuer)
+    }
+
     /// Unique at the issuer.
     pub fn subject(&self) -> &str {
         self.0.split_once('#').map_or("", |(_, subject)| subject)

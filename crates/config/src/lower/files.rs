@@ -22,7 +22,7 @@ impl Files<'_> {
             Files::Any => true,
             Files::Allowed(allowed) => {
                 !path.components().any(|part| part == Component::ParentDir)
-                    && allowed.unwrap_or_default().iter().any(|allowed| path.starts_with(allowed))
+                    && allowed.unwrap_or_default().iter().any(|allowed| is_within(path, allowed))
             }
             Files::Unread => false,
         }
@@ -41,6 +41,16 @@ impl Lowering<'_> {
             Files::Any | Files::Allowed(_) => Some(path.to_owned()),
         }
     }
+}
+
+/// A symbolic link may lead anywhere within the directory, as those of a Kubernetes volume do. A listed file may be any link.
+fn is_within(path: &Path, allowed: &Path) -> bool {
+    let stays_inside = || match path.canonicalize() {
+        Ok(real) => allowed.canonicalize().is_ok_and(|allowed| real.starts_with(allowed)),
+        // Reading it fails too, with a better message.
+        Err(_) => true,
+    };
+    path == allowed || (path.starts_with(allowed) && stays_inside())
 }
 
 pub(super) fn not_allowed(path: &Path) -> String {

@@ -22,6 +22,8 @@ fn a_file_with_an_empty_restriction_is_usable_and_gets_a_warning() {
     let guardrail = |pattern: &str| format!("guardrails:\n  g:\n    action: block\n    patterns:\n      p: {pattern}");
     for (text, path) in [
         (issuer("claims:\n          # groups: engineering"), Some("issuers.i.mappings[0].claims")),
+        (issuer("# claims: { groups: engineering }"), Some("issuers.i.mappings[0]")),
+        (issuer("{}"), None),
         (issuer("claims: {}"), Some("issuers.i.mappings[0].claims")),
         (issuer("claims: { groups: \"a\\tb\" }"), Some("issuers.i.mappings[0].claims.groups")),
         (issuer("policy: { allowed_models: [] }"), Some("issuers.i.mappings[0].policy.allowed_models")),
@@ -63,6 +65,7 @@ fn the_admin_api_rejects_empty_allow_lists_and_broken_patterns_but_not_every_nul
         (Kind::Key, json!({ "allowed_models": [] }), Some("allowed_models")),
         (Kind::Key, json!({ "preferences": { "quantizations": null } }), Some("preferences.quantizations")),
         (Kind::Workspace, json!({ "limits": [{ "models": ["a/*\n"] }] }), Some("limits[0].models[0]")),
+        (Kind::Issuer, json!({ "mappings": [{}, null] }), Some("mappings[1]")),
         (Kind::Guardrail, json!({ "patterns": { "p": "\u{8}x" } }), Some("patterns.p")),
         (Kind::Key, json!({ "limits": null, "preferences": { "data_region": null } }), None),
         (Kind::Provider, json!({ "headers": { "claims": null } }), None),

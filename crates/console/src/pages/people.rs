@@ -62,8 +62,7 @@ fn table(cx: &Context<'_>, list: &Value) -> Markup {
 }
 
 fn forms(cx: &Context<'_>) -> Markup {
-    let person =
-        ui::field("Person", html! { input name="person" required value=[cx.query.get("person")] placeholder="jwt:ISSUER:SUBJECT"; });
+    let person = ui::field("Person", html! { input name="person" required value=[cx.query.get("person")] placeholder="jwt:NAME:SUBJECT"; });
     let options = html! {
         (person)
         label.check { input type="checkbox" name="kill_streams"; "Also cut their running streams" }

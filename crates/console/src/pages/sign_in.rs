@@ -87,7 +87,11 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
     let (groups_claim, catalog) = (&oidc.config.groups_claim, visit.app.source.catalog());
     let issuers = Issuers::of(oidc.issuer(), catalog.as_ref().map_or(&[], |catalog| &catalog.issuers));
     let wanted: Vec<&str> = issuers.claims().chain([&**groups_claim]).collect();
-    let claims = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
+    let mut claims = oidc.finish(&attempt, visit.query.required("code")?, &wanted, visit.now_ms).await?;
+    if catalog.is_err() {
+        // The claims that mappings test were not asked for.
+        claims.mark_incomplete();
+    }
     let bound: BTreeSet<&String> = config.bindings.iter().flat_map(|binding| &binding.groups).collect();
     // Bindings only add roles, so one that is undecided can be left out.
     let undecided = bound.iter().find_map(|pattern| claims.matches(groups_claim, pattern).err());
@@ -100,25 +104,29 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
     let (subject, name) = (claims.get("sub").as_str().unwrap_or_default(), claims.display_name());
     let person =
         issuers.identify(&claims).inspect_err(|(claim, error)| tracing::warn!(claim, %error, "a sign-in has no subject for the API"));
+    let person = person.ok().filter(|person| {
+        let is_taken = people::is_taken(person, visit.app.source.person(person), subject);
+        if is_taken {
+            tracing::warn!(%person, "another account has keys under this e-mail address: revoke them, so that this one can have keys");
+        }
+        !is_taken
+    });
     let identity = |is_stored| Identity::Person {
         issuer: oidc.issuer().to_owned(),
         subject: subject.to_owned(),
         name: name.clone(),
         groups: groups.clone(),
-        api_subject: person.as_ref().ok().map(|person| person.subject().to_owned()),
+        api_subject: person.as_ref().map(|person| person.subject().to_owned()),
         is_stored,
     };
     let viewer = visit.app.viewer(&identity(false), visit.now_ms);
     let viewer = viewer.ok_or_else(|| forbidden(format!("{name} is disabled here. Ask an administrator.")))?;
     let mut is_stored = false;
-    // Without a claim that decides their mapping, the person's keys keep the claims of the sign-in before.
-    if let Ok(person) = &person
-        && visit.app.source.stores_people()
-        && catalog.is_ok()
-        && !issuers.lack_a_claim(&claims)
-    {
-        let stored = people::record(&*visit.app.source, person, &viewer, &claims, config.bind_existing_keys).await;
-        is_stored = stored.inspect_err(|error| tracing::warn!(%person, error = error.message, "a sign-in was not stored")).is_ok();
+    if visit.app.source.stores_people() {
+        let person = person.as_ref().filter(|_| catalog.is_ok());
+        let stored = people::record(&*visit.app.source, &issuers, person, &viewer, &claims, config.bind_existing_keys).await;
+        let stored = stored.inspect_err(|error| tracing::warn!(subject, error = error.message, "a sign-in is not stored yet"));
+        is_stored = stored.is_ok() && person.is_some();
     }
     if viewer.grants.is_empty() {
         let cause = undecided.map(|undecided| format!("{} ", undecided.message())).unwrap_or_default();

@@ -265,6 +265,10 @@ impl Source for Fixture {
         None
     }
 
+    fn ids_of_sub(&self, _: &str, _: &str) -> Vec<PersonId> {
+        Vec::new()
+    }
+
     async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
         Ok(())
     }

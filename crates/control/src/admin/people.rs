@@ -1,5 +1,7 @@
 //! People: listing them, and disabling one with their sessions, tokens and keys.
 
+use std::collections::BTreeSet;
+
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
@@ -7,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_admin::{AdminError, Json, Path, Query, Result};
 use tidegate_identity::{Claims, PersonId};
-use tidegate_proto::v1::{Command, Key, Person, RecordSignIn, SetPersonDisabled, command};
+use tidegate_proto::v1::{Key, Person, SetPersonDisabled, command};
 use tidegate_proto::{FeatureLevel, Kind};
 
 use super::Admin;
@@ -18,7 +20,7 @@ use crate::state::State;
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct PersonPath {
-    /// `jwt:NAME:SUBJECT` as usage shows it, where NAME is an entry of `issuers`; or `ISSUER#SUBJECT` with the value of `iss`.
+    /// `jwt:NAME:SUBJECT` as usage shows it, where NAME is an entry of `issuers`; or `ISSUER#SUBJECT` with that name or the value of `iss`.
     id: String,
 }
 
@@ -116,13 +118,14 @@ pub(super) async fn disable(
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
     let id = resolve(&state, &path.id)?;
-    let known = state.person(id.as_str());
+    let ids = ids_of(&state, &id);
+    let known = ids.iter().filter_map(|id| state.person(id.as_str())).max_by_key(|person| !person.name.is_empty());
     if known.is_none() {
         reject_display_name(&state, &id)?;
     }
     let keys: Vec<String> =
-        keys_of(&state, &id).filter(|key| !body.keep_team_keys || !key.person.is_empty()).map(|key| key.public_id).collect();
-    let set = SetPersonDisabled { person: id.to_string(), disabled: true, other_keys: keys.clone(), kill_streams: body.kill_streams };
+        keys_of(&state, &ids).filter(|key| !body.keep_team_keys || !key.person.is_empty()).map(|key| key.public_id).collect();
+    let set = SetPersonDisabled { disabled: true, other_keys: keys.clone(), kill_streams: body.kill_streams, ..naming(&id, &ids) };
     let applied = admin.write(&context, command::Body::SetPersonDisabled(set)).await?;
     Ok(Json(PersonDisabled {
         blocked: confirm(&admin, &applied, query.wait).await,
@@ -141,28 +144,18 @@ pub(super) async fn enable(
     context.needs_reason()?;
     let state = admin.read(context.consistency).await?;
     let id = resolve(&state, &path.id)?;
-    if issuers(&state).any(|(_, issuer)| issuer.issuer == id.issuer() && issuer.disabled_subjects.iter().any(|one| one == id.subject())) {
+    let ids = ids_of(&state, &id);
+    let is_listed = |subject: &String| ids.iter().any(|id| id.subject() == subject);
+    if issuers(&state).any(|(_, issuer)| id.is_at(&issuer.issuer) && issuer.disabled_subjects.iter().any(is_listed)) {
         let message = format!("`{id}` is in `disabled_subjects` of their issuer: remove them there, and apply the file");
         return Err(AdminError::new(StatusCode::CONFLICT, "conflict", message));
     }
-    let other_keys = keys_of(&state, &id).map(|key| key.public_id).collect();
-    let set = SetPersonDisabled { person: id.to_string(), disabled: false, other_keys, kill_streams: false };
+    let other_keys = keys_of(&state, &ids).map(|key| key.public_id).collect();
+    let set = SetPersonDisabled { disabled: false, other_keys, ..naming(&id, &ids) };
     Ok(Json((&admin.write(&context, command::Body::SetPersonDisabled(set)).await?).into()))
 }
 
 impl Admin {
-    /// Stores what a sign-in to the console says about a person. One that changes nothing needs no leader.
-    pub async fn record_sign_in(&self, actor: &str, sign_in: RecordSignIn) -> Result<()> {
-        let said = (&sign_in.name, &sign_in.claims, &sign_in.workspaces);
-        let known = self.parts.published.load().person(&sign_in.person);
-        if sign_in.keys.is_empty() && known.is_some_and(|known| (&known.name, &known.claims, &known.workspaces) == said) {
-            return Ok(());
-        }
-        let (request_id, body) = (format!("sign-in-{:032x}", fastrand::u128(..)), command::Body::RecordSignIn(sign_in));
-        self.parts.proposer.submit(Command { actor: actor.to_owned(), request_id, body: Some(body), ..Command::default() }).await?;
-        Ok(())
-    }
-
     /// The name of the person of a new personal key. An older edge would serve that key without the person's limits.
     pub(super) async fn person_for_key(&self, state: &State, id: &str) -> Result<String> {
         if let Some(edges) = self.upgrades().edges_below(FeatureLevel::V4).await {
@@ -177,6 +170,7 @@ impl Admin {
 #[derive(Deserialize)]
 struct Issuer {
     issuer: String,
+    subject_claim: Option<String>,
     #[serde(default)]
     disabled_subjects: Vec<String>,
 }
@@ -190,15 +184,48 @@ fn people_after<'a>(state: &'a State, after: &'a str) -> impl Iterator<Item = (&
     all.filter_map(|(id, resource)| Some((id.name(), Person::decode(resource.body.clone()).ok()?)))
 }
 
-/// The person that either form of an id names.
+/// The person that any form of an id names.
 fn resolve(state: &State, text: &str) -> Result<PersonId> {
-    let Some((name, subject)) = PersonId::split_usage_key(text) else {
-        let forms = "write `jwt:NAME:SUBJECT` as usage shows it, or `ISSUER#SUBJECT` as `tidegate people list` does";
-        return PersonId::parse(text).ok_or_else(|| AdminError::bad_request(format!("`{text}` is not the id of a person: {forms}")));
+    let named = |name: &str, subject: &str| {
+        let found = issuers(state).find(|(known, _)| *known == name).map(|(_, entry)| PersonId::new(&entry.issuer, subject));
+        found.ok_or_else(|| AdminError::not_found(format!("`issuers` has no entry `{name}`")))
     };
-    let found = issuers(state).find(|(known, _)| *known == name);
-    let (_, Issuer { issuer, .. }) = found.ok_or_else(|| AdminError::not_found(format!("`issuers` has no entry `{name}`")))?;
-    Ok(PersonId::new(&issuer, subject))
+    if let Some((name, subject)) = PersonId::split_usage_key(text) {
+        return named(name, subject);
+    }
+    let forms = "write `jwt:NAME:SUBJECT` as usage shows it, or `ISSUER#SUBJECT` as `tidegate people list` does";
+    let id = PersonId::parse(text).ok_or_else(|| AdminError::bad_request(format!("`{text}` is not the id of a person: {forms}")))?;
+    // The console's identity provider need not be in `issuers`.
+    let has_created_keys = || id.issuer().contains("://") && keys_of(state, std::slice::from_ref(&id)).next().is_some();
+    if issuers(state).any(|(_, entry)| id.is_at(&entry.issuer)) || state.people_at(id.issuer()).next().is_some() || has_created_keys() {
+        return Ok(id);
+    }
+    named(id.issuer(), id.subject())
+}
+
+/// All ids of the person with this one: by `sub`, by the present `subject_claim`, and those that they had at earlier sign-ins.
+fn ids_of(state: &State, id: &PersonId) -> Vec<PersonId> {
+    let entries: Vec<Issuer> = issuers(state).map(|(_, entry)| entry).filter(|entry| id.is_at(&entry.issuer)).collect();
+    let subjects = |(stored, claims): &(PersonId, Claims)| -> Vec<String> {
+        let names = entries.iter().filter_map(|entry| entry.subject_claim.as_deref()).chain(["sub"]);
+        names.filter_map(|name| claims.subject(name).ok()).chain([stored.subject()]).map(str::to_owned).collect()
+    };
+    let people: Vec<_> = state.people_at(id.issuer()).collect();
+    let named = people.iter().filter(|person| subjects(person).iter().any(|subject| subject == id.subject()));
+    let subs: BTreeSet<&str> = named.filter_map(|(_, claims)| claims.subject("sub").ok()).collect();
+    let same = people.iter().filter(|(_, claims)| claims.subject("sub").is_ok_and(|sub| subs.contains(sub)));
+    let mut ids = vec![id.clone()];
+    for person in same {
+        ids.extend(subjects(person).iter().flat_map(|subject| [id, &person.0].map(|at| PersonId::new(at.issuer(), subject))));
+    }
+    ids.sort_by(|one, other| one.as_str().cmp(other.as_str()));
+    ids.dedup();
+    ids
+}
+
+fn naming(id: &PersonId, all: &[PersonId]) -> SetPersonDisabled {
+    let other_ids = all.iter().filter(|other| *other != id).map(PersonId::to_string).collect();
+    SetPersonDisabled { person: id.to_string(), other_ids, ..SetPersonDisabled::default() }
 }
 
 /// Disabling an e-mail address in place of a subject would succeed, and stop nobody.
@@ -213,12 +240,10 @@ fn reject_display_name(state: &State, id: &PersonId) -> Result<()> {
 }
 
 /// Their personal keys, and the other keys that they created in the console.
-fn keys_of<'a>(state: &'a State, id: &'a PersonId) -> impl Iterator<Item = Key> {
-    // The console names an actor by `sub`, also where another claim is the subject.
-    let claims = state.person(id.as_str()).and_then(|person| Claims::parse(&person.claims)).unwrap_or_default();
-    let creator = PersonId::new(id.issuer(), claims.subject("sub").unwrap_or(id.subject())).actor_suffix();
+fn keys_of<'a>(state: &'a State, ids: &'a [PersonId]) -> impl Iterator<Item = Key> {
+    let creators: Vec<String> = ids.iter().map(PersonId::actor_suffix).collect();
     let keys = state.newest().of_kind(Kind::Key).filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok());
-    keys.filter(move |key| key.person == id.as_str() || key.creator.ends_with(&creator))
+    keys.filter(move |key| ids.iter().any(|id| key.person == id.as_str()) || creators.iter().any(|creator| key.creator.ends_with(creator)))
 }
 
 const PAGE: usize = 100;

@@ -349,7 +349,7 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
     let ann = "/people/https%3A%2F%2Fidp.test%23ann";
     let issuer = tidegate_proto::v1::Resource {
         id: Some((&crate::state::Id::new(tidegate_proto::Kind::Issuer, "company")).into()),
-        body: r#"{"issuer":"https://idp.test","disabled_subjects":["listed"]}"#.into(),
+        body: r#"{"issuer":"https://idp.test","subject_claim":"oid","disabled_subjects":["listed"]}"#.into(),
         revision: 0,
     };
     agree(command::Body::Change(tidegate_proto::v1::Change { upserts: vec![issuer], ..Default::default() })).await;
@@ -361,6 +361,8 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
         ("jwt:company:ann/disable", OPERATOR, 403),
         ("ann/disable", KEYS, 400),
         ("jwt:other:ann/disable", KEYS, 404),
+        ("other%23ann/disable", KEYS, 404),
+        ("https%3A%2F%2Fother.test%23ann/disable", KEYS, 404),
         ("jwt:company:ann@corp.test/disable", KEYS, 400),
         ("jwt:company:listed/enable", KEYS, 409),
         ("jwt:company:never-seen/disable", KEYS, 200),
@@ -371,8 +373,18 @@ async fn a_person_is_disabled_by_either_form_of_their_id() {
     assert_eq!((&disabled["keys"], &disabled["name"]), (&json!([key["id"]]), &json!("ann@corp.test")));
     let found = api.get("/people?search=CORP").await;
     assert_eq!((&found["people"][0]["disabled"], &found["people"][1]), (&json!(true), &Value::Null));
-    assert_eq!(api.post(&format!("{ann}/enable"), KEYS, reason).await.1["changed"], 2);
+    assert_eq!(api.post(&format!("{ann}/enable"), KEYS, reason.clone()).await.1["changed"], 2);
     assert_eq!(api.get(ann).await["disabled"], false);
+
+    // He signed in while the subject was `sub`.
+    let (person, claims) = ("https://idp.test#bob".into(), r#"{"sub":"bob","oid":"o1"}"#.into());
+    agree(command::Body::RecordSignIn(RecordSignIn { person, claims, ..RecordSignIn::default() })).await;
+    let (_, key) = api.post("/keys", KEYS, json!({ "name": "his", "person": "company#bob", "reason": "r" })).await;
+    let (_, disabled) = api.post("/people/company%23o1/disable", KEYS, reason.clone()).await;
+    assert_eq!((&disabled["id"], &disabled["keys"]), (&json!("https://idp.test#o1"), &json!([key["id"]])));
+    assert_eq!(api.get("/people/jwt:company:bob").await["disabled"], true);
+    api.post("/people/jwt:company:bob/enable", KEYS, reason).await;
+    assert_eq!(api.get("/people/jwt:company:o1").await["disabled"], false);
 }
 
 #[tokio::test]

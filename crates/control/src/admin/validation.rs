@@ -111,8 +111,7 @@ impl Admin {
             if found.is_empty() {
                 continue;
             }
-            let stored: BTreeSet<String> = (self.parts.inspect)(kind, before).permissive.into_iter().map(|problem| problem.path).collect();
-            let new = found.into_iter().filter(|problem| !stored.contains(&problem.path));
+            let new = introduced((self.parts.inspect)(kind, before).permissive, found).into_iter();
             problems.extend(new.map(|problem| Problem { resource: name.map(|name| (&Id::new(kind, name)).into()), ..problem }));
         }
         if problems.is_empty() { Ok(()) } else { Err(AdminError::invalid(problems)) }
@@ -172,4 +171,37 @@ fn with(set: &ResourceSet, changes: &Changes) -> Vec<Resource> {
     let mut resources: Vec<Resource> = kept.map(|(_, resource)| resource.as_ref().clone()).collect();
     resources.extend(changes.iter().filter_map(|(id, body)| Some(Resource { id: Some(id.into()), body: body.clone()?, revision: 0 })));
     resources
+}
+
+/// The findings that are not among the stored ones. One that has only moved within its list is not new.
+fn introduced(stored: Vec<Problem>, mut found: Vec<Problem>) -> Vec<Problem> {
+    let setting = |path: &str| path.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest)).collect::<String>();
+    let mut stored: BTreeSet<String> = stored.into_iter().map(|problem| problem.path).collect();
+    found.retain(|problem| !stored.remove(&problem.path));
+    let mut moved = BTreeMap::<String, usize>::new();
+    for path in &stored {
+        *moved.entry(setting(path)).or_default() += 1;
+    }
+    found.retain(|problem| moved.get_mut(&setting(&problem.path)).filter(|left| **left > 0).map(|left| *left -= 1).is_none());
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_finding_may_move_but_not_multiply() {
+        let problem = |path: &&str| Problem { resource: None, path: (*path).to_owned(), message: String::new(), help: Vec::new() };
+        let at = |paths: &[&str]| paths.iter().map(problem).collect::<Vec<_>>();
+        for (found, new) in [
+            (&["m[0].claims"][..], &[][..]),
+            (&["m[0].claims", "m[1].claims"], &["m[0].claims"]),
+            (&["m[2].claims", "m[3].claims"], &["m[3].claims"]),
+            (&["m[1].only"], &["m[1].only"]),
+        ] {
+            let paths: Vec<_> = introduced(at(&["m[1].claims"]), at(found)).into_iter().map(|problem| problem.path).collect();
+            assert_eq!(paths, new);
+        }
+    }
 }

@@ -3,6 +3,7 @@
 //! Disabling a person also sets `disabled` on their keys, so that those reach edges as any other revocation does.
 
 use prost::Message;
+use tidegate_identity::{Claims, PersonId};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{Person, RecordSignIn, RefusalCode, Refused, SetPersonDisabled};
 
@@ -15,15 +16,44 @@ impl State {
     pub fn person(&self, id: &str) -> Option<Person> {
         Person::decode(self.get(Kind::Person, id)?.body.clone()).ok()
     }
+
+    /// Everyone who is stored for an identity provider, with the claims of their last sign-in.
+    pub(crate) fn people_at<'a>(&'a self, issuer: &'a str) -> impl Iterator<Item = (PersonId, Claims)> {
+        self.newest().of_kind(Kind::Person).filter_map(move |(id, resource)| {
+            let id = PersonId::parse(id.name()).filter(|id| id.is_at(issuer))?;
+            Some((id, Claims::parse(&Person::decode(resource.body.clone()).ok()?.claims).unwrap_or_default()))
+        })
+    }
+
+    /// The ids under which somebody with this `sub` has signed in. One that has keys comes first.
+    pub fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId> {
+        let mut ids: Vec<_> = self.people_at(issuer).filter(|(_, claims)| claims.get("sub") == sub).map(|(id, _)| id).collect();
+        ids.sort_by_key(|id| self.person(id.as_str()).is_none_or(|person| person.keys.is_empty()));
+        ids
+    }
 }
 
 pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Result<(), Refused> {
-    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind } = asked.clone();
+    let RecordSignIn { person: id, name, claims, workspaces, keys: to_bind, other_ids, has_issuer } = asked.clone();
     let known = draft.state.person(&id).unwrap_or_default();
     if known.disabled {
         return Err(disabled(&id));
     }
-    put(draft, &id, &Person { name, claims, workspaces, ..known })?;
+    let signed_in = |known| Person { name: name.clone(), claims: claims.clone(), workspaces: workspaces.clone(), has_issuer, ..known };
+    let mut person = signed_in(known);
+    for other_id in other_ids.iter().filter(|other| **other != id) {
+        let Some(mut other) = draft.state.person(other_id).filter(|other| !other.disabled) else { continue };
+        let staying = other.keys.len().saturating_sub(KEYS.saturating_sub(person.keys.len()));
+        for public_id in other.keys.split_off(staying) {
+            if let Ok((key_id, mut key)) = keys::present(draft, &public_id) {
+                key.person.clone_from(&id);
+                keys::put(draft, &key_id, &key)?;
+            }
+            person.keys.push(public_id);
+        }
+        put(draft, other_id, &signed_in(other))?;
+    }
+    put(draft, &id, &person)?;
     for public_id in &to_bind {
         // It may have been revoked meanwhile.
         let Ok((key_id, mut key)) = keys::present(draft, public_id) else { continue };
@@ -37,12 +67,13 @@ pub(super) fn record_sign_in(draft: &mut Draft<'_>, asked: &RecordSignIn) -> Res
 }
 
 pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> Result<(), Refused> {
-    let known = draft.state.person(&asked.person);
-    if known.is_none() && !asked.disabled {
+    let ids = std::iter::once(&asked.person).chain(&asked.other_ids);
+    let people: Vec<_> =
+        ids.filter_map(|id| Some((id, draft.state.person(id).or_else(|| asked.disabled.then(Person::default))?))).collect();
+    if people.is_empty() {
         return Err(refuse(RefusalCode::NotFound, format!("no person `{}` is known", asked.person)));
     }
-    let mut person = known.unwrap_or_default();
-    for public_id in person.keys.iter().chain(&asked.other_keys) {
+    for public_id in people.iter().flat_map(|(_, person)| &person.keys).chain(&asked.other_keys) {
         let Ok((id, mut key)) = keys::present(draft, public_id) else { continue };
         // A key that was disabled for another reason stays so.
         let changes = if asked.disabled { !key.disabled } else { key.disabled_with_person };
@@ -53,15 +84,18 @@ pub(super) fn set_disabled(draft: &mut Draft<'_>, asked: &SetPersonDisabled) -> 
             draft.revisit([id]);
         }
     }
-    if asked.disabled && !person.disabled {
-        person.disabled_ms = draft.now_ms;
+    for (id, mut person) in people {
+        if asked.disabled && !person.disabled {
+            person.disabled_ms = draft.now_ms;
+        }
+        if asked.disabled && asked.kill_streams {
+            // Also for a person who is disabled already.
+            draft.revisit([Id::new(Kind::Person, id)]);
+            draft.cut_streams();
+        }
+        put(draft, id, &Person { disabled: asked.disabled, ..person })?;
     }
-    if asked.disabled && asked.kill_streams {
-        // Also for a person who is disabled already.
-        draft.revisit([Id::new(Kind::Person, &asked.person)]);
-        draft.cut_streams();
-    }
-    put(draft, &asked.person, &Person { disabled: asked.disabled, ..person })
+    Ok(())
 }
 
 /// Makes a key one of a person's.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use tidegate_identity::{Claims, Undecided};
+use tidegate_identity::{Claims, PersonId, Undecided};
 
 use super::KeyPolicy;
 
@@ -39,7 +39,7 @@ impl IssuerConfig {
             let conditions: Vec<_> = entry.mappings.iter().map(|mapping| &mapping.claims).collect();
             Some(claims.select_for_key(&conditions).transpose()?.map(|found| (entry, &entry.mappings[found])))
         };
-        all.iter().filter(|entry| entry.issuer == issuer).find_map(select).transpose()
+        all.iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).find_map(select).transpose()
     }
 
     pub(crate) fn disables(&self, subject: &str) -> bool {

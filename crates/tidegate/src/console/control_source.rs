@@ -183,12 +183,22 @@ impl Source for ControlSource {
     }
 
     fn person(&self, id: &PersonId) -> Option<PersonInfo> {
-        let Person { disabled, disabled_ms, workspaces, .. } = self.published.load().person(id.as_str())?;
-        Some(PersonInfo { disabled, disabled_ms, workspaces })
+        let state = self.published.load();
+        let Person { disabled, disabled_ms, claims, keys, .. } = state.person(id.as_str())?;
+        let claims = keys.iter().any(|key| state.get(Kind::Key, key).is_some()).then(|| Claims::parse(&claims)).flatten();
+        Some(PersonInfo { disabled, disabled_ms, key_holder: claims.and_then(|claims| claims.get("sub").as_str().map(str::to_owned)) })
     }
 
-    async fn record_sign_in(&self, actor: &str, SignIn { person, name, claims, workspaces, keys }: SignIn) -> Result<()> {
-        self.admin.record_sign_in(actor, RecordSignIn { person: person.to_string(), name, claims: claims.into(), workspaces, keys }).await
+    fn ids_of_sub(&self, issuer: &str, sub: &str) -> Vec<PersonId> {
+        self.published.load().ids_of_sub(issuer, sub)
+    }
+
+    async fn record_sign_in(&self, actor: &str, sign_in: SignIn) -> Result<()> {
+        let SignIn { person, name, claims, workspaces, keys, other_ids, has_issuer } = sign_in;
+        let (person, other_ids) = (person.to_string(), other_ids.iter().map(PersonId::to_string).collect());
+        self.admin
+            .record_sign_in(actor, RecordSignIn { person, name, claims: claims.into(), workspaces, keys, other_ids, has_issuer })
+            .await
     }
 
     fn admin(&self) -> Option<&InProcess> {

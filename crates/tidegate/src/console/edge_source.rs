@@ -202,6 +202,10 @@ impl Source for StandaloneSource {
         None
     }
 
+    fn ids_of_sub(&self, _: &str, _: &str) -> Vec<PersonId> {
+        Vec::new()
+    }
+
     async fn record_sign_in(&self, _: &str, _: SignIn) -> Result<()> {
         Err(AdminError::bad_request("a standalone edge stores no sign-ins"))
     }

@@ -128,9 +128,16 @@ fn an_edge_reads_only_allowed_files_and_loses_only_the_credential() {
     for (name, text) in [("llm/key", "allowed"), ("llm/lines", "a\nb"), ("llm-other", "private")] {
         std::fs::write(at(name), text).unwrap();
     }
-    let allowed = [at("llm")];
+    for (link, target) in [("llm/inside", "key"), ("llm/outside", "../llm-other"), ("llm/up", ".."), ("mount", "llm")] {
+        std::os::unix::fs::symlink(target, at(link)).unwrap();
+    }
+    let allowed = [at("llm"), at("mount")];
     for (name, allowed, expected) in [
         ("llm/key", Some(&allowed[..]), Ok("allowed")),
+        ("llm/inside", Some(&allowed), Ok("allowed")),
+        ("mount/inside", Some(&allowed), Ok("allowed")),
+        ("llm/outside", Some(&allowed), Err("not in `control.allowed_files`")),
+        ("llm/up/llm-other", Some(&allowed), Err("not in `control.allowed_files`")),
         ("llm/key", None, Err("not in `control.allowed_files`")),
         ("llm-other", Some(&allowed), Err("not in `control.allowed_files`")),
         ("llm/../llm-other", Some(&allowed), Err("not in `control.allowed_files`")),

@@ -17,7 +17,7 @@ fn create(id: &str, person: &str) -> Command {
 }
 
 fn set_disabled(disabled: bool) -> Command {
-    let set = SetPersonDisabled { person: ANN.into(), disabled, other_keys: vec!["team".into(), "gone".into()], kill_streams: false };
+    let set = SetPersonDisabled { person: ANN.into(), disabled, other_keys: vec!["team".into(), "gone".into()], ..Default::default() };
     command(command::Body::SetPersonDisabled(set))
 }
 
@@ -62,4 +62,17 @@ fn a_person_keeps_revoked_keys_until_the_list_is_full() {
     cluster.done(&create("new", ANN));
     let keys = cluster.state.person(ANN).unwrap().keys;
     assert_eq!([&*keys[0], &*keys[1], &*keys[199]], ["k0", "k2", "new"]);
+}
+
+#[test]
+fn keys_follow_their_person_to_a_new_id() {
+    let (mut cluster, new) = (Cluster::default(), "https://idp.test#new");
+    cluster.done(&sign_in(&[]));
+    cluster.done(&create("a", ANN));
+    let again = RecordSignIn { person: new.into(), claims: r#"{"sub":"ann"}"#.into(), other_ids: vec![ANN.into()], ..Default::default() };
+    cluster.done(&command(command::Body::RecordSignIn(again)));
+    assert_eq!(Key::decode(cluster.state.get(Kind::Key, "a").unwrap().body.clone()).unwrap().person, new);
+    assert_eq!([new, ANN].map(|id| cluster.state.person(id).unwrap().keys.len()), [1, 0]);
+    let ids = cluster.state.ids_of_sub("https://idp.test", "ann");
+    assert_eq!(ids.iter().map(|id| id.as_str()).collect::<Vec<_>>(), [new, ANN]);
 }

@@ -12,11 +12,13 @@ use parking_lot::Mutex;
 use tidegate_ledger::Fee;
 use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
 
-use super::people::{Grant, Person};
+use super::people::{Grant, OTHER_WORKSPACE, Person};
 use super::{AuthFailure, Keys, Policy, Restrictions};
 use crate::active_config::hash;
 use crate::active_config::rules::{ActiveRules, RuleBook};
-use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, WorkspaceConfig};
+use crate::config::{
+    ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, Rules, WorkspaceConfig,
+};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
 #[derive(Debug, Default)]
@@ -147,6 +149,17 @@ impl Owners {
         Arc::clone(self.of_owner.lock().entry(owner.clone()).or_insert_with(narrowed))
     }
 
+    /// Whether a key of `workspace` and `organisation` would escape something that binds each person whom a mapping sends to `mapped`.
+    fn escapes(&self, mapped: &str, workspace: Option<&str>, organisation: Option<&str>) -> bool {
+        let binds = |policy: &OwnerPolicy, rules: &Rules, limits: &[Limit]| {
+            *policy != OwnerPolicy::default() || *rules != Rules::default() || limits.iter().any(|limit| limit.per_user)
+        };
+        let Some(mapped) = self.workspaces.get(mapped) else { return true };
+        let above = self.organisations.get(&mapped.organisation).filter(|above| Some(&*above.name) != organisation);
+        (Some(&*mapped.name) != workspace && binds(&mapped.policy, &mapped.rules, &mapped.limits))
+            || above.is_some_and(|above| binds(&above.policy, &above.rules, &above.limits))
+    }
+
     /// Shares global limits among these `regions`. `own` is this edge's region, and `shares` are its shares.
     pub(crate) fn sharing(self, regions: &[String], own: &Arc<str>, shares: &Arc<Shares>) -> Self {
         let regions = regions.iter().map(|region| region.as_str().into()).collect();
@@ -223,7 +236,12 @@ impl Account {
             Ok(grant) => grant,
             Err(failure) => return Ok(Self::none(owners).refused(failure, String::new())),
         };
-        let mapped = grant.as_ref().and_then(|grant| grant.mapping).map(|mapping| &mapping.policy);
+        let mapping = grant.as_ref().and_then(|grant| grant.mapping);
+        let mapped_to = mapping.and_then(|mapping| mapping.workspace.as_deref());
+        if mapped_to.is_some_and(|mapped_to| owners.escapes(mapped_to, own.membership.workspace.as_deref(), named)) {
+            return Ok(Self::none(owners).refused(AuthFailure::Forbidden(OTHER_WORKSPACE), String::new()));
+        }
+        let mapped = mapping.map(|mapping| &mapping.policy);
         let person = own.person.filter(|person| own.is_personal_key || !person.record.keys.is_empty());
         let person = person.map(|person| PersonalAccount::of(person, own.key, grant.as_ref(), named, owners)).transpose()?.map(Box::new);
         let of_person = mapped.into_iter().flat_map(|policy| &policy.limits).map(|limit| Limit { of_person: true, ..limit.clone() });

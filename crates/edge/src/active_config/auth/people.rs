@@ -59,26 +59,40 @@ impl Person {
 
     /// What applies to this person's key in `workspace`. The mappings are those of now, and the claims those of the last sign-in.
     pub(super) fn grant<'a>(&self, issuers: &'a [IssuerConfig], workspace: Option<&str>) -> Result<Grant<'a>, AuthFailure> {
-        let entries = || issuers.iter().filter(|entry| entry.issuer == self.id.issuer());
-        if self.record.disabled || entries().any(|entry| entry.disables(self.id.subject())) {
+        let entries = || issuers.iter().filter(|entry| self.id.is_at(&entry.issuer));
+        let claims = Claims::parse(&self.record.claims);
+        // `subject_claim` may have changed since the sign-in.
+        let subject_by = |claim: &str| claims.as_ref().and_then(|claims| claims.subject(claim).ok()).unwrap_or(self.id.subject());
+        let is_listed = |entry: &IssuerConfig| {
+            [self.id.subject(), subject_by("sub"), subject_by(&entry.subject_claim)].into_iter().any(|subject| entry.disables(subject))
+        };
+        let counted_as = |entry: &IssuerConfig| PersonId::new(&entry.issuer, subject_by(&entry.subject_claim)).usage_key(&entry.name);
+        if self.record.disabled || entries().any(is_listed) {
             return Err(AuthFailure::PersonDisabled);
         }
-        let claims = Claims::parse(&self.record.claims).ok_or(AuthFailure::Forbidden(NO_ACCESS))?;
-        let found = IssuerConfig::for_key(issuers, self.id.issuer(), &claims);
+        if self.record.has_issuer && entries().next().is_none() {
+            return Err(AuthFailure::Forbidden(NO_ISSUER));
+        }
+        let claims = claims.as_ref().ok_or(AuthFailure::Forbidden(NO_ACCESS))?;
+        let found = IssuerConfig::for_key(issuers, self.id.issuer(), claims);
         if let Some((entry, mapping)) = found.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))? {
-            return Ok(Grant { counted_as: self.id.usage_key(&entry.name).into(), mapping: Some(mapping) });
+            return Ok(Grant { counted_as: counted_as(entry).into(), mapping: Some(mapping) });
         }
         // Otherwise losing every group would lift every restriction.
         if !self.record.workspaces.iter().any(|name| Some(name.as_str()) == workspace) {
             return Err(AuthFailure::Forbidden(NO_ACCESS));
         }
-        let name = entries().next().map_or(self.id.issuer(), |entry| &entry.name);
-        Ok(Grant { counted_as: self.id.usage_key(name).into(), mapping: None })
+        let counted_as = entries().next().map_or_else(|| self.id.usage_key(self.id.issuer()), counted_as);
+        Ok(Grant { counted_as: counted_as.into(), mapping: None })
     }
 }
 
 const NO_ACCESS: &str = "This is a personal API key, and its person's last sign-in to the console gave them neither a mapping nor the role \
                          `member` in its workspace. Sign in again, or ask an operator.";
+const NO_ISSUER: &str = "This is a personal API key, and its person's identity provider is no longer in `issuers`. Ask an operator, or sign in \
+                         to the console again.";
+pub(super) const OTHER_WORKSPACE: &str = "This is a personal API key, and its person's mapping names another workspace, whose restrictions the \
+                                          key would escape. Use a token or a key of that workspace, or ask an operator.";
 
 #[cfg(test)]
 mod tests;

@@ -45,7 +45,7 @@ fn config(workspace: Option<&str>) -> MeshConfig {
 
 fn person(subject: &str, claims: &Value, workspaces: &[&str]) -> Arc<Person> {
     let (workspaces, keys) = (workspaces.iter().map(|name| (*name).to_owned()).collect(), vec!["k".into(), "revoked".into()]);
-    let record = v1::Person { claims: claims.to_string().into(), workspaces, keys, ..v1::Person::default() };
+    let record = v1::Person { claims: claims.to_string().into(), workspaces, keys, has_issuer: true, ..v1::Person::default() };
     Arc::new(Person { id: PersonId::new(ISSUER, subject), record, revision: 1 })
 }
 
@@ -102,12 +102,46 @@ fn a_personal_key_has_the_restrictions_of_the_mapping() {
 fn a_key_works_only_while_the_last_sign_in_gives_access() {
     let owners = Arc::new(Owners::of_config(&config(Some("eng"))));
     let omitted = AuthFailure::Forbidden(tidegate_identity::Undecided::Omitted.message());
+    let unavailable = AuthFailure::Forbidden(tidegate_identity::Undecided::Unavailable.message());
     for (subject, claims, workspaces, expected) in [
         ("ann", json!({ "groups": ["support"] }), &["eng"][..], None),
         ("ann", json!({ "groups": [] }), &["other"], Some(AuthFailure::Forbidden(NO_ACCESS))),
         ("ann", json!({ "_claim_names": { "groups": "src1" } }), &["eng"], Some(omitted)),
+        ("ann", json!({ "_userinfo_failed": true }), &["eng"], Some(unavailable)),
+        ("earlier", json!({ "sub": "listed", "groups": ["interns"] }), &["eng"], Some(AuthFailure::PersonDisabled)),
         ("listed", json!({ "groups": ["interns"] }), &["eng"], Some(AuthFailure::PersonDisabled)),
     ] {
         assert_eq!(key_of(&person(subject, &claims, workspaces)).charged(&owners).err(), expected, "{subject} {claims}");
     }
+}
+
+/// The account of an intern's key in `eng`.
+fn of_intern(config: &MeshConfig) -> Result<Arc<Account>, AuthFailure> {
+    key_of(&person("ann", &json!({ "groups": ["interns"] }), &["eng"])).charged(&Arc::new(Owners::of_config(config)))
+}
+
+#[test]
+fn a_key_does_not_escape_the_workspace_of_its_mapping() {
+    let (plain, per_user) = (WorkspaceConfig::new("box", "acme"), |scope| vec![Limit { per_user: true, ..daily(scope, 1) }]);
+    let policy = crate::config::OwnerPolicy { allowed_models: vec!["small".into()], ..Default::default() };
+    for (workspace, works) in [
+        (plain.clone(), true),
+        (WorkspaceConfig { policy, ..plain.clone() }, false),
+        (WorkspaceConfig { limits: per_user(Scope::Workspace), ..plain }, false),
+        (WorkspaceConfig::new("box", "strict"), false),
+    ] {
+        let mut config = config(Some("box"));
+        config.organisations.push(OrganisationConfig { limits: per_user(Scope::Organisation), ..OrganisationConfig::new("strict") });
+        config.workspaces.push(workspace);
+        assert_eq!(of_intern(&config).err(), (!works).then_some(AuthFailure::Forbidden(OTHER_WORKSPACE)), "{:?}", config.workspaces);
+    }
+}
+
+#[test]
+fn a_change_of_the_issuer_lifts_no_restriction() {
+    let mut config = config(Some("eng"));
+    config.issuers[0].issuer.push('/');
+    assert!(of_intern(&config).unwrap().restrictions.limits_models());
+    config.issuers.clear();
+    assert_eq!(of_intern(&config).err(), Some(AuthFailure::Forbidden(NO_ISSUER)));
 }
