@@ -13,7 +13,7 @@ import { BINARY, chat, freePorts, responds, Sandbox, tidegate, waitFor } from ".
 const sandbox = new Sandbox();
 const signingKey = newSigningKey("first");
 const groups = { ann: ["team-interns"], bob: ["team-staff"], cat: ["team-guests"], dan: ["team-staff"], root: ["admins"] };
-let at, identity, provider, control, edge, declared, ann, annsKey;
+let at, identity, provider, control, edge, declared, ann, annsKey, userinfoFails;
 
 const admin = (...options) => JSON.parse(tidegate(...options, "--json", "--control", at("admin")));
 const status = async (key, model = "house/small") => (await chat(at("api"), key, { model, max_tokens: 10 })).status;
@@ -115,7 +115,8 @@ before(async () => {
   const first = await freePorts(names.length);
   const port = (name) => first + names.indexOf(name);
   at = (name) => `http://127.0.0.1:${port(name)}`;
-  const options = { keys: [signingKey], groupsOf: (login) => groups[login] };
+  const onRequest = (context) => userinfoFails && context.path === "/me" && (context.status = 500);
+  const options = { keys: [signingKey], groupsOf: (login) => groups[login], onRequest };
   identity = await startIdentityProvider(port("identity"), `${at("console")}/sign-in/callback`, options);
   provider = createServer(respond).listen(port("provider"), "127.0.0.1");
   await once(provider, "listening");
@@ -179,6 +180,21 @@ test("a key follows the groups of the last sign-in", async () => {
   groups.ann = ["team-staff"];
   ann = await signIn("ann");
   await waitFor("she may use the other model", async () => (await status(annsKey, "house/large")) === 200);
+});
+
+test("a key keeps no access after a sign-in whose claims are incomplete or too large to store", async () => {
+  const many = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(1000, "x"));
+  for (const [fails, more] of [
+    [true, []],
+    [false, many],
+  ]) {
+    [userinfoFails, groups.ann] = [fails, ["team-interns", ...more]];
+    await signIn("ann");
+    await becomes(annsKey, 403);
+    [userinfoFails, groups.ann] = [false, ["team-staff"]];
+    ann = await signIn("ann");
+    await becomes(annsKey, 200);
+  }
 });
 
 test("disabling a person ends their session, token, key and streams, and enabling undoes it", async () => {
