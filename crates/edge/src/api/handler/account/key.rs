@@ -111,7 +111,11 @@ fn allowed_models(restrictions: &Restrictions, state: &RoutingState) -> Vec<Stri
 
 /// The least that is left of any budget which counts all requests, at any level.
 fn spend_remaining(limits: &[Remaining]) -> Option<Money> {
-    let counts_all = |limit: &Limit| limit.dimension.is_spend() && limit.model.is_none() && limit.provider.is_none() && !limit.shadow;
+    let counts_all = |limit: &Limit| {
+        limit.dimension.is_spend()
+            && [&limit.model, &limit.provider].iter().all(|only| only.as_deref().is_none_or(|only| only == "*"))
+            && !limit.shadow
+    };
     let least = limits.iter().filter(|one| counts_all(&one.bucket.limit)).map(|one| one.remaining).min()?;
     Some(usd(u64::try_from(least).unwrap_or(0)))
 }
