@@ -37,7 +37,7 @@ impl Passages {
             let info = text.info;
             match info.form {
                 TextForm::FieldName => {}
-                TextForm::Whole if matches!(info.role, TextRole::Other | TextRole::MediaUrl) && !text.text.contains([' ', '@']) => {}
+                TextForm::Whole if matches!(info.role, TextRole::Other | TextRole::MediaUrl) && is_identifier(&text.text) => {}
                 TextForm::Whole => {
                     passages.joined.push_str(&text.text);
                     passages.whole.push(Whole { end: passages.joined.len().try_into().ok()?, index: text.index.try_into().ok()? });
@@ -74,5 +74,24 @@ impl Passages {
             return false;
         }
         streamed.indices.iter().enumerate().all(|(part, index)| texts.replace(*index, if part == 0 { text } else { "" }).is_ok())
+    }
+}
+
+/// A name, an ID or a URL without a query. Prose in other scripts, minified JSON and CSV have no spaces either, and are none.
+fn is_identifier(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./:+=#$".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use tidegate_wire::Api;
+
+    use super::*;
+
+    #[test]
+    fn a_service_gets_texts_without_spaces_but_no_identifiers() {
+        let message = r#"{"result":{"contents":[{"uri":"file:///a.csv","text":"ann,bob"},{"mimeType":"text/plain","text":"你好"}]}}"#;
+        let texts = Api::Mcp.response_texts(message.into()).unwrap().with_other_strings();
+        assert_eq!(Passages::of(&texts).unwrap().iter().collect::<Vec<_>>(), ["ann,bob", "你好"]);
     }
 }

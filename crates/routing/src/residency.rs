@@ -21,6 +21,15 @@ pub fn is_jurisdiction(name: &str) -> bool {
     JURISDICTIONS.iter().any(|(names, _)| has(names, name))
 }
 
+/// The one of these that has the fewest cloud regions. A name that has none, such as an operator's own jurisdiction, comes last.
+pub fn narrowest(names: &[String]) -> Option<&String> {
+    let regions = || REGIONS.iter().flat_map(|(_, regions)| regions.split(' '));
+    names.iter().min_by_key(|name| {
+        let count = if names.len() > 1 { regions().filter(|region| is_within(region, name)).count() } else { 0 };
+        (count == 0, count)
+    })
+}
+
 /// The ISO 3166 code of a cloud region's country.
 pub fn country_of(region: &str) -> Option<&'static str> {
     REGIONS.iter().find(|(_, regions)| has(regions, region)).map(|(country, _)| *country)
@@ -77,6 +86,14 @@ const REGIONS: [(&str, &str); 20] = [
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_narrowest_name_does_not_depend_on_the_order() {
+        for [narrow, wide] in [["eu", "europe"], ["eu", "eea"], ["eu-west-1", "eu"], ["us", "ours"]].map(|pair| pair.map(str::to_owned)) {
+            assert_eq!(narrowest(&[narrow.clone(), wide.clone()]), Some(&narrow));
+            assert_eq!(narrowest(&[wide, narrow.clone()]), Some(&narrow));
+        }
+    }
 
     #[test]
     fn jurisdictions_follow_countries_and_other_names_their_prefixes() {

@@ -19,7 +19,7 @@ pub(crate) struct Preferences {
     /// Use only endpoints that honor every parameter of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) require_parameters: Option<bool>,
-    /// `deny` removes endpoints that train on prompts.
+    /// `deny` removes endpoints that train on prompts or retain them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) data_collection: Option<DataCollectionName>,
     /// Use only endpoints with zero data retention (ZDR).

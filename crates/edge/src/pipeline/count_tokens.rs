@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
-use tidegate_routing::{EndpointIndex, Intent, Plan, Timestamp};
+use tidegate_routing::EndpointIndex;
 use tidegate_wire::{Api, Texts};
 
 use super::admit::{Admissible, Admitted, Permit, Subject, admit};
@@ -63,8 +63,7 @@ impl Admissible for Count<'_> {
         // With one endpoint, a plan says that the policy admits this very server.
         let &[endpoint] = state.snapshot.endpoints_of(model) else { return Ok(()) };
         let counts = state.target(endpoint).provider.server.as_ref().is_some_and(|server| server.config.count_tokens);
-        let intent = Intent { preferences: Arc::clone(policy.preferences()), ..Intent::new(model, Timestamp(u64::MAX), 0) };
-        let is_asked = counts && call.api() == Api::Messages && policy.allows(state, model) && Plan::new(&state.snapshot, intent).is_ok();
+        let is_asked = counts && call.api() == Api::Messages && policy.can_reach(state, model);
         self.server = is_asked.then_some(endpoint);
         Ok(())
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tidegate_routing::{ModelIndex, Preferences};
+use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Timestamp};
 
 use crate::active_config::auth::{Account, Restrictions};
 use crate::active_config::state::RoutingState;
@@ -44,6 +44,12 @@ impl EffectivePolicy {
     #[inline]
     pub(crate) fn allows(&self, state: &RoutingState, model: ModelIndex) -> bool {
         self.restrictions.allows(&state.snapshot, model)
+    }
+
+    /// Whether the model is allowed, and has an endpoint that the preferences leave.
+    pub(crate) fn can_reach(&self, state: &RoutingState, model: ModelIndex) -> bool {
+        let intent = Intent { preferences: Arc::clone(self.preferences()), ..Intent::new(model, Timestamp(u64::MAX), 0) };
+        self.allows(state, model) && Plan::new(&state.snapshot, intent).is_ok()
     }
 }
 

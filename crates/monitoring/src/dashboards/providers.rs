@@ -34,7 +34,8 @@ fn states() -> Row {
                 .about("Attempts that Tidegate ended because of an outage, a timeout or a stall. Providers may bill them.")
                 .ask(
                     "{{provider}} {{reason}}",
-                    r#"sum by (provider, reason) (rate(tidegate_edge_abandoned_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))"#,
+                    r#"sum by (provider, reason) (rate(tidegate_edge_abandoned_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))
+  or on (provider) 0 * sum by (provider) (tidegate_edge_attempts_total{region=~"$region", provider=~"$provider"})"#,
                 ),
             Panel::new(View::Table, Unit::Share, "Uptime")
                 .about("Uptime over the time with data, averaged over a provider's endpoints.")

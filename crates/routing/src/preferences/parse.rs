@@ -164,8 +164,7 @@ fn cutoffs(path: &str, value: &Value) -> Result<Cutoffs, PreferencesError> {
 
 /// The inverse of [`from_value`], for the fields of [`Preferences::filters`].
 pub(super) fn filters(preferences: &Preferences) -> serde_json::Map<String, Value> {
-    let regions = &preferences.data_regions;
-    let narrowest = regions.iter().find(|one| regions.iter().all(|other| crate::residency::is_within(one, other))).or(regions.first());
+    let narrowest = crate::residency::narrowest(&preferences.data_regions);
     let max_price = preferences.max_price.map(|MaxPrice { prompt, completion, request, image, audio }| {
         let per_million = [("prompt", prompt), ("completion", completion)].map(|part| (part, PICODOLLARS_PER_MILLION_TOKENS));
         let parts =

@@ -512,8 +512,10 @@ async fn a_key_sees_what_it_can_use_and_anybody_what_retains_nothing() {
         })
         .start()
         .await;
-    assert_eq!(mesh.get("/v1/models/count").await.json()["data"]["count"], 3);
-    assert_eq!(mesh.get("/v1/models/count?q=house").await.json()["data"]["count"], 2);
+    let anybody = mesh.caller().without_key();
+    assert_eq!(ids(&mesh.get("/v1/models").await), ["m"]);
+    assert_eq!(anybody.get("/v1/models/count").await.json()["data"]["count"], 3);
+    assert_eq!(anybody.get("/v1/models/count?q=house").await.json()["data"]["count"], 2);
     assert_eq!(ids(&mesh.get("/v1/models/user").await), ["m"]);
     assert_eq!(mesh.caller().without_key().get("/v1/models/user").await.status, 401);
     let endpoints = mesh.get("/v1/endpoints/zdr").await.json();

@@ -86,6 +86,8 @@ async fn every_promised_metric_is_there_with_its_type_and_labels() {
     let (mesh, _authority) = lively(|_| {}).await;
     // Time has to pass before there is a share of it.
     mesh.until_metric("tidegate_provider_uptime_ratio", &[], |ratio| ratio > 0.0).await;
+    // The ledger counts on a thread of its own.
+    mesh.until_metric("tidegate_ledger_records_total", &[], |records| records > 0.0).await;
     let scrape = Scrape::of(&mesh).await;
     let expected: [(&str, &str, &[&str]); 50] = [
         ("tidegate_edge_requests_total", "counter", &["dialect", "model", "status", "error_type"]),

@@ -41,7 +41,10 @@ fn requests_are_sent_as_expected() {
             user: case["user"].as_str(),
             stream: call.stream(),
         };
-        let sent = encode(&call, &target).unwrap();
+        let mut sent = encode(&call, &target).unwrap();
+        if target.quirks.aggregator {
+            sent.add_provider_object(call.provider(), serde_json::Map::new()).unwrap();
+        }
         let body: Value = tidegate_json::from_slice(&sent.contiguous_body()).unwrap();
         let mut actual = serde_json::json!({"path": sent.path, "dropped": sent.dropped.as_slice(), "body": body});
         for change in &sent.changed {

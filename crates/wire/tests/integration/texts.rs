@@ -52,7 +52,11 @@ fn sent(call: &Call, (provider, model): (&str, &str)) -> Result<UpstreamRequest,
         user: call.user().map(|_| "hashed"),
         stream: false,
     };
-    encode(call, &target)
+    let mut request = encode(call, &target)?;
+    if target.quirks.aggregator {
+        request.add_provider_object(call.provider(), serde_json::Map::new())?;
+    }
+    Ok(request)
 }
 
 fn cases(api: Api) -> Vec<PathBuf> {

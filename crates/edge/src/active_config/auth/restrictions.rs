@@ -27,7 +27,12 @@ impl Restrictions {
     /// With the level of an organization or a workspace.
     #[must_use]
     pub fn with_owner(self: &Arc<Self>, owner: &OwnerPolicy) -> Arc<Self> {
-        self.with(&owner.allowed_models, &owner.preferences, [false; 2])
+        let mut preferences = owner.preferences.clone();
+        // An order without fallbacks is a filter, and a lower level could replace either setting.
+        if !preferences.fallbacks_allowed() && !preferences.order.is_empty() {
+            preferences.only.push(preferences.order.clone());
+        }
+        self.with(&owner.allowed_models, &preferences, [false; 2])
     }
 
     /// With the level of a key or a person.
@@ -95,6 +100,8 @@ mod tests {
         let workspace = organization.with_owner(&owner(r#"{"zdr":false,"data_region":"us"}"#));
         assert!(workspace.preferences.zdr);
         assert_eq!(workspace.preferences.data_regions, ["eu", "us"]);
+        let ordered = organization.with_owner(&owner(r#"{"order":["a"],"allow_fallbacks":false}"#));
+        assert_eq!(ordered.with_owner(&owner(r#"{"order":["b"],"allow_fallbacks":true}"#)).preferences.only, [["a"]]);
         assert!(Arc::ptr_eq(&workspace, &workspace.with_policy(&KeyPolicy::default())), "a key that adds nothing takes no memory");
     }
 }

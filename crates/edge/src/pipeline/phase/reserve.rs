@@ -43,7 +43,7 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut refused: Box<Refu
         let Some(bucket) = bucket.filter(|_| refused.refusal.kind != RefusalKind::Unavailable) else { break };
         let fallback = bucket.limit.fallback.as_deref().and_then(|slug| state.snapshot.model(slug)).filter(|model| {
             let is_usable = request.call.api().task() == Task::Converse && state.model(*model).serves(Task::Converse);
-            is_usable && request.policy.allows(&state, *model) && !request.models.contains(model)
+            is_usable && request.policy.can_reach(&state, *model) && !request.models.contains(model)
         });
         full.push(Arc::clone(&bucket));
         request.models.extend(fallback);

@@ -183,7 +183,7 @@ async fn silence_and_notes_are_no_errors_to_googles_clients() {
     let mut request = ask("hello");
     request["generationConfig"] = json!({ "topK": 7 });
     for path in [STREAM, STREAM.trim_end_matches("?alt=sse")] {
-        mesh.sim("a").push_script("first-token=100ms".parse().expect("a script"));
+        mesh.sim("a").push_script("first-token=1s".parse().expect("a script"));
         let answer = mesh.post(path, &request).await;
         assert!(answer.text().starts_with("\n\n"), "{}", answer.text());
         if path != STREAM {

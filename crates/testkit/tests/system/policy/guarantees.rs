@@ -2,6 +2,8 @@
 //!
 //! A route that [`routes::of`] does not know fails the test. So does a cell that neither holds nor has an exemption. `docs/policy.md` shows the table.
 
+#![expect(clippy::unwrap_used, reason = "a cell that cannot run has failed")]
+
 mod routes;
 mod upstream;
 
