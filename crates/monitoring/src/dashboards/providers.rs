@@ -35,7 +35,7 @@ fn states() -> Row {
                 .ask(
                     "{{provider}} {{reason}}",
                     r#"sum by (provider, reason) (rate(tidegate_edge_abandoned_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))
-  or on (provider) 0 * sum by (provider) (tidegate_edge_attempts_total{region=~"$region", provider=~"$provider"})"#,
+  or on (provider) 0 * sum by (provider) (rate(tidegate_edge_attempts_total{region=~"$region", provider=~"$provider"}[$__rate_interval]))"#,
                 ),
             Panel::new(View::Table, Unit::Share, "Uptime")
                 .about("Uptime over the time with data, averaged over a provider's endpoints.")
