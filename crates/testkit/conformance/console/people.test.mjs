@@ -115,7 +115,9 @@ before(async () => {
   const first = await freePorts(names.length);
   const port = (name) => first + names.indexOf(name);
   at = (name) => `http://127.0.0.1:${port(name)}`;
-  const onRequest = (context) => userinfoFails && context.path === "/me" && (context.status = 500);
+  const onRequest = (context) => {
+    if (userinfoFails && context.path === "/me") context.status = 500;
+  };
   const options = { keys: [signingKey], groupsOf: (login) => groups[login], onRequest };
   identity = await startIdentityProvider(port("identity"), `${at("console")}/sign-in/callback`, options);
   provider = createServer(respond).listen(port("provider"), "127.0.0.1");
