@@ -110,7 +110,7 @@ struct Names {
 
 impl Health {
     /// Health for a snapshot. Everything that `previous` knows by the same name is shared with it, including the requests in flight, so both stay
-    /// correct while requests of the old snapshot finish.
+    /// correct while requests of the old snapshot finish. Only the blocks of credentials are copied.
     pub fn new(snapshot: &Snapshot, previous: Option<&Health>) -> Health {
         let settings = snapshot.settings();
         let count = snapshot.endpoints().len();
@@ -125,11 +125,9 @@ impl Health {
         for (_, credential) in snapshot.providers().iter().flat_map(|provider| provider.credentials()) {
             let known = previous.and_then(|health| health.credential_with_id(credential.id()));
             names.credentials.insert(credential.id(), credentials.len() as u32);
-            if let Some(account) = &known {
-                // The configuration may have changed because somebody paid a bill or replaced a secret.
-                account.try_again();
-            }
-            credentials.push(known.unwrap_or_default());
+            // The configuration may have changed because somebody paid a bill or replaced a secret. Requests of the old one still send the old
+            // secret, so they must not block the new one.
+            credentials.push(known.map(|account| Arc::new(account.to_try_again())).unwrap_or_default());
         }
         let mut budgets = Vec::with_capacity(snapshot.models().len());
         for model in snapshot.models() {

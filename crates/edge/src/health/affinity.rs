@@ -54,8 +54,9 @@ impl AffinityTable {
 
     /// Whether this is the conversation's last request again, as health checks and load tests send it, instead of its next turn.
     fn is_repeated(&self, conversation: u64, body: &[u8]) -> bool {
-        let (words, _) = body.as_chunks::<8>();
-        let checksum = words.iter().fold(conversation, |sum, word| sum.wrapping_add(u64::from_le_bytes(*word)));
+        // The conversation stands for the beginning, and a further turn makes a request longer.
+        let (words, _) = body[body.len().saturating_sub(COMPARED_BYTES)..].as_chunks::<8>();
+        let checksum = words.iter().fold(conversation ^ body.len() as u64, |sum, word| sum.wrapping_add(u64::from_le_bytes(*word)));
         let slot = &self.recent[conversation as usize % RECENT_REQUESTS];
         let is_repeated = slot.load(Ordering::Relaxed) == checksum;
         if !is_repeated {
@@ -95,6 +96,8 @@ impl Expiry<u64, Entry> for CacheLifetime {
 /// At about 100 bytes each, 10 MB at most.
 const CONVERSATIONS: u64 = 100_000;
 const RECENT_REQUESTS: usize = 1_024;
+/// At the end of a request.
+const COMPARED_BYTES: usize = 128;
 /// About 1,024 tokens, below which most providers cache nothing. The copies of a longer request gain from sharing an endpoint.
 const UNCACHED_BYTES: usize = 4_096;
 

@@ -59,11 +59,9 @@ impl AccountCell {
         (word != 0).then(|| read(word))
     }
 
-    /// Ends a block: the next request tries the account out.
-    pub(crate) fn try_again(&self) {
-        let ended = |word: u64| (word != 0).then(|| write(Timestamp(1), read(word).1));
-        // If nothing is known against the account, nothing changes.
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, ended);
+    /// A copy whose block has ended, so that one request tries the account.
+    pub(crate) fn to_try_again(&self) -> AccountCell {
+        AccountCell(AtomicU64::new(self.trouble().map_or(0, |(_, reason)| write(Timestamp(1), reason))))
     }
 }
 
@@ -204,7 +202,9 @@ mod tests {
         assert!(account.admit(second(303)) && account.admit(second(303)));
 
         account.block(second(900), BlockReason::KeyLeaked);
-        account.try_again();
+        let (earlier, account) = (&account, account.to_try_again());
+        // The old secret is rejected once more, after it was replaced.
+        earlier.block(Timestamp(u64::MAX), BlockReason::Unauthorized);
         assert_eq!((account.blocked(second(304)), account.trouble().unwrap().1), (None, BlockReason::KeyLeaked));
         assert!(account.admit(second(304)) && !account.admit(second(304)), "by one request");
     }
