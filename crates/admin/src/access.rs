@@ -11,16 +11,17 @@ use tidegate_runtime::mesh::{MeshName, Role as MeshRole};
 use crate::browser_guard;
 use crate::error::AdminError;
 
-/// What an identity may do. Each role can read everything that is not secret; no role can read a secret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// An RBAC role. Every role can read everything except secrets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Reads.
+    /// Read-only access.
     Viewer,
-    /// Declares, rolls back, overrides, and changes the cluster.
+    /// Applies and rolls back configuration, sets overrides, and changes the cluster.
     Operator,
-    /// Manages callers' keys.
+    /// Manages API keys. With `operator`, also issuers.
     KeyAdmin,
-    /// Puts providers' credentials.
+    /// Sets provider credentials. With `operator`, also their destinations.
     SecretAdmin,
 }
 

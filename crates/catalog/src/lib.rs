@@ -1,6 +1,6 @@
 //! The models, endpoints and list prices that ship with this version, and importers for public price lists.
 //!
-//! The catalog has two parts. [`REVIEWED`] is written by hand in the configuration's format, which `tidegate-config` parses. [`Listings::shipped`] is
+//! The catalog has two parts. [`REVIEWED`] is written by hand in the configuration's format, which `tidegate-spec` parses. [`Listings::shipped`] is
 //! generated from LiteLLM's price list by `rules.toml`. Nothing is fetched at run time.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]

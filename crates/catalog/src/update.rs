@@ -99,7 +99,7 @@ fn text(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tidegate_config::catalog::validate;
+    use tidegate_spec::catalog::validate;
 
     use super::*;
     use crate::import::litellm;

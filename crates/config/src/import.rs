@@ -12,9 +12,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::resources::canonical;
-use crate::tree::Node;
-use crate::{Environment, Report, Secrets};
+use crate::{Check, Environment, Report, Secrets};
+use tidegate_spec::document::Node;
+use tidegate_spec::document::json::canonical;
 
 /// An input file.
 #[derive(Debug, Clone)]
@@ -72,10 +72,10 @@ impl fmt::Display for Finding {
 }
 
 /// The keys of a valid configuration file, each as the body that creates it in the admin API.
-pub fn keys_of(path: &Path, environment: &Environment) -> Result<Vec<Value>, Box<Report>> {
-    let text = crate::text_of(path)?;
+pub fn keys_of(path: &Path, environment: &Environment, check: Check) -> Result<Vec<Value>, Box<Report>> {
+    let text = tidegate_spec::document::read_file(path)?;
     let tree = Node::read(&text, 0, &mut Vec::new());
-    let (config, report) = crate::parse(&path.display().to_string(), text, environment, Secrets::Optional);
+    let (config, report) = crate::parse(&path.display().to_string(), text, environment, Secrets::Optional, check);
     let Some((config, tree)) = config.zip(tree) else { return Err(Box::new(report)) };
     let bodies = config.mesh.keys.iter().filter_map(|key| {
         let Value::Object(mut policy) = canonical(tree.get("keys")?.get(&key.name)?) else { return None };

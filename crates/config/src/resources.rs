@@ -12,17 +12,14 @@ use secrecy::SecretString;
 use serde_json::Value as Json;
 use tidegate_proto::Kind;
 use tidegate_runtime::text_file;
+use tidegate_spec::catalog::{self, Selection};
+use tidegate_spec::document::json::{as_written, canonical, sorted};
+use tidegate_spec::document::{self, Node, Problem, read_file};
+use tidegate_spec::resource::provider::credential::{default_name, well_known};
+use tidegate_spec::resource::section_of;
+use tidegate_spec::value::SecretRef;
+use tidegate_spec::{Check, Environment, File, Report, Scope, Secrets};
 use tidegate_wire::{AuthScheme, ProviderCatalog};
-
-use super::lower;
-use super::lower::credential::{default_name, well_known};
-use super::problem::{Problem, Report};
-use super::read::{self, Environment};
-use super::scalar::SecretRef;
-use super::text_of;
-use super::tree::{Node, Value};
-use crate::catalog::{self, Selection};
-use crate::file::{File, section_of};
 
 /// What a file declares.
 #[derive(Debug, Default)]
@@ -58,21 +55,21 @@ pub struct SecretEntry {
 }
 
 /// Reads and checks a file of declarations.
-pub fn load(path: &Path, environment: &Environment) -> (Option<ResourceFile>, Report) {
-    match text_of(path) {
-        Ok(text) => declared(&path.display().to_string(), text, environment),
+pub fn load(path: &Path, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
+    match read_file(path) {
+        Ok(text) => declared(&path.display().to_string(), text, environment, check),
         Err(report) => (None, *report),
     }
 }
 
 /// Checks a text by the rules that hold for every file, and takes it apart.
-pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Environment) -> (Option<ResourceFile>, Report) {
-    let reading = match read::read(name, text.into(), environment) {
+pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
+    let reading = match document::read(name, text.into(), environment) {
         Ok(reading) => reading,
         Err(report) => return (None, report),
     };
     let (tree, shipped) = (reading.tree.clone(), selection(&reading.file));
-    let (config, mut report) = lower::lower_part(reading, environment);
+    let (config, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {
         let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);
         if !declarable && !matches!(&*entry.key, "catalog" | "catalog_file" | "keys") {
@@ -100,9 +97,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
                 }
             }
             Kind::Endpoint => section.items().iter().for_each(|item| declared.endpoint(canonical(item))),
-            Kind::Preset => {
-                section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, json(&entry.node, Fractions::Numbers)))
-            }
+            Kind::Preset => section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, as_written(&entry.node))),
             Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
@@ -117,7 +112,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
     (Some(declared), report)
 }
 
-/// What `catalog: shipped` adds for the providers that the file declares. Lowering reports a `catalog_file` that cannot be read.
+/// What `catalog: shipped` adds for the providers that the file declares. Validation reports a `catalog_file` that cannot be read.
 fn selection(file: &File) -> Option<Selection> {
     file.catalog?;
     let changes = file.catalog_file.as_deref().and_then(|path| catalog::read_changes(path).ok()?);
@@ -195,7 +190,7 @@ impl ResourceFile {
         self.push(Kind::Endpoint, &endpoint_name(&body), body);
     }
 
-    /// Control nodes keep the health of declared endpoints only, so each MCP server gets the one that lowering would give it.
+    /// Control nodes keep the health of declared endpoints only, so each MCP server gets the one that validation would give it.
     fn add_mcp_endpoints(&mut self, tree: &Node) {
         let is = |node: &Node, key: &str, text: &str| node.get(key).and_then(Node::text) == Some(text);
         let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
@@ -253,63 +248,6 @@ fn endpoint_name(body: &Json) -> String {
 
 fn reference_of(text: &str) -> Option<SecretRef> {
     serde::Deserialize::deserialize(serde::de::value::StrDeserializer::<serde::de::value::Error>::new(text)).ok()
-}
-
-/// A value as JSON with sorted keys.
-pub(crate) fn canonical(node: &Node) -> Json {
-    sorted(json(node, Fractions::Exact))
-}
-
-/// How a number with a fraction is written.
-#[derive(Debug, Clone, Copy)]
-enum Fractions {
-    /// As the text in the file, because a binary float would round a price. Fields that take numbers read both.
-    Exact,
-    /// As a JSON number, like in a request.
-    Numbers,
-}
-
-/// A value as JSON, keys in the order of the file.
-fn json(node: &Node, fractions: Fractions) -> Json {
-    match &node.value {
-        Value::Scalar { text, plain: false } => Json::String(text.as_ref().into()),
-        Value::Scalar { .. } if node.is_null() => Json::Null,
-        Value::Scalar { text, plain: true } => match &**text {
-            "true" | "True" | "TRUE" => Json::Bool(true),
-            "false" | "False" | "FALSE" => Json::Bool(false),
-            text => number(text, fractions).unwrap_or_else(|| Json::String(text.to_owned())),
-        },
-        Value::Sequence(items) => items.iter().map(|item| json(item, fractions)).collect(),
-        Value::Mapping(entries) => entries.iter().map(|entry| (entry.key.to_string(), json(&entry.node, fractions))).collect(),
-    }
-}
-
-fn number(text: &str, fractions: Fractions) -> Option<Json> {
-    if let Ok(number) = text.parse::<u64>() {
-        return Some(number.into());
-    }
-    if let Ok(number) = text.parse::<i64>() {
-        return Some(number.into());
-    }
-    match fractions {
-        Fractions::Exact => None,
-        Fractions::Numbers if text.contains(|c: char| c.is_ascii_digit()) => {
-            serde_json::Number::from_f64(text.parse().ok()?).map(Json::Number)
-        }
-        Fractions::Numbers => None,
-    }
-}
-
-fn sorted(value: Json) -> Json {
-    match value {
-        Json::Object(fields) => {
-            let mut fields: Vec<_> = fields.into_iter().map(|(key, value)| (key, sorted(value))).collect();
-            fields.sort_by(|a, b| a.0.cmp(&b.0));
-            Json::Object(fields.into_iter().collect())
-        }
-        Json::Array(items) => items.into_iter().map(sorted).collect(),
-        scalar => scalar,
-    }
 }
 
 #[cfg(test)]

@@ -10,48 +10,7 @@ use tidegate_admin::Role as AdminRole;
 use tidegate_admin::read::RequestQuery;
 use tidegate_identity::PersonId;
 use tidegate_ledger::Filter;
-
-/// What a binding gives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
-    /// A role of the admin API, for the whole mesh.
-    Admin(AdminRole),
-    /// Reads usage totals, budgets and prices, but no keys and no single requests.
-    Finance,
-    /// Manages the keys of an organisation or workspace, and the limits of what is below it.
-    Owner,
-    /// Reads the totals of a workspace, and manages their own keys in it.
-    Member,
-    /// Signed in with an API key. No binding gives it.
-    KeyHolder,
-}
-
-impl Role {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Role::Admin(role) => role.as_str(),
-            Role::Finance => "finance",
-            Role::Owner => "owner",
-            Role::Member => "member",
-            Role::KeyHolder => "key holder",
-        }
-    }
-}
-
-/// Gives a role to groups and people of the identity provider.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Binding {
-    /// The role.
-    pub role: Role,
-    /// Patterns for values of the groups claim.
-    pub groups: Vec<String>,
-    /// Patterns for the `sub` claim.
-    pub subjects: Vec<String>,
-    /// Restricts the role to an organisation.
-    pub organisation: Option<String>,
-    /// Restricts the role to a workspace.
-    pub workspace: Option<String>,
-}
+pub use tidegate_spec::process::console::{Binding, Role};
 
 /// A part of the mesh. A workspace comes with its organisation, and a key with both; nothing set is the whole mesh.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]

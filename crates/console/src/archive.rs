@@ -50,7 +50,8 @@ struct Line {
 
 impl Archive {
     pub(crate) fn new(config: ClickHouseConfig) -> std::result::Result<Self, String> {
-        let client = config.url.client(config.ca.as_deref(), Duration::from_secs(20)).map_err(|error| error.to_string())?;
+        let client =
+            crate::config::client(&config.url, config.ca.as_deref(), Duration::from_secs(20)).map_err(|error| error.to_string())?;
         Ok(Self { config, client })
     }
 

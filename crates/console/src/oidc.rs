@@ -44,7 +44,8 @@ pub(crate) struct Attempt {
 
 impl Oidc {
     pub(crate) fn new(config: OidcConfig, console: &PublicUrl) -> std::result::Result<Self, String> {
-        let http = PublicUrl::parse(&config.issuer)?.client(config.ca.as_deref(), TIMEOUT).map_err(|error| error.to_string())?;
+        let http =
+            crate::config::client(&PublicUrl::parse(&config.issuer)?, config.ca.as_deref(), TIMEOUT).map_err(|error| error.to_string())?;
         Ok(Self { config, redirect_uri: format!("{console}/sign-in/callback"), http, provider: Mutex::default() })
     }
 

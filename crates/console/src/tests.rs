@@ -67,13 +67,11 @@ impl Harness {
         ]);
         let (issuer, client_id, groups_claim) = ("https://idp.test".into(), "console".into(), "groups".into());
         let mut config = ConsoleConfig {
-            listen: ([127, 0, 0, 1], 0).into(),
-            url: PublicUrl::parse(URL).unwrap(),
-            session_key: "session key".into(),
             edge_url: Some(PublicUrl::parse("https://edge.test").unwrap()),
             oidc: Some(OidcConfig {
                 issuer,
                 client_id,
+                client_secret_ref: None,
                 client_secret: None,
                 scopes: Vec::new(),
                 groups_claim,
@@ -81,11 +79,7 @@ impl Harness {
                 ca: None,
             }),
             bindings,
-            bind_existing_keys: false,
-            status_page: false,
-            clickhouse: None,
-            author_countries: Default::default(),
-            demo: false,
+            ..ConsoleConfig::new(([127, 0, 0, 1], 0).into(), PublicUrl::parse(URL).unwrap(), "session key".into())
         };
         change(&mut config);
         let (clock, time) = Clock::movable();

@@ -14,7 +14,8 @@ mod views;
 
 pub use config::{ControlConfig, NodeBound, NodeError, NodeServices};
 pub use health::take_report;
-pub use membership::{AutoJoin, BOOTSTRAP_DELAY, LEAVE_AFTER};
+pub use membership::{AutoJoin, BOOTSTRAP_DELAY};
+pub use tidegate_spec::process::control_node::LEAVE_AFTER;
 pub use views::run as tell_edges;
 
 use std::sync::{Arc, OnceLock};

@@ -266,7 +266,7 @@ impl Edge {
         let spent = Spent {
             own: &ledger.shared_totals(),
             region: totals.region(),
-            retention: config.ledger.retention,
+            retention: config.ledger.retention(),
             state: &state,
             probing,
             users: Vec::new(),
@@ -282,7 +282,7 @@ impl Edge {
             cluster_level,
             ledger,
             quotas,
-            content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.waiting_answers, metrics.content_dropped.clone())?,
+            content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.queue.content, metrics.content_dropped.clone())?,
             access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone())?,
             generations,
             affinity: AffinityTable::new(),

@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 /// A built-in detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Builtin {
     /// API keys and tokens of a known format, random values that are assigned to a name such as `secret`, and passwords in URLs.

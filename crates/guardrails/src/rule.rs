@@ -29,14 +29,16 @@ pub enum Detector {
     },
 }
 
-/// What happens to a value, from the weakest to the strongest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// What happens to a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// It passes, and is counted.
+    /// Only count it.
     Report,
-    /// It is replaced by a placeholder.
+    /// Replace the value by a placeholder. The response gets the request's values back.
     Mask,
-    /// The request or response is rejected.
+    /// Reject the request or response.
     Block,
 }
 

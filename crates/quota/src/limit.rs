@@ -219,15 +219,16 @@ pub enum Funding {
     Postpaid,
 }
 
-/// What a key may do while its store cannot be asked (`on_store_down`).
+/// Behavior while the quota store is unavailable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum StoreDown {
-    /// Each edge counts by itself, with its part of the limit.
+    /// Each edge enforces its share of the limit locally.
     #[default]
     Local,
-    /// Everything is allowed and settled later.
+    /// Fail open: allow all requests and account for them later.
     Open,
-    /// Nothing is allowed.
+    /// Fail closed: reject requests with 503.
     Closed,
 }

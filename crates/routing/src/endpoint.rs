@@ -100,16 +100,17 @@ pub struct DataPolicy {
     pub retains: bool,
 }
 
-/// Service tier of an endpoint.
+/// Service tier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Tier {
-    /// What everyone gets.
+    /// The standard tier.
     #[default]
     Default,
-    /// Cheaper and slower, refused when the provider is busy.
+    /// Cheaper and slower.
     Flex,
-    /// Dearer and faster.
+    /// More expensive and faster.
     Priority,
 }
 

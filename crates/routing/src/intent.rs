@@ -105,26 +105,27 @@ pub enum Placement {
     MemoryThenRandom,
 }
 
-/// How to choose among the candidates when the caller does not say.
+/// Routing mode: how an endpoint is chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
     /// Price, success, headroom and speed together.
     #[default]
     Balanced,
-    /// Inverse-square price among endpoints without a recent outage.
+    /// Prefers cheap endpoints among those without a recent outage.
     Simple,
     /// Almost always the cheapest.
     Price,
-    /// The fastest to the first token.
+    /// Lowest time to first token.
     Latency,
-    /// The fastest over a long answer.
+    /// Highest throughput over a long response.
     Throughput,
-    /// The order of configuration.
+    /// The order of this file.
     Order,
     /// The same endpoint for the same conversation.
     Sticky,
-    /// Tiers by measured quality, balanced within the best tier.
+    /// By measured quality.
     Exacto,
 }
 

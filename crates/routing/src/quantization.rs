@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Precision of the weights, as the provider states it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Quantization {
     /// 4-bit integers.

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The constants that decisions are made with. The values of `Default` are those that the design was simulated with.
+/// Tuning of health checks, circuit breakers and load balancing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Routing", deny_unknown_fields))]
 #[serde(default)]
 pub struct Settings {
     /// Power of the expected price in a weight. 2 is the market's documented behaviour: a third of the price, nine times
     /// the traffic.
     pub price_exponent: i32,
-    /// Power of the price in [`Mode::Price`](crate::Mode::Price): 4, so that almost everything goes to the cheapest.
+    /// Power of the price in mode `price`: 4, so that almost everything goes to the cheapest.
     pub steep_price_exponent: i32,
     /// Power of the success probability in a weight. With 4, an endpoint with 84 % success gets half the weight.
     pub success_exponent: i32,
@@ -28,9 +29,9 @@ pub struct Settings {
     pub thompson: bool,
     /// A conversation leaves its sticky endpoint when the cost there is more than this many times the best cost.
     pub sticky_cost_ratio: f64,
-    /// An endpoint is slow when its responses take this many times as long as they usually do there …
+    /// An endpoint is slow when its responses take this many times as long as they usually do there.
     pub slow_factor: f64,
-    /// … and this much longer than at another endpoint of the model.
+    /// How much longer than at another endpoint of the model they must take, too.
     pub slow_margin: Duration,
     /// Traffic leaves a slow endpoint only for one that costs at most this many times as much; 0 never moves it to a paid one.
     pub slow_price_multiple: f64,
@@ -47,60 +48,60 @@ pub struct Settings {
     pub remote_samples: f64,
     /// Time constant with which remote evidence fades.
     pub remote_fade: Duration,
-    /// Share of its weight that an endpoint keeps when others call it degraded.
+    /// Share of its weight that an endpoint keeps while others report it as degraded.
     pub degraded_weight: f64,
-    /// Share of failures in the window above which an endpoint had an outage ([`Mode::Simple`](crate::Mode::Simple)):
-    /// below 95 % is the public boundary of "degraded".
+    /// Share of failures in the window above which an endpoint had an outage (mode `simple`): below 95 % is the public
+    /// boundary of "degraded".
     pub outage_ratio: f64,
 
-    /// Hard failures in a row that open a breaker. Envoy uses 5, Linkerd 7.
+    /// Consecutive hard failures that open a circuit breaker. Envoy uses 5, Linkerd 7.
     pub breaker_consecutive: u32,
-    /// The same when others report the endpoint as degraded.
+    /// Replaces `breaker_consecutive` while other edges report the endpoint as degraded.
     pub breaker_consecutive_degraded: u32,
-    /// Samples in the window before the failure ratio may open a breaker.
+    /// Samples in the window before the failure ratio may open a circuit breaker.
     pub breaker_ratio_samples: f64,
-    /// Failure ratio that opens a breaker.
+    /// Failure ratio that opens a circuit breaker.
     pub breaker_ratio: f64,
     /// Samples in the window before an endpoint is compared with its peers.
     pub breaker_peer_samples: f64,
-    /// A breaker opens when the failure ratio is above this many times the median of the peers …
+    /// How many times the peers' median failure ratio, plus `breaker_peer_margin`, opens a circuit breaker.
     pub breaker_peer_factor: f64,
-    /// … plus this margin.
+    /// Margin added to the threshold of `breaker_peer_factor`.
     pub breaker_peer_margin: f64,
-    /// First open time; doubles with every opening that follows soon.
+    /// Initial time that a circuit breaker stays open. It doubles each time the breaker reopens soon after.
     pub breaker_open: Duration,
-    /// Longest open time. With [`jitter`](Settings::jitter) and the wait for a request that can be the probe, it takes less than half a minute to
+    /// Longest open time. With `jitter` and the wait for a request that can be the probe, it takes less than half a minute to
     /// notice that an endpoint works again. One request from each edge, or from the region, is no burst of load.
     pub breaker_open_cap: Duration,
     /// Relative spread of every block and open time, so that edges do not come back together.
     pub jitter: f64,
-    /// Healthy time after which one doubling is forgotten.
+    /// Healthy time after which one doubling of `breaker_open` is undone.
     pub breaker_forget: Duration,
-    /// Successful probes in a row that close a breaker.
+    /// Successful probes in a row that close a circuit breaker.
     pub breaker_close_successes: u32,
-    /// Probability that a request which could probe a half-open endpoint does so; 1 / (edges in the region).
+    /// Probability that a request which could probe a half-open endpoint does; 1 / (edges in the region).
     pub probe_probability: f64,
-    /// Whether the edge probes the host of an endpoint that is down and gets no requests.
+    /// While an endpoint is down and has no traffic, probe its provider's model list. This is free, and shows only that the host responds.
     pub probe_hosts: bool,
-    /// US dollars a day that a region may spend on its own requests to endpoints that are down and get no requests; 0 for none.
+    /// Daily budget per region, in US dollars, for small probe requests to endpoints that are down and have no traffic. 0 disables them.
     pub probe_spend_per_day: f64,
-    /// Length of the ramp after a breaker closed or an endpoint appeared.
+    /// Length of the ramp after a circuit breaker closed or an endpoint appeared.
     pub ramp: Duration,
-    /// Where the ramp starts. Envoy's slow start has the same floor.
+    /// Initial share of the weight during `ramp`. Envoy's slow start has the same floor.
     pub ramp_floor: f64,
 
     /// Time constant with which the estimated time to first token rises when a sample is above it.
     pub first_token_rise: Duration,
-    /// Every rise counts as at least this long after the sample before, so that a burst of slow answers still moves the estimate.
+    /// Every rise counts as at least this long after the sample before, so that a burst of slow responses still moves the estimate.
     pub first_token_rise_least: Duration,
     /// Time constant with which an estimate falls.
     pub first_token_fall: Duration,
-    /// A sample counts as at most this many times the current 95th percentile, because a few first-token times are very long.
+    /// A sample counts at most this many times the current 95th percentile: first-token times are heavy-tailed.
     pub first_token_clip: f64,
     /// A failure counts as at least this time to first token, instead of its real and short latency; otherwise a fast failure would attract
     /// traffic.
     pub failure_penalty: Duration,
-    /// Longest `Retry-After` that counts as latency.
+    /// Maximum `Retry-After` that counts as latency.
     pub failure_penalty_cap: Duration,
     /// Time constant of the output speed.
     pub speed_fade: Duration,
@@ -111,7 +112,7 @@ pub struct Settings {
     /// How much slower than the peers' median an endpoint without data is taken to be.
     pub unknown_first_token_factor: f64,
 
-    /// Concurrency limit before anything was learned. It is high, so that nothing is refused only because an endpoint is unknown.
+    /// Initial adaptive concurrency limit. It is high so that a lack of data does not reject requests.
     pub limit_initial: f64,
     /// Lowest learned concurrency limit.
     pub limit_least: f64,
@@ -119,11 +120,11 @@ pub struct Settings {
     pub limit_most: f64,
     /// Rise of the time to first token that is tolerated before the limit shrinks.
     pub limit_tolerance: f64,
-    /// Share that the new value has in each step.
+    /// Weight of the new value in each update of the concurrency limit.
     pub limit_smoothing: f64,
-    /// Time between two steps of the limit.
+    /// Interval between updates of the concurrency limit.
     pub limit_step: Duration,
-    /// Samples a step needs.
+    /// Samples required for an update of the concurrency limit.
     pub limit_samples: u32,
     /// Factor for the limit when 429s, 503s or 529s rise with load; used at most once per step.
     pub limit_backoff: f64,
@@ -134,58 +135,59 @@ pub struct Settings {
 
     /// First block after a 429 without `Retry-After`; doubles while 429s go on.
     pub rate_limit_block: Duration,
-    /// Longest block after a 429 without `Retry-After`.
+    /// Maximum block after a 429 without `Retry-After`.
     pub rate_limit_block_cap: Duration,
-    /// Longest `Retry-After` that is believed.
+    /// Maximum `Retry-After` that is honored.
     pub retry_after_cap: Duration,
     /// Block of a credential that ran out of credit.
     pub credit_block: Duration,
     /// Block of a credential the provider does not accept.
     pub unauthorized_block: Duration,
 
-    /// If more than this share of the answers within five seconds are 429s, the learned tokens per minute of an account fall.
+    /// Share of 429s over 5 seconds above which an account's learned tokens-per-minute limit is lowered.
     pub cap_burst_share: f64,
-    /// Factor for these tokens per minute when they fall.
+    /// Factor applied to the learned tokens-per-minute limit when it is lowered.
     pub cap_backoff: f64,
-    /// Share by which they grow with every quiet step.
+    /// Growth of the learned tokens-per-minute limit in each quiet `cap_step`.
     pub cap_growth: f64,
-    /// Length of a quiet step.
+    /// Quiet interval after which the learned tokens-per-minute limit grows.
     pub cap_step: Duration,
 
-    /// Retries earned per request.
+    /// Retry budget earned per request.
     pub retry_share: f64,
-    /// Retries per second that are free.
+    /// Retries per second allowed in addition to the retry budget.
     pub retry_reserve: f64,
     /// Attempts per request, unless the intent says otherwise.
     pub max_attempts: u8,
 
-    /// Least wait before a request is sent a second time elsewhere, for callers who opted in.
+    /// Minimum delay before a hedged request is sent, for keys with `hedge`.
     pub hedge_least: Duration,
-    /// Most hedges, as a share of the requests that may have one.
+    /// Maximum hedged requests, as a share of eligible requests.
     pub hedge_share: f64,
-    /// Longest prompt that is hedged, tokens: both attempts are billed.
+    /// Maximum prompt that is hedged, tokens: both attempts are billed.
     pub hedge_prompt_most: u32,
 
-    /// Least wait for a first token.
+    /// Minimum first-token timeout.
     pub first_token_timeout_least: Duration,
-    /// Longest wait for a first token while there is another endpoint to try.
+    /// Maximum first-token timeout while another endpoint is available.
     pub first_token_timeout_most: Duration,
-    /// The wait for a first token is this many times its 95th percentile.
+    /// First-token timeout as a multiple of the endpoint's p95.
     pub first_token_timeout_factor: f64,
-    /// Whether overdue attempts fail over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
+    /// Fail overdue attempts over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
     pub early_failover: bool,
-    /// Least silence after which a stream is ended. Without other evidence of an outage, it lasts several times as long.
+    /// Minimum silence between two chunks before a stream is ended. Without a confirmed outage, up to 8 times as long.
     pub idle_timeout: Duration,
 
-    /// With fewer requests than this, no share of successes is stated.
+    /// Minimum requests for a success rate to be reported.
     pub uptime_min_requests: u32,
-    /// With fewer requests than this in 30 minutes, an endpoint's quality is unknown ([`Mode::Exacto`](crate::Mode::Exacto)).
+    /// Requests in 30 minutes below which an endpoint's quality is unknown (mode `exacto`).
     pub exacto_requests: u32,
-    /// With fewer answers than this whose tool calls were judged, the quality of tool calls is unknown.
+    /// Minimum evaluated responses with tool calls for an endpoint's tool-call quality to be known.
     pub exacto_tool_requests: u32,
-    /// How long such answers count.
+    /// Time window over which tool-call quality is measured.
     pub exacto_tool_window: Duration,
-    /// Quality is compared only if it is known for at least this many endpoints of a model. Requests with tools are compared by default.
+    /// Minimum endpoints of a model with known quality before quality is compared. Requests with tools are then routed by quality. A number that no
+    /// model reaches disables this.
     pub exacto_endpoints: usize,
 }
 

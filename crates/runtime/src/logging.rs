@@ -36,15 +36,17 @@ impl Default for LogConfig {
     }
 }
 
-/// Form of the log lines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+/// Form of log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize, serde::Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
 pub enum LogFormat {
-    /// For humans when standard error is a terminal, else JSON.
+    /// Text on a terminal, JSON elsewhere.
     #[default]
     Auto,
     /// One JSON object per line.
     Json,
-    /// Readable text; coloured on a terminal unless `NO_COLOR` is set.
+    /// Readable text.
     Human,
 }
 

@@ -38,7 +38,7 @@ pub const POISONS: &[Poison] = &[
     ("a secret holds a line end", |mesh| {
         let secret = Some("sk-1\r\nx-injected: yes".into());
         mesh.providers[0].info.auth = tidegate_wire::AuthScheme::Bearer;
-        mesh.providers[0].credentials = vec![CredentialConfig { name: "c".to_owned(), weight: 1, secret, own_key: false }];
+        mesh.providers[0].credentials = vec![CredentialConfig::new("c", secret)];
     }),
     ("a header of a provider has a blank name", |mesh| {
         mesh.providers[0].info.extra_headers.insert(String::new(), "x".to_owned());
@@ -48,7 +48,7 @@ pub const POISONS: &[Poison] = &[
     }),
     ("a file of authorities is not there", |mesh| {
         mesh.providers[0].info.base_url = "https://127.0.0.1:1".to_owned();
-        mesh.providers[0].extra_roots.push("/nowhere/ca.pem".into());
+        mesh.providers[0].tls.extra_roots.push("/nowhere/ca.pem".into());
     }),
     ("a provider is there twice", |mesh| mesh.providers.push(mesh.providers[0].clone())),
     ("a model's name is blank", |mesh| mesh.models[0].slug.clear()),

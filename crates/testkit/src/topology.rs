@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use tidegate_edge::config::{
     AccessLogConfig, CredentialConfig, Defaults, EdgeConfig, EndpointConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls,
     MeshConfig, ModelConfig, OrganisationConfig, Policies, PresetConfig, ProviderConfig, ProxyChoice, QuotaConfig, RuntimeModel,
-    ServiceConfig, ServiceKind, StorageConfig, UpstreamHttp, WorkerConfig, WorkspaceConfig,
+    ServiceConfig, ServiceKind, StorageConfig, WorkerConfig, WorkspaceConfig,
 };
 use tidegate_edge::{Edge, Services, StartError};
 use tidegate_ledger::{PriceTable, Rate};
 use tidegate_provider_sim::{Sim, SimHandle, SimSpec};
-use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Settings, Tier};
+use tidegate_routing::{DataPolicy, ModalitySet, Settings};
 use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
 
 use crate::caller::Caller;
@@ -375,18 +375,7 @@ pub fn stream(model: &str, text: &str) -> Value {
 }
 
 fn model(slug: &str) -> ModelConfig {
-    ModelConfig {
-        slug: slug.to_owned(),
-        name: slug.to_owned(),
-        aliases: Vec::new(),
-        description: String::new(),
-        created: 1_700_000_000,
-        distillable: false,
-        output_modalities: vec!["text".to_owned()],
-        tokenizer: None,
-        successor: None,
-        retires: None,
-    }
+    ModelConfig { created: 1_700_000_000, ..ModelConfig::new(slug) }
 }
 
 /// The configuration of an edge in front of these providers. Nothing listens at the providers' addresses.
@@ -428,20 +417,15 @@ fn provider_config(draft: &ProviderDraft, address: SocketAddr) -> ProviderConfig
             quirks: Quirks { developer_role: true, ..Quirks::default() },
             ..ProviderInfo::new(draft.slug.as_str(), draft.slug.to_uppercase(), base_url, draft.dialect)
         },
-        credentials: vec![CredentialConfig { name: "main".to_owned(), weight: 1, secret: Some("upstream-secret".into()), own_key: false }],
-        identity: None,
+        credentials: vec![CredentialConfig::new("main", Some("upstream-secret".into()))],
         proxy: ProxyChoice::Direct,
-        prices_updated: None,
-        server: None,
-        extra_roots: Vec::new(),
-        only_extra_roots: false,
         allow_plain_http: true,
         allow_private_addresses: true,
-        http: UpstreamHttp::Auto,
         connect_timeout: Duration::from_secs(2),
         idle_connections: 16,
         idle_timeout: Duration::from_secs(30),
         propagate_trace: true,
+        ..ProviderConfig::default()
     }
 }
 
@@ -449,27 +433,10 @@ fn endpoint_config(draft: &ProviderDraft, model: &str) -> EndpointConfig {
     let rate = Rate::per_million_usd(&draft.price).expect("a price of a test");
     EndpointConfig {
         name: format!("{}/{model}", draft.slug),
-        provider: draft.slug.clone(),
-        model: model.to_owned(),
-        tag: draft.slug.clone(),
         upstream_model: format!("up-{model}"),
-        prices: PriceTable { prompt: rate, completion: rate, ..PriceTable::default() },
-        context_length: 128_000,
-        max_input: None,
-        max_output: None,
-        quantization: Quantization::Unknown,
-        region: None,
         data: DataPolicy { trains: false, retains: false },
-        parameters: ParameterSet::all(),
         inputs: ModalitySet::all(),
-        tier: Tier::Default,
-        drained: false,
-        pinned: false,
-        provisioned: false,
-        max_concurrency: None,
-        cache_lifetime: Duration::from_secs(300),
         implicit_caching: true,
-        prior_first_token: None,
-        prior_tokens_per_second: None,
+        ..EndpointConfig::new(&draft.slug, model, PriceTable { prompt: rate, completion: rate, ..PriceTable::default() }, 128_000)
     }
 }

@@ -4,8 +4,9 @@ pub(crate) mod help;
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
-use tidegate_config::file::LogFormatName;
+use tidegate_runtime::logging::LogFormat;
 
 use crate::admin_client::ControlPlane;
 use crate::commands::apply::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
@@ -48,9 +49,9 @@ pub(crate) struct Cli {
 /// Options of every command.
 #[derive(Debug, Args)]
 pub(crate) struct Global {
-    /// Log format. Overrides the configuration file.
-    #[arg(long, global = true, value_enum, env = "TIDEGATE_LOG_FORMAT", help_heading = "Logging")]
-    pub(crate) log_format: Option<LogFormatName>,
+    /// Log format; `auto` is text on a terminal and JSON elsewhere. Overrides the configuration file.
+    #[arg(long, global = true, value_parser = log_format(), env = "TIDEGATE_LOG_FORMAT", help_heading = "Logging")]
+    pub(crate) log_format: Option<LogFormat>,
     /// Log level, or levels by target such as `info,tidegate_edge=debug`. Overrides the configuration file.
     #[arg(long, global = true, env = "TIDEGATE_LOG_LEVEL", help_heading = "Logging")]
     pub(crate) log_level: Option<String>,
@@ -516,6 +517,10 @@ pub(crate) struct PepperArgs {
     /// The configuration's `keys_pepper`, as `env:NAME` or `file:PATH`. Default: none.
     #[arg(long, value_name = "REFERENCE")]
     pub(crate) pepper: Option<String>,
+}
+
+fn log_format() -> impl TypedValueParser<Value = LogFormat> {
+    PossibleValuesParser::new(["auto", "json", "human"]).try_map(|name| serde_json::from_value(name.into()))
 }
 
 #[cfg(test)]

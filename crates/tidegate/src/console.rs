@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Token};
 use tidegate_console::market::{Market, author_of};
 use tidegate_console::{Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, ModelInfo, Prices, Source, Team, demo};
+use tidegate_edge::auth::OwnerPolicy;
 use tidegate_edge::auth::Restrictions;
-use tidegate_edge::config::{IssuerConfig, MeshConfig, OwnerPolicy};
+use tidegate_edge::config::{IssuerConfig, MeshConfig};
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
 use tidegate_routing::Preferences;
@@ -82,8 +83,8 @@ impl Owners {
         Self {
             defaults: mesh.defaults.preferences.clone(),
             issuers: mesh.issuers.clone(),
-            organisations: mesh.organisations.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
-            workspaces: mesh.workspaces.iter().map(|one| (one.name.clone(), one.policy.clone())).collect(),
+            organisations: mesh.organisations.iter().map(|one| (one.name.clone(), one.into())).collect(),
+            workspaces: mesh.workspaces.iter().map(|one| (one.name.clone(), one.into())).collect(),
         }
     }
 

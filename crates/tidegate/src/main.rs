@@ -9,6 +9,7 @@ mod admin_client;
 mod blocking_client;
 mod cli;
 mod commands;
+mod config_file;
 mod console;
 mod key;
 mod open_files;

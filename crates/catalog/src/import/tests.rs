@@ -1,5 +1,5 @@
-use tidegate_config::catalog::{Catalog, validate};
-use tidegate_config::lower;
+use tidegate_spec::catalog::parse;
+use tidegate_spec::catalog::{Catalog, validate};
 
 use super::write::{Origin, document};
 use super::*;
@@ -79,7 +79,7 @@ fn accepted(imported: &Imported) -> (String, Catalog) {
             "# Models and endpoints imported from a list.\n# File: list.json. Imported: 2026-11-23. Licence of the list: MIT.\n"
         )
     );
-    match lower::catalog("imported.yaml", &text, &[]) {
+    match parse("imported.yaml", &text, &[]) {
         Ok(catalog) => {
             assert_eq!(catalog.endpoints.len(), imported.offers.len(), "{text}");
             (text, catalog)

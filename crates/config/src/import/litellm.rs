@@ -18,9 +18,9 @@ use serde_json::{Map, Value, json};
 
 use super::source::Source;
 use super::{Imported, Outcome, Text, emit};
-use crate::problem::Severity;
-use crate::tree::Node;
-use crate::{Environment, Secrets};
+use crate::{Check, Environment, Secrets};
+use tidegate_spec::document::Node;
+use tidegate_spec::document::Severity;
 
 /// What an import reads.
 pub struct Input<'a> {
@@ -34,6 +34,8 @@ pub struct Input<'a> {
     pub environment: &'a Environment,
     /// SHA-256 as hex digits, for the master key.
     pub sha256: fn(&str) -> String,
+    /// The edge's check of the result.
+    pub check: Check,
 }
 
 /// Converts the input. An error says why it cannot be read at all, and where.
@@ -87,7 +89,7 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
         return Err(format!("no model could be imported:\n{}", comments.replace("# ", "").trim_end()));
     }
     let yaml = format!("# Written by `tidegate import litellm`.\n{comments}\n{}", emit::yaml(&document));
-    validate(&yaml).map_err(|problem| format!("the result is not a valid configuration: {problem}"))?;
+    validate(&yaml, input.check).map_err(|problem| format!("the result is not a valid configuration: {problem}"))?;
     Ok(Imported { yaml, findings, summary })
 }
 
@@ -170,8 +172,8 @@ impl<'a> Context<'a> {
 }
 
 /// The first error that `tidegate check` finds in a configuration.
-fn validate(document: &str) -> Result<(), String> {
-    let (_, report) = crate::parse("", document, &Environment::default(), Secrets::Optional);
+fn validate(document: &str, check: Check) -> Result<(), String> {
+    let (_, report) = crate::parse("", document, &Environment::default(), Secrets::Optional, check);
     let error = report.problems.into_iter().find(|problem| problem.severity == Severity::Error);
     error.map_or(Ok(()), |problem| Err(format!("{}: {}", problem.path, problem.message)))
 }

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
 
 use super::{Finding, Outcome, Text};
-use crate::problem::{Report, Severity};
-use crate::tree::{Node, Span, Value};
+use tidegate_spec::document::{Node, Span, Value};
+use tidegate_spec::document::{Report, Severity};
 
 /// The settings of a file and of the files that it includes.
 pub(super) struct Source {

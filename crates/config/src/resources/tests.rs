@@ -1,10 +1,12 @@
 //! A file taken apart into resources means the same as the file.
 
 use secrecy::ExposeSecret;
+use tidegate_proto::Problem;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
+use tidegate_spec::MeshConfig;
+use tidegate_spec::replicated::{self, CompileOptions, Proposal, key_policy};
 
 use super::*;
-use crate::lower::{CompileOptions, check_resources, compile_resources, key_policy};
 
 const MESH: &str = r#"
 providers:
@@ -22,6 +24,19 @@ workspaces: { dev: { organisation: acme } }
 defaults: { model: acme/one, max_attempts: 2 }
 routing: { price_exponent: 3 }
 "#;
+
+// These leave out the edge's own checks.
+fn declared(name: &str, text: impl Into<String>, environment: &Environment) -> (Option<ResourceFile>, Report) {
+    super::declared(name, text, environment, |_| Ok(()))
+}
+
+fn compile_resources<'r>(resources: impl Iterator<Item = &'r Resource>, options: CompileOptions<'_>) -> Result<MeshConfig, Vec<Problem>> {
+    replicated::compile_resources(resources, options, |_| Ok(()))
+}
+
+fn check_resources(proposal: &Proposal) -> Result<(), Vec<Problem>> {
+    replicated::check_resources(proposal, |_| Ok(()), |_, _, _| Ok(()))
+}
 
 fn environment() -> Environment {
     Environment([("OPENAI_API_KEY".to_owned(), "sk-secret".to_owned())].into())
@@ -47,7 +62,7 @@ fn options<'a>() -> CompileOptions<'a> {
 
 #[test]
 fn a_file_and_its_resources_compile_to_the_same_mesh() {
-    let (config, report) = crate::parse("mesh.yaml", MESH, &environment(), crate::Secrets::Optional);
+    let (config, report) = crate::parse("mesh.yaml", MESH, &environment(), crate::Secrets::Optional, |_| Ok(()));
     let mut file = config.unwrap_or_else(|| panic!("{}", report.render(false))).mesh;
     file.revision = 7;
     let mut mesh = compile_resources(resources(&take_apart(MESH)).iter(), options()).unwrap();
@@ -83,7 +98,7 @@ fn secrets_stay_out_of_resources() {
 #[test]
 fn a_control_node_rejects_a_provider_whose_sealed_secret_is_missing() {
     let declared = take_apart(MESH);
-    let mut set = tidegate_control::admin::Proposal { resources: resources(&declared), ..Default::default() };
+    let mut set = Proposal { resources: resources(&declared), ..Default::default() };
     for secret in &declared.secrets {
         let problems = check_resources(&set).unwrap_err();
         let name = format!("{}/{}", secret.provider, secret.credential);
@@ -146,7 +161,7 @@ fn what_operators_force_holds_in_its_region() {
         set.push(forced);
         compile_resources(set.iter(), options()).unwrap()
     };
-    let drained = |mesh: &tidegate_edge::config::MeshConfig| mesh.endpoints.iter().filter(|endpoint| endpoint.drained).count();
+    let drained = |mesh: &MeshConfig| mesh.endpoints.iter().filter(|endpoint| endpoint.drained).count();
     assert_eq!(drained(&with(forced("provider", "local", OverrideAction::Drain, "eu"))), 1);
     let pinned = with(forced("endpoint", "mine", OverrideAction::Pin, ""));
     assert_eq!(pinned.endpoints.iter().filter(|endpoint| endpoint.pinned).count(), 1);
@@ -192,7 +207,7 @@ fn a_workspace_belongs_to_an_organisation() {
 #[test]
 fn a_file_of_its_own_has_no_sealed_secrets() {
     let text = "providers: { openai: { credentials: [sealed] } }";
-    let (config, report) = crate::parse("tidegate.yaml", text, &environment(), crate::Secrets::Required);
+    let (config, report) = crate::parse("tidegate.yaml", text, &environment(), crate::Secrets::Required, |_| Ok(()));
     assert!(config.is_none());
     assert!(report.problems.iter().any(|problem| problem.message.contains("only the control plane")), "{}", report.render(false));
 }
@@ -202,7 +217,7 @@ fn policies_of_keys_are_read_by_the_rules_of_the_file() {
     let policy = key_policy(br#"{"allowed_models":["acme/one"],"preferences":{"zdr":true},"grace":"5m"}"#).unwrap();
     assert_eq!(policy.allowed_models, ["acme/one"]);
     assert_eq!(policy.grace, Some(std::time::Duration::from_secs(300)));
-    assert_eq!(key_policy(b"").unwrap(), tidegate_edge::config::KeyPolicy::default());
+    assert_eq!(key_policy(b"").unwrap(), tidegate_spec::resource::KeyPolicy::default());
     let problems = key_policy(br#"{"allowed_model":[]}"#).unwrap_err();
     assert_eq!((problems[0].path.as_str(), problems.len()), ("allowed_model", 1));
 }

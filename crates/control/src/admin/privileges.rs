@@ -8,7 +8,6 @@
 //! rule holds at every feature level. From level 4 they are also stored beside the secret: that binds a secret which nothing uses, and lets
 //! edges check for themselves.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use http::StatusCode;
@@ -17,7 +16,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tidegate_admin::{AdminError, Principal, Result, Role};
 use tidegate_proto::v1::{CredentialBinding, Destination, SealedCredential};
-use tidegate_proto::{FeatureLevel, Kind, Problem};
+use tidegate_proto::{FeatureLevel, Kind};
+pub use tidegate_spec::resource::provider::Inspection;
 
 use super::validation::{Changes, Secrets};
 use super::views::IdView;
@@ -25,21 +25,6 @@ use crate::state::{Id, ResourceSet, State};
 
 /// Reads the body of a resource with the parser of edges; for a key, its policy. This crate does not know the settings.
 pub type Inspect = Arc<dyn Fn(Kind, &[u8]) -> Inspection + Send + Sync>;
-
-/// What a resource does with secrets, and what it leaves unrestricted.
-#[derive(Debug, Clone, Default)]
-pub struct Inspection {
-    /// Where a provider sends its secrets.
-    pub destination: Destination,
-    /// The names of the sealed credentials that it uses.
-    pub sealed: BTreeSet<String>,
-    /// The secrets of an edge's host that it uses, as they are called in messages.
-    pub host_secrets: BTreeSet<String>,
-    /// The files that it makes an edge read but not send.
-    pub files: BTreeSet<String>,
-    /// Settings that look like a restriction and are none.
-    pub permissive: Vec<Problem>,
-}
 
 /// A change of the configuration, with the state that it was planned on.
 #[derive(Clone, Copy)]

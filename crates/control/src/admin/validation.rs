@@ -12,24 +12,12 @@ use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_proto::v1::Resource;
 use tidegate_proto::{Kind, Problem};
+pub use tidegate_spec::replicated::Proposal;
 
 use super::views::Written;
 use super::{Admin, Validate};
 use crate::state::{Id, ResourceSet, State};
 use crate::upgrade::ResourceChange;
-
-/// A configuration that edges would get.
-#[derive(Debug, Clone, Default)]
-pub struct Proposal {
-    /// All resources but keys.
-    pub resources: Vec<Resource>,
-    /// The secrets that the change is about to seal, by `provider/credential`.
-    pub secrets: Secrets,
-    /// The resources that edges have now; `None` if no edge is connected.
-    pub serving: Option<Vec<Resource>>,
-    /// The regions of the connected edges.
-    pub regions: BTreeSet<String>,
-}
 
 pub(super) type Secrets = BTreeMap<String, SecretString>;
 /// New bodies; `None` removes a resource.

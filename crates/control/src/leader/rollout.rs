@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidegate_proto::v1::{AdvanceRollout, EdgeStatus, RevertRollout, Rollout, RolloutStage, command};
-
-/// How long a stage lasts at least.
-pub const BAKE: Duration = Duration::from_secs(30);
+pub use tidegate_spec::process::control_node::BAKE;
 /// How long edges of a stage may take to use what they were sent, before the stage counts as failed.
 const LATEST: Duration = Duration::from_secs(120);
 /// How much larger the share of failures may be among edges that have it, as a share of requests.

@@ -8,15 +8,17 @@ use std::time::Duration;
 use prometheus::Registry;
 use secrecy::SecretString;
 use thiserror::Error;
-use tidegate_consensus::{ConsensusConfig, StartError};
+use tidegate_consensus::{ConsensusConfig, StartError, Timing};
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::ops::BindError;
 use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::tls::TlsError;
+use tidegate_spec::process::AdminCertificate;
+use tidegate_spec::process::control_node::{ControlNode, TimingName};
 
-use super::membership::AutoJoin;
-use crate::admin::{Access, Inspect, Validate, ValidatePolicy};
+use super::membership::{AutoJoin, BOOTSTRAP_DELAY};
+use crate::admin::{Access, Certificate, Inspect, Role, Token, Validate, ValidatePolicy};
 use crate::shares::ReadLimits;
 use crate::usage::UsageConfig;
 
@@ -55,6 +57,58 @@ pub struct ControlConfig {
     pub audit_archive: PathBuf,
     /// How much usage is kept.
     pub usage: UsageConfig,
+}
+
+impl From<ControlNode> for ControlConfig {
+    fn from(ControlNode { file, resolved }: ControlNode) -> Self {
+        Self {
+            consensus: ConsensusConfig {
+                region: file.region,
+                voter: file.raft.voter,
+                peers: file.raft.peers,
+                leave_after: file.cluster.as_ref().map(|cluster| cluster.leave_after),
+                timing: match file.raft.timing {
+                    TimingName::Local => Timing::LOCAL,
+                    TimingName::Continental => Timing::CONTINENTAL,
+                    TimingName::Global => Timing::GLOBAL,
+                },
+                preferred_regions: file.raft.preferred_regions,
+                ..ConsensusConfig::new(&file.data_dir, &file.name, resolved.raft_address)
+            },
+            auto_join: file.cluster.map(|cluster| AutoJoin {
+                may_bootstrap: cluster.founder == file.name,
+                cluster_id: cluster.id,
+                bootstrap_delay: BOOTSTRAP_DELAY,
+            }),
+            finalize_feature_level: resolved.finalize_feature_level,
+            raft_listen: file.raft.listen,
+            sync_listen: file.sync.listen,
+            admin_listen: file.admin.listen,
+            operations: file.operations.bound(),
+            admin_address: resolved.admin_address,
+            sync_address: resolved.sync_address,
+            access: access(resolved.tokens, file.admin.certificates, resolved.identity.is_some()),
+            identity: resolved.identity,
+            keyring: resolved.keyring,
+            pepper: resolved.pepper,
+            bake: file.rollout.bake,
+            audit_archive: file.audit_archive.unwrap_or_else(|| file.data_dir.join("audit")),
+            usage: UsageConfig::from(&file.usage),
+        }
+    }
+}
+
+fn access(tokens: Vec<Token>, certificates: Vec<AdminCertificate>, has_identity: bool) -> Access {
+    let all = || Role::ALL.into_iter().collect();
+    let mut certificates: Vec<_> = certificates.into_iter().map(|AdminCertificate { name, roles }| Certificate { name, roles }).collect();
+    if certificates.is_empty() {
+        certificates.push(Certificate { name: "*".to_owned(), roles: all() });
+    }
+    let mut access = Access { tokens, certificates, ..Access::default() };
+    if !has_identity && access.tokens.is_empty() {
+        access.anyone = all();
+    }
+    access
 }
 
 /// What a node needs from its process.
@@ -110,4 +164,48 @@ pub struct NodeBound {
     pub admin: SocketAddr,
     /// See [`ControlConfig::operations`].
     pub operations: Option<SocketAddr>,
+}
+
+#[cfg(test)]
+mod tests {
+    use tidegate_spec::process::control_node::parse;
+    use tidegate_spec::{Environment, Secrets};
+
+    use super::*;
+
+    fn config(text: &str, environment: &Environment) -> ControlConfig {
+        let (node, report) = parse("control.yaml", text, environment, Secrets::Required);
+        node.unwrap_or_else(|| panic!("{}", report.render(false))).into()
+    }
+
+    const GOOD: &str = "name: c1\ndata_dir: data\nraft: { listen: 127.0.0.1:7201 }\n";
+
+    #[test]
+    fn three_lines_are_enough_on_one_machine() {
+        let node = config(GOOD, &Environment::default());
+        assert_eq!((node.consensus.address.as_str(), node.admin_address.as_str()), ("127.0.0.1:7201", "127.0.0.1:7203"));
+        assert_eq!(node.access.anyone.len(), 4);
+        assert_eq!(node.audit_archive, std::path::Path::new("data/audit"));
+    }
+
+    #[test]
+    fn with_tokens_nobody_is_let_in_without_one() {
+        let digest = "a".repeat(64);
+        let text = format!("{GOOD}admin: {{ tokens: [{{ name: ci, digest: 'blake3:{digest}', roles: [operator, key-admin] }}] }}\n");
+        let access = config(&text, &Environment::default()).access;
+        assert!(access.anyone.is_empty());
+        assert_eq!(access.tokens[0].roles, [Role::Operator, Role::KeyAdmin].into());
+    }
+
+    #[test]
+    fn one_file_serves_all_nodes_and_one_of_them_founds() {
+        let text =
+            "name: c1\ndata_dir: data\nraft: { listen: 127.0.0.1:7201, peers: [c1:7201, c2:7201] }\ncluster: { id: mesh, founder: c1 }\n";
+        let founds = |text: &str, environment: &Environment| config(text, environment).auto_join.map(|wish| wish.may_bootstrap);
+        assert_eq!(founds(text, &Environment::default()), Some(true));
+        let mut second = Environment::default();
+        second.set("TIDEGATE__NAME", "c2".to_owned());
+        assert_eq!(founds(text, &second), Some(false));
+        assert_eq!(founds(GOOD, &Environment::default()), None);
+    }
 }

@@ -152,8 +152,6 @@ async fn take_step(consensus: &Consensus, upgrades: &Upgrades, wish: &AutoJoin, 
 const ASK: BackoffBounds = BackoffBounds { base: Duration::from_millis(250), cap: Duration::from_secs(2) };
 /// Edges that have lost their control nodes try again at least every ten seconds.
 pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(12);
-/// A pod that moves to another machine with its volume is back within this time, as a rule. If not, it joins again.
-pub const LEAVE_AFTER: Duration = Duration::from_secs(300);
 
 #[cfg(test)]
 mod tests {

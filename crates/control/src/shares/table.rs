@@ -6,17 +6,9 @@ use std::sync::Arc;
 use tidegate_proto::v1::{Assign, Grant, GrantBatch, ShareReport, ShareReports};
 use tidegate_proto::{Kind, limit_name};
 use tidegate_quota::{Allocator, BudgetAllocator, Limit, LimitName, Member, Micros, Period, Quiet, Scope, Shared};
+pub use tidegate_spec::replicated::SharedLimits as Declared;
 
 use crate::state::State;
-
-/// What a resource declares about limits.
-#[derive(Debug, Clone, Default)]
-pub struct Declared {
-    /// Limits of a key, a workspace or an organisation.
-    pub limits: Vec<Limit>,
-    /// Of the mesh's defaults: the regions that share limits.
-    pub regions: Vec<String>,
-}
 
 /// Understands what a resource says about limits; a body that cannot be read declares none.
 pub type ReadLimits = Arc<dyn Fn(Kind, &[u8]) -> Declared + Send + Sync>;

@@ -25,6 +25,8 @@ use crate::agreement::Agreement;
 use crate::proposer::Proposer;
 use crate::published::Published;
 use crate::relay::Peers;
+use tidegate_spec::process::control_node::UsageSettings;
+use tidegate_spec::process::retention;
 
 /// How much usage a control node keeps.
 #[derive(Debug, Clone, Copy)]
@@ -37,8 +39,13 @@ pub struct UsageConfig {
 
 impl Default for UsageConfig {
     fn default() -> Self {
-        // Leaves most of the chart's volume of 10 GiB to Raft and to a second copy of the store during a transfer.
-        Self { max_bytes: 3 << 30, retention: Retention::default() }
+        Self::from(&UsageSettings::default())
+    }
+}
+
+impl From<&UsageSettings> for UsageConfig {
+    fn from(settings: &UsageSettings) -> Self {
+        Self { max_bytes: settings.max_bytes, retention: retention(settings.keep_hours, settings.keep_days) }
     }
 }
 

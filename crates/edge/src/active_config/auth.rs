@@ -8,6 +8,7 @@ mod account;
 mod contact;
 mod keys;
 mod limiter;
+mod model_list;
 mod people;
 mod policy;
 mod restrictions;
@@ -38,7 +39,7 @@ pub(crate) use limiter::{FailureLimiter, WINDOW};
 pub(crate) use people::{People, Person};
 pub use policy::ReadPolicy;
 pub(crate) use policy::{Policies, Policy};
-pub use restrictions::Restrictions;
+pub use restrictions::{OwnerPolicy, Restrictions};
 pub(crate) use revoked::RevokedKeys;
 
 /// The digest by which a key is known: BLAKE3 in keyed mode when a pepper is given (its own BLAKE3 hash is the key), plain otherwise.

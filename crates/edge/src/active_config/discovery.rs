@@ -2,10 +2,9 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
+use tidegate_routing::{DataPolicy, ModalitySet};
 
 use crate::config::{EndpointConfig, MeshConfig, ModelConfig, ServerConfig};
 use crate::net::upstream::Replicas;
@@ -64,46 +63,21 @@ impl Server {
     }
 
     fn model(&self, slug: &str, served: &ServedModel) -> ModelConfig {
-        ModelConfig {
-            slug: slug.to_owned(),
-            name: slug.to_owned(),
-            aliases: Vec::new(),
-            description: String::new(),
-            created: 0,
-            retires: None,
-            distillable: false,
-            output_modalities: vec![served.output.unwrap_or(self.config.output).to_owned()],
-            tokenizer: None,
-            successor: None,
-        }
+        let output = served.output.unwrap_or(self.config.output.as_str());
+        ModelConfig { output_modalities: vec![output.to_owned()], ..ModelConfig::new(slug) }
     }
 
     fn endpoint(&self, name: String, provider: &str, model: String, served: &ServedModel) -> EndpointConfig {
         EndpointConfig {
             name,
-            provider: provider.to_owned(),
-            model,
-            tag: provider.to_owned(),
             upstream_model: served.name.clone(),
-            prices: self.config.prices.clone(),
-            context_length: served.context_length.unwrap_or(self.config.context_length),
-            max_input: None,
-            max_output: None,
-            quantization: Quantization::Unknown,
             region: self.config.region.clone(),
             data: DataPolicy { trains: false, retains: false },
             // The server rejects what its model cannot do.
-            parameters: ParameterSet::all(),
             inputs: ModalitySet::all(),
-            tier: Tier::Default,
-            drained: false,
-            pinned: false,
             provisioned: true,
-            max_concurrency: None,
-            cache_lifetime: Duration::from_secs(300),
             implicit_caching: true,
-            prior_first_token: None,
-            prior_tokens_per_second: None,
+            ..EndpointConfig::new(provider, &model, self.config.prices.clone(), served.context_length.unwrap_or(self.config.context_length))
         }
     }
 }

@@ -110,8 +110,8 @@ impl Guardrails {
             scanning.flat_map(|config| config.detectors.iter().cloned().map(move |detector| of(config, detector))).collect()
         };
         Ok(Self {
-            requests: Scanner::new(&rules(|config| config.scans_requests)).map_err(|error| error.to_string())?,
-            responses: Scanner::restoring(&rules(|config| config.scans_responses)).map_err(|error| error.to_string())?,
+            requests: Scanner::new(&rules(|config| config.scan.requests())).map_err(|error| error.to_string())?,
+            responses: Scanner::restoring(&rules(|config| config.scan.responses())).map_err(|error| error.to_string())?,
             fingerprint: blake3::hash(format!("{configs:?}").as_bytes()),
             configs,
         })

@@ -6,7 +6,6 @@
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
-use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,6 +19,7 @@ use tidegate_routing::{
     BlockReason, CredentialIndex, CredentialSpec, Endpoint, EndpointId, EndpointIndex, EndpointSpec, Health, ModelIndex, ModelSpec,
     ParameterSet, Price, ProviderSpec, Snapshot, SnapshotSpec, Tier, Timestamp, residency,
 };
+pub use tidegate_spec::StateProblem;
 use tidegate_wire::{AuthScheme, Call, Dialect, Failure, ModelName, ProviderInfo, Quirks, Task};
 
 use crate::active_config::auth::{Account, Owners};
@@ -28,7 +28,7 @@ use crate::active_config::discovery::Server;
 use crate::active_config::issuers::Issuers;
 use crate::active_config::sample::Sample;
 use crate::active_config::services::{Service, Services};
-use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, ProviderConfig};
+use crate::config::{CredentialConfig, EndpointConfig, MeshConfig, ModelConfig, PresetConfig, Prior, ProviderConfig};
 use crate::metrics::{EndpointMetrics, Metrics, ModelMetrics};
 use crate::net::upstream::Origin;
 
@@ -170,23 +170,6 @@ impl ModelFacts {
     /// As limits see it.
     pub(crate) fn as_limited(&self) -> ForModel<'_> {
         ForModel { slug: &self.slug, is_free: self.ceiling.free }
-    }
-}
-
-/// One thing that is wrong with a configuration.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StateProblem {
-    /// Which part, such as `endpoints` or `providers`.
-    pub section: &'static str,
-    /// Which entry of it, by name.
-    pub entry: String,
-    /// What is wrong and what to do.
-    pub message: String,
-}
-
-impl fmt::Display for StateProblem {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} `{}`: {}", self.section, self.entry, self.message)
     }
 }
 
@@ -388,8 +371,7 @@ impl RoutingState {
             max_concurrency: spec.max_concurrency,
             cache_lifetime: spec.cache_lifetime,
             implicit_caching: target.implicit_caching,
-            prior_first_token: spec.prior_first_token,
-            prior_tokens_per_second: spec.prior_tokens_per_second,
+            prior: Prior { first_token: spec.prior_first_token, tokens_per_second: spec.prior_tokens_per_second },
         };
         MeshConfig {
             models: self.models.iter().map(|model| model.config.clone()).collect(),
@@ -692,8 +674,8 @@ fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSpec {
         jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,
         cache_lifetime: endpoint.cache_lifetime,
-        prior_first_token: endpoint.prior_first_token,
-        prior_tokens_per_second: endpoint.prior_tokens_per_second,
+        prior_first_token: endpoint.prior.first_token,
+        prior_tokens_per_second: endpoint.prior.tokens_per_second,
         ..EndpointSpec::new(endpoint.name.as_str(), texts.share(&endpoint.provider), texts.share(&endpoint.model))
     });
     SnapshotSpec {

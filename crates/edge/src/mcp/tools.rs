@@ -153,7 +153,7 @@ pub(super) async fn fetch(client: &Client, server: &Server, link: &Link) -> Resu
         tools.extend(page.get::<Vec<Object>>("tools").ok_or_else(|| failed("sent a list without `tools`".to_owned()))?);
         bytes += page.to_json().len();
         match page.get::<String>("nextCursor").filter(|cursor| !cursor.is_empty()) {
-            _ if tools.len() > MAX_TOOLS || bytes > client.shared().config.limits.answer_bytes => break,
+            _ if tools.len() > MAX_TOOLS || bytes > client.shared().config.limits.response_bytes => break,
             Some(cursor) => params.set("cursor", cursor),
             None => return Ok(tools),
         }

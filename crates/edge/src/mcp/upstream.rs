@@ -94,7 +94,7 @@ pub(super) async fn send(
             .map(|seconds| Duration::from_secs(seconds.into()));
         return Err(failure);
     }
-    let (session, limit) = (head.fields.text(SESSION).map(str::to_owned), shared.config.limits.answer_bytes);
+    let (session, limit) = (head.fields.text(SESSION).map(str::to_owned), shared.config.limits.response_bytes);
     if status.is_success() && head.fields.text("content-type").is_some_and(|kind| kind.starts_with("text/event-stream")) {
         let events = Events { body, parser: Parser::default(), server: server.clone(), limit };
         return Ok(Response { status, session, body: Body::Events(Box::new(events)) });

@@ -23,7 +23,7 @@ use crate::config::{Defaults, MeshConfig, Policies};
 pub(crate) use follow::{Attached, Link, Offload, RunQuery};
 pub(super) use nodes::Nodes;
 pub use replica::{Divergence, Replica, Taken};
-pub use trial::check_revision;
+pub use trial::{check_resources, compile_resources};
 
 /// Turns the resources of a cluster into the configuration of an edge. Opens sealed credentials on the way; their seal also authenticates the
 /// cluster's id. Keys are not among the resources.

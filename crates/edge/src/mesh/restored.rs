@@ -87,7 +87,7 @@ impl Counters {
         if shared.config.control.is_some() && state.config.revision == 0 {
             return;
         }
-        let retention = shared.config.ledger.retention;
+        let retention = shared.config.ledger.retention();
         let probing = probing::payer(state.snapshot.settings(), &shared.config.quota);
         let users = shared.quotas.users.active(shared.clock.unix_seconds());
         let spent = Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing, users };

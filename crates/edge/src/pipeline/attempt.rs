@@ -351,7 +351,7 @@ async fn read_whole(
     prepared: &Prepared,
     rate: Option<RateHint>,
 ) -> Result<Found, Box<AttemptFailure>> {
-    let (target, limit) = (prepared.target(), shared.config.limits.answer_bytes);
+    let (target, limit) = (prepared.target(), shared.config.limits.response_bytes);
     let bytes = match collect(body, limit).await {
         Ok(bytes) => bytes,
         Err(Collect::TooLarge) => {

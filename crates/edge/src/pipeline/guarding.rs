@@ -61,7 +61,7 @@ impl Guard {
     /// No guardrail can read token IDs. One that reports counts them, and any other rejects them.
     fn check_token_ids(&mut self, texts: &Texts) -> Result<(), EdgeError> {
         let Some(path) = texts.token_ids() else { return Ok(()) };
-        for config in self.guardrails.configs.iter().filter(|config| config.scans_requests) {
+        for config in self.guardrails.configs.iter().filter(|config| config.scan.requests()) {
             let action = if config.action == Action::Report { Action::Report } else { Action::Block };
             self.redactor.found(&config.name, "token_ids", action, "");
         }
@@ -92,7 +92,7 @@ impl Guard {
         for config in guardrails
             .configs
             .iter()
-            .filter(|config| if direction == Direction::Request { config.scans_requests } else { config.scans_responses })
+            .filter(|config| if direction == Direction::Request { config.scan.requests() } else { config.scan.responses() })
         {
             let Some(check) = &config.external else { continue };
             let checked = tokio::time::timeout(check.timeout, external::ask(self, config, check, texts, direction)).await;
@@ -113,7 +113,7 @@ impl Guard {
     /// Returns whether the response needs anything.
     pub(crate) fn turn_to_response(&mut self) -> bool {
         self.redactor.turn_to_response();
-        self.redactor.has_masked() || self.guardrails.configs.iter().any(|config| config.scans_responses)
+        self.redactor.has_masked() || self.guardrails.configs.iter().any(|config| config.scan.responses())
     }
 
     /// Whether the response has a value that its client must not get.
@@ -123,7 +123,7 @@ impl Guard {
 
     /// Whether a service reads responses. A stream is then held back until it is complete.
     pub(crate) fn needs_whole_response(&self) -> bool {
-        self.guardrails.configs.iter().any(|config| config.scans_responses && config.external.is_some())
+        self.guardrails.configs.iter().any(|config| config.scan.responses() && config.external.is_some())
     }
 
     /// Edits events of a stream, and appends those that are ready to `out`. `None` is the stream's end.

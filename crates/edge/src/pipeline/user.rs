@@ -49,7 +49,7 @@ pub(crate) async fn own_account(
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
 async fn restore_spend(shared: &Shared, state: &RoutingState, caller: &Caller, account: &Account) {
     let mut due = Budgets::default();
-    let (own, retention, now) = (shared.ledger.shared_totals(), shared.config.ledger.retention, shared.clock.unix_micros());
+    let (own, retention, now) = (shared.ledger.shared_totals(), shared.config.ledger.retention(), shared.clock.unix_micros());
     let spent = Spent { own: &own, region: shared.totals.region(), retention, state, probing: None, users: Vec::new() };
     due.add(caller.counted_as(), account, &spent, now, |_| true);
     let mut is_complete = true;

@@ -120,7 +120,7 @@ impl Ledger {
         reporting: Option<Reporting>,
     ) -> io::Result<(Self, Unfinished)> {
         let unsent = reporting.as_ref().map(|reporting| Arc::clone(&reporting.unsent));
-        let batches = Arc::new(Batches::new(config.waiting_notes.div_ceil(threads.max(1)), directory.is_some() || unsent.is_some()));
+        let batches = Arc::new(Batches::new(config.queue.notes.div_ceil(threads.max(1)), directory.is_some() || unsent.is_some()));
         let progress = Arc::new(Progress::default());
         let named = |error: io::Error| match &config.directory {
             Some(path) => unwritable::named(segment::WHAT, path, &error),
@@ -202,7 +202,7 @@ impl Ledger {
             directory,
             progress: Arc::clone(&self.progress),
             metrics: self.metrics.clone(),
-            retention: config.retention,
+            retention: config.retention(),
             keep,
             clock: self.clock,
             gate: Arc::clone(&self.gate),

@@ -147,7 +147,8 @@ impl Rig {
             }));
         }
         file["endpoints"] = endpoints.into();
-        let (config, report) = tidegate_config::parse("growth.yaml", file.to_string(), &Environment::default(), Secrets::Required);
+        let (config, report) =
+            tidegate_config::parse("growth.yaml", file.to_string(), &Environment::default(), Secrets::Required, tidegate_edge::check);
         let config = config.unwrap_or_else(|| panic!("{}", report.render(false)));
         self.edge = Some(self.runtime.block_on(Box::pin(Edge::start(config.edge, config.mesh, Services::default()))).unwrap());
     }

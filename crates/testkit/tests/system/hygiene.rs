@@ -491,7 +491,7 @@ async fn a_kept_alive_connection_without_requests_is_closed() {
 #[tokio::test]
 async fn a_provider_cannot_fill_the_memory() {
     let upstream = RawUpstream::bind().await;
-    let mesh = Topology::new().raw("raw", &upstream).with(|topology| topology.limits.answer_bytes = 100_000).start().await;
+    let mesh = Topology::new().raw("raw", &upstream).with(|topology| topology.limits.response_bytes = 100_000).start().await;
     // A whole answer beyond the limit …
     let request = chat("m", "hello");
     let large = completion(&"x".repeat(200_000)).to_string();

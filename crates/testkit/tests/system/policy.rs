@@ -68,7 +68,8 @@ impl World {
         }
         file["endpoints"] = endpoints.into();
         merge(&mut file, more);
-        let (config, report) = tidegate_config::parse("test.yaml", file.to_string(), &Environment::default(), Secrets::Required);
+        let (config, report) =
+            tidegate_config::parse("test.yaml", file.to_string(), &Environment::default(), Secrets::Required, tidegate_edge::check);
         let config = config.unwrap_or_else(|| panic!("{}", report.render(false)));
         Gateway(Box::pin(Edge::start(config.edge, config.mesh, Services::default())).await.expect("the edge starts"))
     }

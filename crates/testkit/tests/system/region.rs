@@ -4,7 +4,6 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tidegate_edge::config::{KeyConfig, LedgerConfig, OrganisationConfig, QuotaConfig, StoreConfig};
-use tidegate_journal::JournalConfig;
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Funding, Limit, RedisOptions, RedisTopology, Scope, Window};
 use tidegate_testkit::{KEY, Mesh, Topology, chat, key};
@@ -394,11 +393,8 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
     let budget = Money::parse_usd("1").expect("an amount");
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000)])];
     // Segments are removed as soon as there is a newer one: at the next start.
-    let ledger = |name: &str| LedgerConfig {
-        directory: Some(directory.path().join(name)),
-        journal: JournalConfig { keep: Duration::ZERO, ..JournalConfig::default() },
-        ..LedgerConfig::default()
-    };
+    let ledger =
+        |name: &str| LedgerConfig { directory: Some(directory.path().join(name)), keep: Duration::ZERO, ..LedgerConfig::default() };
     let mut sum = Money::ZERO;
     for name in ["1", "2", "2"] {
         let mesh = edge_with(&redis, ledger(name), keys()).await;

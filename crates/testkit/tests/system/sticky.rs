@@ -206,6 +206,7 @@ async fn a_conversation_keeps_its_account() {
             rewarding(p);
             p.provider = Box::new(|provider| {
                 let account = |at: u32| CredentialConfig {
+                    secret_ref: Default::default(),
                     name: format!("account-{at}"),
                     weight: 1,
                     secret: Some(SecretString::from(format!("secret-{at}"))),

@@ -241,8 +241,8 @@ async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {
                     provider.info.base_url = format!("https://localhost:{port}/v1");
-                    provider.extra_roots = vec![pem.clone()];
-                    provider.only_extra_roots = true;
+                    provider.tls.extra_roots = vec![pem.clone()];
+                    provider.tls.only_extra_roots = true;
                     provider.allow_plain_http = false;
                     provider.http = http;
                 });
@@ -276,8 +276,8 @@ async fn a_provider_with_an_unknown_authority_or_name_gets_nothing() {
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {
                     provider.info.base_url = format!("https://localhost:{port}/v1");
-                    provider.extra_roots = vec![pem.clone()];
-                    provider.only_extra_roots = true;
+                    provider.tls.extra_roots = vec![pem.clone()];
+                    provider.tls.only_extra_roots = true;
                 });
             })
             .start()

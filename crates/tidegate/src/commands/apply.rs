@@ -238,7 +238,7 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
 }
 
 fn read(path: &std::path::Path, output: &mut Output) -> Option<ResourceFile> {
-    let (declared, report) = resources::load(path, &Environment::of_process());
+    let (declared, report) = resources::load(path, &Environment::of_process(), tidegate_edge::check);
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
     declared

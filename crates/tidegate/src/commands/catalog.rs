@@ -9,9 +9,9 @@ use tidegate_catalog::import::write::{Origin, document};
 use tidegate_catalog::import::{Selection, litellm, models_dev, openrouter};
 use tidegate_catalog::update::{Action, plan};
 use tidegate_catalog::{Listing, Listings, REVIEWED};
-use tidegate_config::catalog::{read_changes, validate};
 use tidegate_runtime::http_client::{Limits, Transport};
 use tidegate_runtime::text_file;
+use tidegate_spec::catalog::{read_changes, validate};
 
 use crate::blocking_client::BlockingClient;
 use crate::cli::{CatalogListArgs, CatalogUpdateArgs, ImportArgs, ImportSource};

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
-use tidegate_config::problem::Finding;
 use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::EndpointConfig;
 use tidegate_ledger::UnixMillis;
+use tidegate_spec::document::Finding;
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
@@ -23,7 +23,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
         anyhow::ensure!(!args.probe, "a control node has no providers: probe the file that you give to `tidegate apply`");
         return control(args, secrets, output);
     }
-    let (config, report) = tidegate_config::load(&args.file, &Environment::of_process(), secrets);
+    let (config, report) = crate::config_file::load(&args.file, &Environment::of_process(), secrets);
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
     if args.json {
         let result = CheckResult { probes: &probes, ..CheckResult::of(config.as_ref(), &report) };
@@ -59,7 +59,7 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 
 /// The file of a control node.
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (control, report) = tidegate_config::load_control(&args.file, &Environment::of_process(), secrets);
+    let (control, report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
     if args.json {
         let mut answer = CheckResult::of(None, &report);
         answer.good = control.is_some();

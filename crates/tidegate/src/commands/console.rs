@@ -32,10 +32,10 @@ Examples:
 pub(super) fn run(ConsoleCommand::Link { config: path }: &ConsoleCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
     let environment = Environment::of_process();
     let (console, report) = if tidegate_config::is_control(path) {
-        let (node, report) = tidegate_config::load_control(path, &environment, Secrets::Required);
+        let (node, report) = crate::config_file::load_control(path, &environment, Secrets::Required);
         (node.map(|node| node.console), report)
     } else {
-        let (edge, report) = tidegate_config::load(path, &environment, Secrets::Required);
+        let (edge, report) = crate::config_file::load(path, &environment, Secrets::Required);
         (edge.map(|edge| edge.process.console), report)
     };
     let Some(console) = console else {

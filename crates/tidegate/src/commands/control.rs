@@ -14,17 +14,20 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueHint};
 use prometheus::Registry;
-use tidegate_config::lower::{ControlNode, check_resources, inspect, key_policy, shared_limits};
 use tidegate_config::{Environment, Secrets};
 use tidegate_control::{Node, NodeServices};
+use tidegate_edge::control_link::check_resources;
 use tidegate_runtime::logging;
 use tidegate_runtime::ops::{BuildInfo, register_build_info, register_process_metrics};
 use tidegate_runtime::signals::{StopSignals, reload_signals};
+use tidegate_spec::replicated::{key_policy, shared_limits};
+use tidegate_spec::resource::provider::inspect;
 
 use super::kubernetes::{PodDialer, stops_for_good};
 use super::{BAD_CONFIG, edge, show_problems};
 use crate::admin_client::{ControlPlane, Reason};
 use crate::cli::Global;
+use crate::config_file::ControlNode;
 use crate::console::{self, ControlSource};
 use crate::output::Output;
 use crate::watch::{POLL, Watch};
@@ -172,7 +175,7 @@ pub(super) fn run(args: &ControlArgs, global: &Global, output: &mut Output) -> a
     let Some(path) = &args.config else { bail!("give a configuration: `tidegate control --config control.yaml`") };
     // The watch begins before the file is read, so that a change in between is noticed.
     let watch = Watch::new(path);
-    let (control, report) = tidegate_config::load_control(path, &Environment::of_process(), Secrets::Required);
+    let (control, report) = crate::config_file::load_control(path, &Environment::of_process(), Secrets::Required);
     show_problems(&report, output);
     let Some(control) = control else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let _log = logging::init(&edge::log_config(&control.log, global)).context("start logging")?;
@@ -252,7 +255,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
 
 /// Reloads `raft.peers`, which changes whenever a region is resized. Every other setting needs a restart.
 fn reload_peers(node: &Node, path: &Path) {
-    match tidegate_config::load_control(path, &Environment::of_process(), Secrets::Optional) {
+    match crate::config_file::load_control(path, &Environment::of_process(), Secrets::Optional) {
         (Some(control), _) if control.node.consensus.peers != node.consensus().peers() => {
             tracing::info!(peers = control.node.consensus.peers.join(", "), "reloaded `raft.peers`");
             node.consensus().set_peers(control.node.consensus.peers);

@@ -24,7 +24,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
-use tidegate_config::file::LogFormatName;
 use tidegate_console::demo::TENANTS;
 use tidegate_edge::config::{
     AccessLogConfig, CertificateFiles, Defaults, EdgeConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls, MeshConfig,
@@ -36,7 +35,7 @@ use tidegate_routing::Settings;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::api_key::{ApiKey, KeyEnv};
 use tidegate_runtime::dev_ca::{DevCa, DevCertificates};
-use tidegate_runtime::logging::{self, LogConfig, LogFormat};
+use tidegate_runtime::logging::{self, LogConfig};
 use tidegate_runtime::signals::StopSignals;
 
 use crate::cli::Global;
@@ -293,11 +292,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
 
 /// Warnings only, unless asked otherwise: the screen belongs to the person in front of it.
 fn log_config(global: &Global) -> LogConfig {
-    let format = match global.log_format {
-        Some(LogFormatName::Json) => LogFormat::Json,
-        Some(LogFormatName::Human) => LogFormat::Human,
-        Some(LogFormatName::Auto) | None => LogFormat::Auto,
-    };
+    let format = global.log_format.unwrap_or_default();
     LogConfig { format, filter: global.log_level.clone().unwrap_or_else(|| "warn".to_owned()) }
 }
 

@@ -12,12 +12,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
-use tidegate_config::file::LogFormatName;
 use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::MeshConfig;
 use tidegate_edge::control_link::nothing;
 use tidegate_edge::{Edge, FileDifference, Services, Stopped};
-use tidegate_runtime::logging::{self, LogConfig, LogFormat, LogGuard};
+use tidegate_runtime::logging::{self, LogConfig, LogGuard};
 use tidegate_runtime::mesh::Identity;
 use tidegate_runtime::signals::{StopSignals, reload_signals};
 use tidegate_runtime::telemetry::Telemetry;
@@ -43,7 +42,7 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
     }
     // The watch begins before the file is read, so that a change in between is noticed.
     let mut watch = Watch::new(&args.config);
-    let (config, report) = tidegate_config::load(&args.config, &environment, Secrets::Required);
+    let (config, report) = crate::config_file::load(&args.config, &environment, Secrets::Required);
     show_problems(&report, output);
     let Some(config) = config else { return Ok(ExitCode::from(BAD_CONFIG)) };
     watch.follow(&report.files);
@@ -171,7 +170,7 @@ impl Reloader {
 
     /// Reads the files again. What is wrong is logged, and the old configuration goes on.
     fn reload(&mut self, edge: &Edge) {
-        let (config, report) = tidegate_config::load(self.watch.config(), &self.environment, Secrets::Required);
+        let (config, report) = crate::config_file::load(self.watch.config(), &self.environment, Secrets::Required);
         // Also the files of a refused configuration: a secret that is missing now may appear.
         self.watch.follow(&report.files);
         log_problems(&report);
@@ -247,23 +246,15 @@ impl Reloader {
 fn log_problems(report: &Report) {
     for (problem, line) in report.problems.iter().zip(report.lines()) {
         match problem.severity {
-            tidegate_config::problem::Severity::Error => tracing::error!(problem = %line, "configuration"),
-            tidegate_config::problem::Severity::Warning => tracing::warn!(problem = %line, "configuration"),
+            tidegate_spec::document::Severity::Error => tracing::error!(problem = %line, "configuration"),
+            tidegate_spec::document::Severity::Warning => tracing::warn!(problem = %line, "configuration"),
         }
     }
 }
 
 /// Options of the command line win over the file.
 pub(super) fn log_config(file: &LogConfig, global: &Global) -> LogConfig {
-    LogConfig {
-        format: match global.log_format {
-            Some(LogFormatName::Auto) => LogFormat::Auto,
-            Some(LogFormatName::Json) => LogFormat::Json,
-            Some(LogFormatName::Human) => LogFormat::Human,
-            None => file.format,
-        },
-        filter: global.log_level.clone().unwrap_or_else(|| file.filter.clone()),
-    }
+    LogConfig { format: global.log_format.unwrap_or(file.format), filter: global.log_level.clone().unwrap_or_else(|| file.filter.clone()) }
 }
 
 /// Metrics about reloads of the file.

@@ -73,6 +73,7 @@ pub(super) fn run(ImportCommand::Litellm(args): &ImportCommand, output: &mut Out
 
 fn litellm(args: &LitellmArgs) -> Result<Imported, String> {
     convert(&Input {
+        check: tidegate_edge::check,
         config: &read(&args.file)?,
         include: &|name| read(&args.file.parent().unwrap_or(Path::new("")).join(name)),
         keys: args.keys.as_deref().map(read).transpose()?.as_ref(),

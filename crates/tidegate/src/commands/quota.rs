@@ -19,7 +19,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
         let now = now.context("give a configuration, or the operations port of an edge: `--operations http://127.0.0.1:9090`")?;
         return explain_now(&now, args, output);
     };
-    let (config, report) = tidegate_config::load(path, &Environment::of_process(), Secrets::Optional);
+    let (config, report) = crate::config_file::load(path, &Environment::of_process(), Secrets::Optional);
     let Some(config) = config else {
         show_problems(&report, output);
         return Ok(ExitCode::from(BAD_CONFIG));

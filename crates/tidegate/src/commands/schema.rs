@@ -5,11 +5,9 @@ mod reference;
 
 use std::process::ExitCode;
 
-use schemars::JsonSchema;
-use schemars::generate::SchemaSettings;
 use serde_json::Value;
-use tidegate_config::file::File;
-use tidegate_config::file::control_node::ControlFile;
+use tidegate_spec::file::File;
+use tidegate_spec::process::control_node::ControlFile;
 
 use crate::cli::SchemaOf;
 use crate::output::Output;
@@ -39,22 +37,11 @@ fn control_text() -> serde_json::Result<String> {
 
 /// The schema.
 pub(crate) fn schema() -> Value {
-    schema_of::<File>()
+    tidegate_spec::schema::of::<File>()
 }
 
 fn control_schema() -> Value {
-    schema_of::<ControlFile>()
-}
-
-fn schema_of<T: JsonSchema>() -> Value {
-    let mut schema = SchemaSettings::draft2020_12().into_generator().into_root_schema_for::<T>().to_value();
-    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
-        for property in properties.values_mut().filter_map(Value::as_object_mut) {
-            // The keys of a section have their own defaults; repeating them here would only make the schema longer.
-            property.remove("default");
-        }
-    }
-    schema
+    tidegate_spec::schema::of::<ControlFile>()
 }
 
 #[cfg(test)]

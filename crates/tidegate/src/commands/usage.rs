@@ -7,9 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use clap::ValueEnum;
 use serde_json::{Map, Value};
-use tidegate_config::lower::unix_seconds;
 use tidegate_config::visible;
 use tidegate_ledger::Money;
+use tidegate_spec::value::unix_seconds;
 
 use super::operations;
 use crate::admin_client::{AdminClient, DEFAULT_CONTROL, LOCAL_EDGE, encode};

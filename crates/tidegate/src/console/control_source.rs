@@ -13,18 +13,20 @@ use tidegate_admin::read::{
     UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
-use tidegate_config::lower::{CompileOptions, compile_resources, key_policy};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
 use tidegate_control::admin::Admin;
 use tidegate_control::state::{Id, organisation_of};
 use tidegate_control::{Node, Published, State};
-use tidegate_edge::config::{IssuerConfig, KeyPolicy, OwnerPolicy};
+use tidegate_edge::auth::OwnerPolicy;
+use tidegate_edge::config::{IssuerConfig, KeyPolicy};
+use tidegate_edge::control_link::compile_resources;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Filter, Row};
 use tidegate_proto::v1::{Key, KeyRole, Person, RecordSignIn, Resource};
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::api_key::{self, Digester};
+use tidegate_spec::replicated::{CompileOptions, key_policy};
 
 use super::{Owners, author_countries, catalog_of, invalid_configuration};
 

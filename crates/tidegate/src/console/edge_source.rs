@@ -12,7 +12,8 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
-use tidegate_edge::config::{KeyConfig, MeshConfig, OwnerPolicy};
+use tidegate_edge::auth::OwnerPolicy;
+use tidegate_edge::config::{KeyConfig, MeshConfig};
 use tidegate_edge::{Edge, EdgeSource};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Period, Row};

@@ -8,6 +8,7 @@ use crate::model::time;
 
 /// The family of headers that a provider sends. All formats of times are accepted for every family, because vendors change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RateLimitScheme {
     /// No headers, or none that are documented.

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use tidegate_catalog::Listings;
 
 use super::providers::Account;
-use crate::catalog::{Selection, model_of};
-use crate::file::File;
-use crate::lower::cloud::{AZURE, BEDROCK, FOUNDRY};
+use tidegate_spec::File;
+use tidegate_spec::catalog::{Selection, model_of};
+use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY};
 
 /// The endpoints of the vendors and regions that were asked for so far.
 #[derive(Default)]

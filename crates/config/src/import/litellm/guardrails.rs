@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 use super::providers::{Params, Providers, address};
 use super::{Context, free_slug, hints, validate, without_empty};
 use crate::import::Outcome;
-use crate::resources::canonical;
-use crate::tree::Node;
+use tidegate_spec::document::Node;
+use tidegate_spec::document::json::canonical;
 
 /// The guardrails of the result.
 #[derive(Default)]
@@ -81,7 +81,7 @@ impl Guardrails {
         }
         let checked: Map<String, Value> = entries.iter().enumerate().map(|(at, entry)| (format!("g{at}"), entry.clone())).collect();
         let services: Map<String, Value> = service.iter().map(|slug| (slug.clone(), providers.entries[slug].clone())).collect();
-        validate(&json!({ "providers": services, "guardrails": checked }).to_string())?;
+        validate(&json!({ "providers": services, "guardrails": checked }).to_string(), |_| Ok(()))?;
         for entry in entries {
             let slug = free_slug(name, &self.entries);
             self.always.extend(is_always.then(|| slug.clone()));

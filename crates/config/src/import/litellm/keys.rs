@@ -13,7 +13,7 @@ use super::models::Models;
 use super::{Context, is_unset, numbered, without_empty};
 use crate::import::source::Source;
 use crate::import::{Outcome, Text};
-use crate::lower::unix_seconds;
+use tidegate_spec::value::unix_seconds;
 
 /// The keys of the result, and their owners.
 pub(super) struct Keys<'a> {

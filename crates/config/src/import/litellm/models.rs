@@ -9,10 +9,10 @@ use tidegate_quota::matches_pattern;
 use super::catalog::{Catalog, Offer};
 use super::providers::{Account, Params, Providers};
 use super::{Context, has, hints, numbered, without_empty};
-use crate::catalog::model_of;
 use crate::import::Outcome;
-use crate::lower::cloud::{AZURE, FOUNDRY};
-use crate::tree::Node;
+use tidegate_spec::catalog::model_of;
+use tidegate_spec::document::Node;
+use tidegate_spec::resource::provider::cloud::{AZURE, FOUNDRY};
 
 /// The models of the result.
 #[derive(Default)]
@@ -279,7 +279,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
         if let Some(fields) = endpoint.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }
-        crate::catalog::validate(&json!({ "models": { model_of(&endpoint): {} }, "endpoints": [endpoint] }).to_string())?;
+        tidegate_spec::catalog::validate(&json!({ "models": { model_of(&endpoint): {} }, "endpoints": [endpoint] }).to_string())?;
         Ok(endpoint)
     }
 

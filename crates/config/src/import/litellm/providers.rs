@@ -9,8 +9,8 @@ use tidegate_wire::ProviderCatalog;
 
 use super::{Context, REFERENCE, free_slug, has, validate, without_empty};
 use crate::import::Outcome;
-use crate::lower::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
-use crate::tree::Node;
+use tidegate_spec::document::Node;
+use tidegate_spec::resource::provider::cloud::{AZURE, BEDROCK, FOUNDRY, MANTLE, VERTEX};
 
 /// The providers of the result.
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl Providers {
         if let Some(fields) = settings.as_object_mut() {
             fields.retain(|key, value| key != "inherits" || *value != *slug);
         }
-        validate(&json!({ "providers": { &slug: settings } }).to_string())?;
+        validate(&json!({ "providers": { &slug: settings } }).to_string(), |_| Ok(()))?;
         self.slugs.insert(identity, slug.clone());
         self.entries.insert(slug.clone(), settings);
         Ok(slug)

@@ -6,7 +6,7 @@ use super::limits::Limits;
 use super::models::Models;
 use super::{Context, ROUTER, hints};
 use crate::import::Outcome;
-use crate::tree::Node;
+use tidegate_spec::document::Node;
 
 /// The section `defaults`. Gives the models their aliases and fallbacks.
 pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {

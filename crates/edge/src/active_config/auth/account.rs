@@ -13,12 +13,11 @@ use tidegate_ledger::Fee;
 use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
 
 use super::people::{Grant, OTHER_WORKSPACE, Person};
+use super::restrictions::OwnerPolicy;
 use super::{AuthFailure, Keys, Policy, Restrictions};
 use crate::active_config::hash;
 use crate::active_config::rules::{ActiveRules, RuleBook};
-use crate::config::{
-    ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, OwnerPolicy, Rules, WorkspaceConfig,
-};
+use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
 #[derive(Debug, Default)]
@@ -144,20 +143,26 @@ impl Owners {
         }
     }
 
-    fn restrictions(&self, owner: &Membership, levels: [Option<&OwnerPolicy>; 2]) -> Arc<Restrictions> {
-        let narrowed = || levels.into_iter().flatten().fold(Arc::clone(&self.restrictions), |above, level| above.with_owner(level));
+    fn restrictions(
+        &self,
+        owner: &Membership,
+        organisation: Option<&OrganisationConfig>,
+        workspace: Option<&WorkspaceConfig>,
+    ) -> Arc<Restrictions> {
+        let levels = || organisation.map(OwnerPolicy::from).into_iter().chain(workspace.map(OwnerPolicy::from));
+        let narrowed = || levels().fold(Arc::clone(&self.restrictions), |above, level| above.with_owner(&level));
         Arc::clone(self.of_owner.lock().entry(owner.clone()).or_insert_with(narrowed))
     }
 
     /// Whether a key of `workspace` and `organisation` would escape something that binds each person whom a mapping sends to `mapped`.
     fn escapes(&self, mapped: &str, workspace: Option<&str>, organisation: Option<&str>) -> bool {
-        let binds = |policy: &OwnerPolicy, rules: &Rules, limits: &[Limit]| {
-            *policy != OwnerPolicy::default() || *rules != Rules::default() || limits.iter().any(|limit| limit.per_user)
+        let binds = |policy: OwnerPolicy, rules: &Rules, limits: &[Limit]| {
+            policy != OwnerPolicy::default() || *rules != Rules::default() || limits.iter().any(|limit| limit.per_user)
         };
         let Some(mapped) = self.workspaces.get(mapped) else { return true };
         let above = self.organisations.get(&mapped.organisation).filter(|above| Some(&*above.name) != organisation);
-        (Some(&*mapped.name) != workspace && binds(&mapped.policy, &mapped.rules, &mapped.limits))
-            || above.is_some_and(|above| binds(&above.policy, &above.rules, &above.limits))
+        (Some(&*mapped.name) != workspace && binds(mapped.into(), &mapped.rules, &mapped.limits))
+            || above.is_some_and(|above| binds(above.into(), &above.rules, &above.limits))
     }
 
     /// Shares global limits among these `regions`. `own` is this edge's region, and `shares` are its shares.
@@ -269,7 +274,7 @@ impl Account {
                 }))
             }
         };
-        let of_owner = owners.restrictions(own.membership, [organisation.map(|one| &one.policy), workspace.map(|one| &one.policy)]);
+        let of_owner = owners.restrictions(own.membership, organisation, workspace);
         Ok(Self {
             restrictions: match mapped {
                 Some(mapped) => of_owner.with_policy(mapped).with_policy(&own.policy.own),

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tidegate_routing::{Intent, ModelIndex, Plan, Preferences, Snapshot, TierChoice, Timestamp};
 
-use crate::config::{KeyPolicy, ModelList, OwnerPolicy};
+use super::model_list::ModelList;
+use crate::config::{KeyPolicy, OrganisationConfig, WorkspaceConfig};
 
 /// All levels together. Keys that add nothing share the value of their owner.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -15,6 +16,27 @@ pub struct Restrictions {
     pub preferences: Arc<Preferences>,
     pub(crate) deny_premium_tiers: bool,
     pub(crate) deny_paid_tools: bool,
+}
+
+/// The models and providers of an organization or a workspace. Lower levels can only narrow them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct OwnerPolicy {
+    /// Slugs, aliases, classes and patterns; empty means all.
+    pub allowed_models: Vec<String>,
+    /// Residency, retention and the other provider preferences.
+    pub preferences: Preferences,
+}
+
+impl From<&OrganisationConfig> for OwnerPolicy {
+    fn from(owner: &OrganisationConfig) -> Self {
+        Self { allowed_models: owner.allowed_models.clone(), preferences: owner.preferences.clone() }
+    }
+}
+
+impl From<&WorkspaceConfig> for OwnerPolicy {
+    fn from(owner: &WorkspaceConfig) -> Self {
+        Self { allowed_models: owner.allowed_models.clone(), preferences: owner.preferences.clone() }
+    }
 }
 
 impl Restrictions {

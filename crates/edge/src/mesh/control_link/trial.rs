@@ -13,6 +13,7 @@ use tidegate_ledger::{PriceTable, Rate};
 use tidegate_proto::v1::{Nack, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem, ResourceMap};
 use tidegate_routing::{Health, Intent, ModelIndex, Next, Plan, Snapshot, Timestamp};
+use tidegate_spec::replicated::{self, CompileOptions, Proposal};
 
 use super::Compile;
 use crate::active_config::state::{RoutingState, routing_snapshot};
@@ -105,11 +106,27 @@ pub(super) fn try_out(
     tried.unwrap_or_else(|panic| Err(Refusal::new(Stage::Panic, format!("compiling it panicked: {}", said(panic.as_ref())))))
 }
 
-/// Runs an edge's checks of a revision without an edge. `serving` gives the configuration that edges have now, if there are any.
+/// Compiles the resources of a revision. API keys are not part of the result.
+///
+/// # Errors
+/// Everything that is wrong with them.
+pub fn compile_resources<'r>(
+    resources: impl Iterator<Item = &'r Resource>,
+    options: CompileOptions<'_>,
+) -> Result<MeshConfig, Vec<Problem>> {
+    replicated::compile_resources(resources, options, crate::active_config::state::check)
+}
+
+/// Checks a proposed revision as edges would, for a control node.
 ///
 /// # Errors
 /// Why an edge would reject the revision.
-pub fn check_revision(resources: &[Resource], config: MeshConfig, serving: impl FnOnce() -> Option<MeshConfig>) -> Result<(), Problem> {
+pub fn check_resources(proposal: &Proposal) -> Result<(), Vec<Problem>> {
+    replicated::check_resources(proposal, crate::active_config::state::check, check_revision)
+}
+
+/// Runs an edge's checks of a revision without an edge. `serving` gives the configuration that edges have now, if there are any.
+fn check_revision(resources: &[Resource], config: MeshConfig, serving: &dyn Fn() -> Option<MeshConfig>) -> Result<(), Problem> {
     let serving = || serving().into_iter().flat_map(|config| config.endpoints).map(|one| (one.name, is_free(&one.prices))).collect();
     let checked = admit(resources.iter(), || Ok(config), serving).and_then(|config| {
         let snapshot = routing_snapshot(&config).ok_or_else(|| Refusal::new(Stage::Compile, "its endpoints cannot be routed to"))?;

@@ -259,7 +259,7 @@ mod tests {
         let three = QuotaConfig { edges: 3, ..QuotaConfig::default() };
         assert_eq!((amount(0.5, &three), amount(0.000_002, &three)), (Some(166_666), None));
         let redis = RedisOptions::new(RedisTopology::Single("redis:6379".to_owned()));
-        let together = QuotaConfig { store: StoreConfig::Redis(Box::new(redis)), edges: 3 };
+        let together = QuotaConfig { store: StoreConfig::Redis(Box::new(redis)), edges: 3, ..QuotaConfig::default() };
         assert_eq!(amount(0.5, &together), Some(500_000), "counted together");
     }
 

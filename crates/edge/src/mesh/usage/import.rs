@@ -100,7 +100,7 @@ impl Importer<'_> {
 
     /// Memory is bounded by one batch and one period of one owner.
     async fn import(&self, originals: &Originals, region: Option<Arc<str>>) -> Outcome {
-        let (now_ms, kept) = (self.shared.clock.unix_millis(), self.shared.config.ledger.retention);
+        let (now_ms, kept) = (self.shared.clock.unix_millis(), self.shared.config.ledger.retention());
         // The clock of another edge may be in the next period already.
         let last = |now: Period, count: u32| (now.number().saturating_sub(count)..=now.number() + 1).rev();
         let (hours, days) = (last(Period::hour_of(now_ms), kept.hours), last(Period::day_of(now_ms), kept.days));

@@ -153,8 +153,8 @@ impl Identity {
         Self {
             provider: provider.info.slug.to_string(),
             base_url: provider.info.base_url.to_string(),
-            extra_roots: provider.extra_roots.iter().map(|path| (path.clone(), changed_at(path))).collect(),
-            only_extra_roots: provider.only_extra_roots,
+            extra_roots: provider.tls.extra_roots.iter().map(|path| (path.clone(), changed_at(path))).collect(),
+            only_extra_roots: provider.tls.only_extra_roots,
             proxy: provider.proxy.clone(),
             http: provider.http,
             allow_private: provider.allow_private_addresses,
@@ -175,8 +175,8 @@ fn tls_of(provider: &ProviderConfig, host: &str) -> Result<(Arc<rustls::ClientCo
         UpstreamHttp::Http2 => &[b"h2"],
     };
     let options = ClientTlsOptions {
-        extra_roots: provider.extra_roots.clone(),
-        trusted: if provider.only_extra_roots { TrustedRoots::OnlyExtra } else { TrustedRoots::SystemAndExtra },
+        extra_roots: provider.tls.extra_roots.clone(),
+        trusted: if provider.tls.only_extra_roots { TrustedRoots::OnlyExtra } else { TrustedRoots::SystemAndExtra },
         identity: None,
         alpn: alpn.iter().map(|name| name.to_vec()).collect(),
     };

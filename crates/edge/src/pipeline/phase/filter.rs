@@ -182,7 +182,7 @@ impl Filtering {
             if let Some(held) = &mut self.held {
                 held.extend_from_slice(&std::mem::take(&mut chunk));
             }
-            if self.events.waiting_bytes() + self.held.as_ref().map_or(0, BytesMut::len) > worker.shared.config.limits.answer_bytes {
+            if self.events.waiting_bytes() + self.held.as_ref().map_or(0, BytesMut::len) > worker.shared.config.limits.response_bytes {
                 return Err(Guard::unreadable());
             }
             if let Some(held) = self.held.take_if(|_| is_last) {

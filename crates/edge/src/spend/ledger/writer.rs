@@ -93,7 +93,7 @@ impl Writer {
     ) -> Self {
         let now = Instant::now();
         let Results { running, progress, unsent } = results;
-        let safe_ms = running.lock().rollups().complete_until(config.retention).unwrap_or(u64::MAX);
+        let safe_ms = running.lock().rollups().complete_until(config.retention()).unwrap_or(u64::MAX);
         Self {
             retention_clock: RetentionClock::new(safe_ms.min(clock.unix_millis()), clock.micros() / 1_000),
             config: config.clone(),
@@ -128,7 +128,7 @@ impl Writer {
         found: &Recovered,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<Vec<Settlement>> {
-        let (disk, thread) = Disk::open(directory, end, &self.config.journal, self.metrics.clone(), Arc::clone(&self.progress))?;
+        let (disk, thread) = Disk::open(directory, end, &self.config.journal(), self.metrics.clone(), Arc::clone(&self.progress))?;
         threads.push(thread);
         self.disk = Some(disk);
         self.unsettled = found.unsettled.iter().map(|record| (Instant::now(), record.clone())).collect();
@@ -186,7 +186,7 @@ impl Writer {
                 std::thread::park_timeout(self.park_duration());
             }
             // When the disk takes nothing, the rest waits where it is.
-            let took = self.buffer.len() > self.config.waiting_bytes || self.fetch();
+            let took = self.buffer.len() > self.config.queue.bytes || self.fetch();
             idle = if took { 0 } else { idle + 1 };
             self.round();
             if idle < IDLE_ROUNDS && !self.batches.is_stopping() {
@@ -200,7 +200,7 @@ impl Writer {
     fn park_duration(&self) -> Duration {
         let has_work = !self.open.is_empty() || !self.buffer.is_empty();
         let checkpoint = has_work.then(|| self.config.checkpoint.saturating_sub(self.checked.elapsed()));
-        let sync = self.disk.as_ref().and_then(|disk| disk.until_sync(&self.config.journal));
+        let sync = self.disk.as_ref().and_then(|disk| disk.until_sync(&self.config.journal()));
         checkpoint.into_iter().chain(sync).fold(IDLE, Duration::min).max(NAP)
     }
 
@@ -251,7 +251,7 @@ impl Writer {
         }
         if self.disk.is_none() && !batch.entries.is_empty() {
             let unsent = self.unsent.as_ref().filter(|_| self.hands_over);
-            if unsent.is_some_and(|unsent| !unsent.push_frames(&batch.entries, self.config.waiting_bytes)) {
+            if unsent.is_some_and(|unsent| !unsent.push_frames(&batch.entries, self.config.queue.bytes)) {
                 self.metrics.dropped(Dropped::QueueFull, records as u64);
             }
             batch.entries.clear();
@@ -319,7 +319,7 @@ impl Writer {
 
     /// What open streams have delivered since the last look.
     fn note_deliveries(&mut self) {
-        if self.disk.is_none() || self.buffer.len() > self.config.waiting_bytes {
+        if self.disk.is_none() || self.buffer.len() > self.config.queue.bytes {
             return;
         }
         for open in self.open.values_mut() {
@@ -359,7 +359,7 @@ impl Writer {
         }
         self.settle_all();
         if let Some(disk) = &mut self.disk {
-            disk.sync_when_due(&self.config.journal);
+            disk.sync_when_due(&self.config.journal());
         }
     }
 
@@ -375,7 +375,7 @@ impl Writer {
         let now_ms = self.clock.unix_millis();
         let expiry_ms = self.retention_clock.now(now_ms, self.clock.micros() / 1_000);
         let Some(disk) = &mut self.disk else {
-            self.running.lock().rollups().expire(self.config.retention, expiry_ms);
+            self.running.lock().rollups().expire(self.config.retention(), expiry_ms);
             self.changed = false;
             return;
         };
@@ -392,13 +392,13 @@ impl Writer {
         let bytes = {
             let mut running = self.running.lock();
             let rollups = running.rollups();
-            rollups.expire(self.config.retention, expiry_ms);
+            rollups.expire(self.config.retention(), expiry_ms);
             checkpoint::encode(rollups, requests, disk.position(), now_ms)
         };
         if disk.write_checkpoint(bytes) {
             self.changed = false;
         }
-        disk.remove_old(&self.config.journal, Duration::from_millis(now_ms - expiry_ms));
+        disk.remove_old(&self.config.journal(), Duration::from_millis(now_ms - expiry_ms));
     }
 
     /// The last round: what is left is written, or counted as lost.

@@ -16,6 +16,7 @@ fn accounts(list: &'static [(&'static str, u32)]) -> impl FnOnce(&mut ProviderDr
 
 fn account((name, weight): &(&str, u32)) -> CredentialConfig {
     CredentialConfig {
+        secret_ref: Default::default(),
         name: (*name).to_owned(),
         weight: *weight,
         secret: Some(SecretString::from(format!("secret-{name}"))),

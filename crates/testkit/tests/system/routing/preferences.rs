@@ -130,8 +130,8 @@ async fn a_sort_is_the_same_choice_every_time() {
         move |p: &mut ProviderDraft| {
             price.clone_into(&mut p.price);
             p.endpoint = Box::new(move |endpoint| {
-                endpoint.prior_first_token = Some(Duration::from_millis(first_token));
-                endpoint.prior_tokens_per_second = Some(speed);
+                endpoint.prior.first_token = Some(Duration::from_millis(first_token));
+                endpoint.prior.tokens_per_second = Some(speed);
             });
         }
     };

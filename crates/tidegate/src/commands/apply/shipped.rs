@@ -109,7 +109,7 @@ mod tests {
         let providers =
             ["openai", "anthropic", "google-ai-studio", "perplexity", "deepseek"].map(|name| format!("{name}: {{credentials: [none]}}"));
         std::fs::write(&path, format!("catalog: shipped\nproviders: {{{}}}", providers.join(", "))).unwrap();
-        let mut file = tidegate_config::resources::load(&path, &tidegate_config::Environment::default()).0.unwrap();
+        let mut file = tidegate_config::resources::load(&path, &tidegate_config::Environment::default(), tidegate_edge::check).0.unwrap();
         assert!(file.resources.iter_mut().filter_map(without_level_3).count() > 20);
         let left_out = models_above(&file, FeatureLevel::V2);
         let media = ["openai/gpt-4o-mini-transcribe", "google/gemini-3-pro-image"];

@@ -16,19 +16,7 @@ use crate::console::{StandaloneSource, new_session_key};
 pub(super) fn start(edge: &Edge, api: SocketAddr, address: Option<SocketAddr>, tasks: &Tasks) -> anyhow::Result<(Console, String)> {
     let session_key = SecretString::from(new_session_key()?);
     let config = |listen| -> anyhow::Result<ConsoleConfig> {
-        Ok(ConsoleConfig {
-            listen,
-            url: url_of(listen)?,
-            session_key: session_key.clone(),
-            edge_url: Some(url_of(api)?),
-            oidc: None,
-            bindings: Vec::new(),
-            bind_existing_keys: false,
-            status_page: false,
-            clickhouse: None,
-            author_countries: Default::default(),
-            demo: true,
-        })
+        Ok(ConsoleConfig { edge_url: Some(url_of(api)?), demo: true, ..ConsoleConfig::new(listen, url_of(listen)?, session_key.clone()) })
     };
     let wanted = config(address.unwrap_or(USUAL))?;
     let source = StandaloneSource::start(edge, super::REGION, &wanted, tasks);

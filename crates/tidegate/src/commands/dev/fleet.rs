@@ -11,10 +11,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, ProxyChoice, UpstreamHttp};
+use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, ProxyChoice};
 use tidegate_ledger::{PriceTable, Rate};
 use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
-use tidegate_routing::{DataPolicy, ModalitySet, Quantization, Tier};
+use tidegate_routing::{DataPolicy, ModalitySet, Quantization};
 use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
 
 pub(super) use config_file::{CREDENTIAL, declared};
@@ -203,20 +203,15 @@ impl Vendor {
                 quirks: Quirks { developer_role: true, ..Quirks::default() },
                 ..ProviderInfo::new(self.slug, self.name, base_url, self.dialect)
             },
-            credentials: vec![CredentialConfig { name: "simulated".to_owned(), weight: 1, secret: Some(SIM_KEY.into()), own_key: false }],
-            identity: None,
+            credentials: vec![CredentialConfig::new("simulated", Some(SIM_KEY.into()))],
             proxy: ProxyChoice::Direct,
-            prices_updated: None,
-            server: None,
-            extra_roots: Vec::new(),
-            only_extra_roots: false,
             allow_plain_http: true,
             allow_private_addresses: true,
-            http: UpstreamHttp::Auto,
             connect_timeout: Duration::from_secs(2),
             idle_connections: 64,
             idle_timeout: Duration::from_secs(30),
             propagate_trace: true,
+            ..ProviderConfig::default()
         }
     }
 
@@ -232,34 +227,26 @@ impl Vendor {
         }
         EndpointConfig {
             name: format!("{}/{}", self.slug, upstream_name(model.slug)),
-            provider: self.slug.to_owned(),
-            model: model.slug.to_owned(),
-            tag: self.slug.to_owned(),
             upstream_model: upstream_name(model.slug).to_owned(),
-            prices: PriceTable {
-                prompt: self.price(model.prompt),
-                completion: self.price(model.completion),
-                cache_read: Some(self.price(model.prompt).times_ppm(100_000)),
-                units: model.unit.iter().map(|(unit, list)| ((*unit).into(), self.price(list * 100))).collect(),
-                ..PriceTable::default()
-            },
-            context_length: model.context,
-            max_input: None,
             max_output: Some(model.output),
             quantization: self.quantization,
             region: Some("local".to_owned()),
             data: DataPolicy { trains: self.trains, retains: self.trains },
             parameters: model.parameters(),
             inputs,
-            tier: Tier::Default,
-            drained: false,
-            pinned: false,
-            provisioned: false,
-            max_concurrency: None,
-            cache_lifetime: Duration::from_secs(300),
             implicit_caching: true,
-            prior_first_token: None,
-            prior_tokens_per_second: None,
+            ..EndpointConfig::new(
+                self.slug,
+                model.slug,
+                PriceTable {
+                    prompt: self.price(model.prompt),
+                    completion: self.price(model.completion),
+                    cache_read: Some(self.price(model.prompt).times_ppm(100_000)),
+                    units: model.unit.iter().map(|(unit, list)| ((*unit).into(), self.price(list * 100))).collect(),
+                    ..PriceTable::default()
+                },
+                model.context,
+            )
         }
     }
 }
@@ -267,6 +254,7 @@ impl Vendor {
 impl Model {
     fn config(&self) -> ModelConfig {
         ModelConfig {
+            fallbacks: Vec::new(),
             slug: self.slug.to_owned(),
             name: self.name.to_owned(),
             aliases: Vec::new(),

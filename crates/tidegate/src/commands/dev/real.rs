@@ -9,6 +9,7 @@ pub(super) fn from_environment() -> anyhow::Result<MeshConfig> {
     let mut environment = Environment::of_process();
     // These would override settings of the text below.
     environment.0.retain(|name, _| !name.starts_with("TIDEGATE_"));
-    let (config, report) = tidegate_config::parse("the environment", "catalog: shipped", &environment, Secrets::Required);
+    let (config, report) =
+        tidegate_config::parse("the environment", "catalog: shipped", &environment, Secrets::Required, tidegate_edge::check);
     config.map(|config| config.mesh).ok_or_else(|| anyhow!("{}", report.render(false)))
 }

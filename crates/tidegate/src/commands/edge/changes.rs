@@ -137,7 +137,7 @@ mod tests {
 
     fn outline(text: &str, secret: &str) -> Outline {
         let variables = [("KEY".to_owned(), secret.to_owned())];
-        let (config, report) = parse("test.yaml", text, &Environment(variables.into()), Secrets::Required);
+        let (config, report) = parse("test.yaml", text, &Environment(variables.into()), Secrets::Required, tidegate_edge::check);
         Outline::of(&config.unwrap_or_else(|| panic!("{}", report.render(false))))
     }
 

@@ -9,15 +9,17 @@ use std::time::Duration;
 use anyhow::Context;
 use prost::Message;
 use secrecy::SecretString;
-use tidegate_config::lower::{CompileOptions, ControlFiles, EdgeOptions, compile_resources, key_policy};
 use tidegate_edge::Services;
 use tidegate_edge::config::{EdgeConfig, KeyPolicy};
+use tidegate_edge::control_link::compile_resources;
 use tidegate_edge::control_link::{Compile, ControlServices, ReadPolicy};
 use tidegate_proto::v1::SealedCredential;
 use tidegate_proto::{Kind, Problem, ResourceMap};
 use tidegate_runtime::mesh::{Dial, Identity, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer};
 use tidegate_runtime::sealing::{Binding, KekStore, Sealed};
 use tidegate_runtime::{Clock, Tasks};
+use tidegate_spec::process::ControlFiles;
+use tidegate_spec::replicated::{CompileOptions, EdgeOptions, key_policy};
 
 use super::needs::Needs;
 

@@ -4,7 +4,7 @@
 //! `may_remove` in the file to confirm it.
 
 use super::outline::MeshOutline;
-use tidegate_config::file::Removable;
+use tidegate_spec::file::Removable;
 
 /// The reason why `new` must not replace `old`, if there is one.
 pub(super) fn objection(old: &MeshOutline, new: &MeshOutline, allowed: &[Removable]) -> Option<String> {
@@ -49,7 +49,7 @@ mod tests {
 
     fn mesh(text: &str) -> MeshOutline {
         let variables = [("PEPPER".to_owned(), "p".to_owned())];
-        let (config, report) = parse("test.yaml", text, &Environment(variables.into()), Secrets::Required);
+        let (config, report) = parse("test.yaml", text, &Environment(variables.into()), Secrets::Required, tidegate_edge::check);
         MeshOutline::of(&config.unwrap_or_else(|| panic!("{}", report.render(false))).mesh)
     }
 

@@ -8,10 +8,10 @@ use std::fmt::{self, Debug};
 use blake3::{Hash, Hasher};
 use secrecy::ExposeSecret;
 use tidegate_config::Config;
-use tidegate_config::lower::ProcessConfig;
 use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig, ProviderConfig, Rules};
 use tidegate_ledger::Rate;
 use tidegate_routing::Preferences;
+use tidegate_spec::ProcessConfig;
 
 /// The parts of a configuration that are compared with the next one.
 pub(super) struct Outline {

@@ -12,7 +12,7 @@ use crate::commands::{BAD_CONFIG, show_problems};
 use crate::output::Output;
 
 pub(super) fn run(file: &Path, reason: &Reason, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let keys = match tidegate_config::import::keys_of(file, &Environment::of_process()) {
+    let keys = match tidegate_config::import::keys_of(file, &Environment::of_process(), tidegate_edge::check) {
         Ok(keys) => keys,
         Err(report) => {
             show_problems(&report, output);

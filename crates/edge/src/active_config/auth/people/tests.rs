@@ -123,10 +123,9 @@ fn of_intern(config: &MeshConfig) -> Result<Arc<Account>, AuthFailure> {
 #[test]
 fn a_key_does_not_escape_the_workspace_of_its_mapping() {
     let (plain, per_user) = (WorkspaceConfig::new("box", "acme"), |scope| vec![Limit { per_user: true, ..daily(scope, 1) }]);
-    let policy = crate::config::OwnerPolicy { allowed_models: vec!["small".into()], ..Default::default() };
     for (workspace, works) in [
         (plain.clone(), true),
-        (WorkspaceConfig { policy, ..plain.clone() }, false),
+        (WorkspaceConfig { allowed_models: vec!["small".into()], ..plain.clone() }, false),
         (WorkspaceConfig { limits: per_user(Scope::Workspace), ..plain }, false),
         (WorkspaceConfig::new("box", "strict"), false),
     ] {

@@ -11,20 +11,13 @@ use crate::config::ProviderConfig;
 fn provider(base_url: &str) -> ProviderConfig {
     ProviderConfig {
         info: ProviderInfo::new("p", "P", base_url, Dialect::OpenaiChat),
-        credentials: Vec::new(),
-        extra_roots: Vec::new(),
-        only_extra_roots: false,
         allow_plain_http: true,
-        allow_private_addresses: false,
         http: UpstreamHttp::Http1,
         connect_timeout: Duration::from_secs(30),
         idle_connections: 1,
         idle_timeout: Duration::from_secs(1),
-        propagate_trace: false,
-        identity: None,
         proxy: crate::config::ProxyChoice::Direct,
-        prices_updated: None,
-        server: None,
+        ..ProviderConfig::default()
     }
 }
 

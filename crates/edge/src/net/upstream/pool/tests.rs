@@ -51,20 +51,14 @@ impl Provider {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let config = ProviderConfig {
             info: ProviderInfo::new("p", "P", format!("http://{}", listener.local_addr().unwrap()), Dialect::OpenaiChat),
-            credentials: Vec::new(),
-            extra_roots: Vec::new(),
-            only_extra_roots: false,
             allow_plain_http: true,
             allow_private_addresses: true,
             http: UpstreamHttp::Http2,
             connect_timeout: TIMEOUT,
             idle_connections: 2,
             idle_timeout: Duration::from_secs(90),
-            propagate_trace: false,
-            identity: None,
             proxy: crate::config::ProxyChoice::Direct,
-            prices_updated: None,
-            server: None,
+            ..ProviderConfig::default()
         };
         let (tasks, origin) = (Tasks::new(), Origin::of(&config, None).unwrap());
         let provider = Self { pool: Pool::new(tasks.clone()), origin, accepted: Arc::default(), retire: Arc::default() };

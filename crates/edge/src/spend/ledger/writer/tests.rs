@@ -1,5 +1,4 @@
 use prometheus::Registry;
-use tidegate_journal::JournalConfig;
 use tidegate_quota::{GateOptions, SystemClock};
 
 use super::*;
@@ -28,8 +27,7 @@ fn a_quiet_writer_wakes_for_the_next_checkpoint() {
 #[test]
 fn a_quiet_writer_wakes_for_the_next_sync() {
     let (folder, fsync_every) = (tempfile::tempdir().unwrap(), IDLE / 2);
-    let mut writer =
-        writer(&LedgerConfig { journal: JournalConfig { fsync_every, ..JournalConfig::default() }, ..LedgerConfig::default() });
+    let mut writer = writer(&LedgerConfig { fsync_every, ..LedgerConfig::default() });
     let (directory, found) = (Arc::new(Directory::lock(folder.path()).unwrap()), Recovered::default());
     writer.open_files(directory, found.end, &found, &mut Vec::new()).unwrap();
     assert_eq!(writer.park_duration(), IDLE, "nothing waits");

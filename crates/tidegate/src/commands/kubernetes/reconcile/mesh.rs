@@ -24,7 +24,7 @@ pub(super) struct Source<'a> {
 
 impl Source<'_> {
     pub(super) fn apply(&self, server: &ApiServer, control: &AdminClient, output: &mut Output) -> anyhow::Result<()> {
-        let (file, report) = resources::load(self.path, self.environment);
+        let (file, report) = resources::load(self.path, self.environment, tidegate_edge::check);
         let Some(mut file) = file else { bail!("the configuration is invalid\n{}", report.render(false).trim_end()) };
         let mut body = apply::change_request(&mut file, control, output)?;
         body["prune"] = self.args.prune.into();

@@ -1,0 +1,118 @@
+//! The part of the shipped catalog that a configuration uses, as entries of `models` and `endpoints`.
+
+mod expand;
+mod reviewed;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
+
+pub use expand::{Catalog, parse, validate};
+use serde_json::{Map, Value, json};
+use tidegate_catalog::{Account, Deployment, Listing, Listings};
+use tidegate_runtime::text_file;
+
+use crate::file::File;
+use reviewed::{OPENROUTER, Reviewed};
+
+/// The providers that a key in the environment switches on. An upgrade must not send prompts to a company that nobody chose, so this never grows.
+pub fn providers_by_environment() -> impl Iterator<Item = &'static str> {
+    let slugs = "openai anthropic google-ai-studio xai mistral deepseek groq cerebras sambanova together fireworks deepinfra nebius moonshot z-ai \
+                 minimax cohere perplexity";
+    slugs.split(' ').chain([OPENROUTER])
+}
+
+/// Reads a file of `tidegate catalog update`. `None` if the shipped listings are newer.
+pub fn read_changes(path: &Path) -> Result<Option<Listings>, String> {
+    let text = text_file::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let changes = Listings::parse(&text).map_err(|problem| format!("{}: {problem}", path.display()))?;
+    Ok(Some(changes).filter(|changes| changes.header.updated >= Listings::shipped().header.updated))
+}
+
+/// Entries in the configuration's format.
+#[derive(Debug, Default)]
+pub struct Selection {
+    pub models: Map<String, Value>,
+    pub endpoints: Vec<Value>,
+    /// The day of the prices.
+    pub updated: String,
+}
+
+impl Selection {
+    /// The endpoints of the providers with these slugs, and their models. `all_models` adds the models that none of them serves.
+    pub fn of(file: &File, providers: &[&str], changes: Option<&Listings>, all_models: bool) -> Selection {
+        let changed = changes.map(|changes| Listings::shipped().with(changes));
+        let listings = changed.as_ref().unwrap_or(Listings::shipped());
+        let reviewed = Reviewed::read(changes);
+        let own_names = file.models.0.iter().flat_map(|(slug, model)| model.aliases.iter().chain([slug]));
+        let taken: HashSet<String> = own_names.chain(reviewed.models.keys()).map(|name| short_name(name)).collect();
+        // A generated model neither joins a model of the file nor makes its short name ambiguous.
+        let is_free = |model: &str| reviewed.models.contains_key(model) || !taken.contains(&short_name(model));
+
+        let mut served: Vec<(Option<&Listing>, Value)> = Vec::new();
+        for slug in providers {
+            let by_hand = reviewed.endpoints_of(slug);
+            let is_new = |listing: &Listing| is_free(&listing.model) && !by_hand.iter().any(|known| known["model"] == listing.model);
+            let generated: Vec<_> = account(file, slug).endpoints(listings).into_iter().filter(|(listing, _)| is_new(listing)).collect();
+            served.extend(by_hand.into_iter().map(|endpoint| (listings.find((slug, model_of(&endpoint), "")), endpoint)));
+            served.extend(generated.into_iter().map(|(listing, endpoint)| (Some(listing), endpoint)));
+        }
+        let mut offers: BTreeMap<&str, Vec<Option<&Listing>>> = BTreeMap::new();
+        if all_models {
+            let generated = listings.lines.iter().map(|line| line.model.as_str()).filter(|model| is_free(model));
+            offers.extend(reviewed.models.keys().map(String::as_str).chain(generated).map(|model| (model, Vec::new())));
+        }
+        for (listing, endpoint) in &served {
+            offers.entry(model_of(endpoint)).or_default().push(*listing);
+        }
+        let model = |(slug, offers): (&str, Vec<_>)| Some((slug.to_owned(), model_entry(slug, &offers, &reviewed, listings)?));
+        let models = offers.into_iter().filter_map(model).collect();
+        Selection {
+            models,
+            endpoints: served.into_iter().map(|(_, endpoint)| endpoint).collect(),
+            updated: listings.header.updated.clone(),
+        }
+    }
+
+    pub fn document(self) -> String {
+        json!({ "models": Value::Object(self.models), "endpoints": Value::Array(self.endpoints) }).to_string()
+    }
+}
+
+fn account<'a>(file: &'a File, slug: &'a str) -> Account<'a> {
+    let Some((_, raw)) = file.providers.0.iter().find(|(own, _)| own == slug) else {
+        return Account { slug, vendor: slug, ..Account::default() };
+    };
+    let deployments = raw.deployments.0.iter();
+    Account {
+        slug,
+        vendor: raw.inherits.as_deref().unwrap_or(slug),
+        region: raw.region.as_deref(),
+        global_profiles: raw.global_profiles,
+        deployments: deployments
+            .map(|(name, one)| Deployment { name, model: &one.model, data_zone: one.data_zone.as_deref(), provisioned: one.provisioned })
+            .collect(),
+    }
+}
+
+/// The model retires when the last of its `offers` does.
+fn model_entry(slug: &str, offers: &[Option<&Listing>], reviewed: &Reviewed, listings: &Listings) -> Option<Value> {
+    let all = || listings.lines.iter().filter(|line| line.model == slug);
+    let mut entry = reviewed.models.get(slug).cloned().or_else(|| Some(all().next()?.model_entry()))?;
+    let retires: Option<Vec<&String>> = offers.iter().map(|listing| (*listing)?.retires.as_ref()).collect();
+    let dates = [("created", all().filter_map(|line| line.created.as_ref()).min()), ("retires", retires.into_iter().flatten().max())];
+    for (key, day) in dates.into_iter().filter_map(|(key, day)| Some((key, day?))) {
+        entry[key] = day.as_str().into();
+    }
+    Some(entry)
+}
+
+pub fn model_of(endpoint: &Value) -> &str {
+    endpoint["model"].as_str().unwrap_or_default()
+}
+
+/// The name by which a client can ask for a model without its author.
+fn short_name(slug: &str) -> String {
+    slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase().replace('.', "-")
+}

@@ -1,0 +1,120 @@
+use tidegate_wire::ProviderCatalog;
+
+use super::*;
+use crate::resource::EndpointConfig;
+use crate::tests::parse;
+use crate::{Environment, MeshConfig, Report, Secrets};
+
+fn parsed(text: &str, variables: &[&str]) -> (Option<MeshConfig>, Report) {
+    let environment = Environment(variables.iter().map(|name| ((*name).to_owned(), "key".to_owned())).collect());
+    let (config, report) = parse("test.yaml", format!("catalog: shipped\n{text}"), &environment, Secrets::Required);
+    (config.map(|config| config.mesh), report)
+}
+
+fn mesh(text: &str, variables: &[&str]) -> MeshConfig {
+    let (mesh, report) = parsed(text, variables);
+    mesh.unwrap_or_else(|| panic!("{}", report.render(false)))
+}
+
+fn endpoint<'a>(mesh: &'a MeshConfig, name: &str) -> &'a EndpointConfig {
+    mesh.endpoints.iter().find(|endpoint| endpoint.name == name).unwrap_or_else(|| panic!("no {name}"))
+}
+
+#[test]
+fn every_listing_obeys_the_rules_and_has_a_short_name_of_its_own() {
+    let listings = Listings::shipped();
+    let mut all = Selection::of(&File::default(), &[], None, true);
+    assert!(listings.lines.iter().all(|line| all.models.contains_key(&line.model)));
+    assert_eq!(all.models.keys().map(|slug| short_name(slug)).collect::<HashSet<_>>().len(), all.models.len());
+    for (number, line) in listings.lines.iter().enumerate() {
+        all.endpoints.push(line.endpoint(&line.provider));
+        all.endpoints[number]["name"] = number.to_string().into();
+    }
+    assert_eq!(validate(&all.document()), Ok(()));
+    assert_eq!(validate(tidegate_catalog::REVIEWED), Ok(()));
+}
+
+/// A refresh of the generated part fails here until `catalog.yaml` has the new price too.
+#[test]
+fn reviewed_prices_agree_with_the_price_list() {
+    let reviewed = Reviewed::read(None);
+    for endpoint in providers_by_environment().flat_map(|provider| reviewed.endpoints_of(provider)) {
+        let listing = Listings::shipped().find((endpoint["provider"].as_str().unwrap(), model_of(&endpoint), ""));
+        if let Some(listing) = listing.filter(|listing| !listing.off_peak) {
+            let main = |prices: &Value| (prices["prompt"].clone(), prices["completion"].clone());
+            assert_eq!(main(&endpoint["prices"]), main(&listing.prices()), "{}", listing.label());
+        }
+    }
+}
+
+#[test]
+fn a_key_in_the_environment_switches_on_only_the_providers_of_earlier_releases() {
+    let variables: Vec<&str> = ProviderCatalog::shipped().iter().flat_map(|provider| &provider.key_env).map(String::as_str).collect();
+    let mesh = mesh("", &variables);
+    let expected: HashSet<&str> = tidegate_catalog::reviewed().map(|(provider, _)| provider).chain([OPENROUTER]).collect();
+    assert_eq!(mesh.providers.iter().map(|provider| provider.info.slug.as_str()).collect::<HashSet<_>>(), expected);
+    assert_eq!(expected.len(), 19);
+    for (name, tokens, prompt) in [
+        ("anthropic/claude-haiku-5.5@anthropic", 100_000, "0.1"),
+        ("anthropic/claude-haiku-5.5@anthropic", 100_001, "0.5"),
+        ("minimax/minimax-m3@openrouter", 512_001, "0.6"),
+    ] {
+        assert_eq!(endpoint(&mesh, name).prices.effective(tokens, 0).prompt.usd_per_million(), prompt, "{name}");
+    }
+}
+
+#[test]
+fn claude_has_four_providers_with_a_few_lines_each() {
+    let text = "
+providers:
+  bedrock: {inherits: amazon-bedrock, region: eu-central-1, identity: {type: aws-web-identity}}
+  google-vertex: {project: p, region: eu, identity: {type: google-metadata}}
+  azure-foundry: {resource: r, identity: {type: azure-workload}, deployments: {sonnet: {model: anthropic/claude-sonnet-5.5}}}
+";
+    let mesh = mesh(text, &["ANTHROPIC_API_KEY"]);
+    let claude = mesh.endpoints.iter().filter(|endpoint| endpoint.model == "anthropic/claude-sonnet-5.5");
+    assert_eq!(
+        claude.map(|endpoint| endpoint.tag.as_str()).collect::<Vec<_>>(),
+        ["bedrock", "google-vertex", "azure-foundry/sonnet", "anthropic"]
+    );
+
+    let (_, report) = parsed(&text.replace("5.5}", "5.5, data_zone: mars}"), &[]);
+    assert!(report.render(false).contains("the catalog has no price for this deployment"));
+}
+
+#[test]
+fn the_models_and_short_names_of_a_file_stay_its_own() {
+    let text = "
+providers: {own: {base_url: 'https://own.test/v1', credentials: [none]}}
+models: {qwen/qwen3-32b: {}, house/phi-4: {}}
+endpoints: [{provider: own, model: qwen/qwen3-32b, context_length: 9, prices: {prompt: 0, completion: 0}}]
+";
+    let count = |text: &str, model: &str| {
+        mesh(text, &["DEEPINFRA_API_KEY"]).endpoints.iter().filter(|one| one.model == model && one.provider != "own").count()
+    };
+    assert_eq!(["qwen/qwen3-32b", "microsoft/phi-4"].map(|model| (count("", model), count(text, model))), [(1, 0); 2]);
+}
+
+#[test]
+fn a_model_retires_with_its_last_provider() {
+    let retires = |text: &str| {
+        mesh(text, &["OPENAI_API_KEY"]).models.into_iter().find(|model| model.slug == "openai/gpt-5").unwrap().retires.unwrap()
+    };
+    assert!(retires("") < retires("providers: {azure: {resource: r, credentials: [none], deployments: {d: {model: openai/gpt-5}}}}"));
+}
+
+#[test]
+fn a_catalog_file_changes_reviewed_and_generated_prices_until_the_binary_is_newer() {
+    let names = ["anthropic/claude-sonnet-5.5", "anthropic/claude-opus-4.7"];
+    let mut changes = Listings::shipped().clone();
+    changes.lines.retain(|line| line.provider == "anthropic" && names.contains(&line.model.as_str()));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let configured = |changes: &Listings| {
+        std::fs::write(file.path(), changes.render().replace(r#""prices":{"prompt":""#, r#""prices":{"prompt":"1"#)).unwrap();
+        let mesh = mesh(&format!("catalog_file: {}", file.path().display()), &["ANTHROPIC_API_KEY"]);
+        names.map(|model| endpoint(&mesh, &format!("{model}@anthropic")).prices.prompt.usd_per_million())
+    };
+    assert_eq!(configured(&changes), ["12", "15"]);
+    changes.header.updated = "2026-01-01".to_owned();
+    assert_eq!(configured(&changes), ["2", "5"]);
+}

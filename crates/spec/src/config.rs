@@ -1,0 +1,148 @@
+//! From the text of an edge's file to its configuration.
+
+use std::net::SocketAddr;
+
+use tidegate_guardrails::Action;
+use tidegate_runtime::logging::LogConfig;
+use tidegate_runtime::telemetry::TelemetryConfig;
+
+use crate::document::{self, Environment, Place, Problem, Reading, Report};
+use crate::file::{File, Removable};
+use crate::mesh::{Check, MeshConfig};
+use crate::process::console::ConsoleConfig;
+use crate::process::{ControlFiles, EdgeConfig, same_port};
+use crate::validator::{SAME_SECRET_HELP, Sealed, Secrets, Validator};
+
+/// A configuration that an edge can use.
+#[derive(Debug)]
+pub struct Config {
+    pub process: ProcessConfig,
+    pub edge: EdgeConfig,
+    pub mesh: MeshConfig,
+}
+
+/// What the process needs besides the edge.
+#[derive(Debug, Clone)]
+pub struct ProcessConfig {
+    pub log: LogConfig,
+    /// `None` sends no traces.
+    pub telemetry: Option<TelemetryConfig>,
+    /// `None` for an edge that is configured by its file alone.
+    pub control: Option<ControlFiles>,
+    /// What a reload may take away at once.
+    pub may_remove: Vec<Removable>,
+    /// `None` while the console is off.
+    pub console: Option<ConsoleConfig>,
+}
+
+/// How much of a configuration a file holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All of it.
+    Whole,
+    /// What it lacks, such as API keys, may be in the control plane.
+    Part,
+}
+
+/// Reads and validates a text. `name` is what messages call it.
+pub fn parse(name: &str, text: impl Into<String>, environment: &Environment, secrets: Secrets, check: Check) -> (Option<Config>, Report) {
+    match document::read::<File>(name, text.into(), environment) {
+        // Neither the file nor an environment variable says anything: an editor or an unfinished copy may have emptied the file.
+        Ok(mut reading) if reading.tree.entries().is_empty() && !reading.report.has_errors() => {
+            let problem = Problem::at(&reading.tree, &reading.tree, "the file is empty: an edge would reject every request");
+            reading.report.problems.push(problem.help("`docs/configuration.md` has an example; was the file being written just now?"));
+            (None, reading.report)
+        }
+        Ok(reading) => validate(reading, environment, secrets, Scope::Whole, check),
+        Err(report) => (None, report),
+    }
+}
+
+/// Validates a file that was read. The report has every problem, and the configuration is there when none of them is an error.
+pub fn validate(
+    reading: Reading<File>,
+    environment: &Environment,
+    secrets: Secrets,
+    scope: Scope,
+    check: Check,
+) -> (Option<Config>, Report) {
+    let Reading { report, file, mut tree, whole } = reading;
+    let endpoints = tree.take_items("endpoints");
+    let mut validator = Validator::new(environment, secrets, Sealed::Nowhere, report, Place::of(whole.as_ref().unwrap_or(&tree)));
+    validator.is_part = scope == Scope::Part;
+    crate::permissive::warn(&tree, whole.as_ref(), &mut validator.report);
+    let root = Place::within(&tree, whole.as_ref());
+
+    let (process, edge) = validator.process(&file, root);
+    if file.catalog.is_none() {
+        validator.without_shipped(&file, root);
+    }
+    let mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
+    let Validator { mut report, .. } = validator;
+    // For a large mesh, these take most of the memory.
+    drop((file, whole));
+    let tree = tree.without_values();
+    if !report.has_errors()
+        && let Err(problems) = check(&mesh)
+    {
+        for problem in problems {
+            let place = Place::of(&tree).get(problem.section).get(&problem.entry);
+            report.problems.push(place.problem(problem.message));
+        }
+    }
+    report.tidy();
+    let config = (!report.has_errors()).then_some(Config { process, edge, mesh });
+    (config, report)
+}
+
+impl Validator<'_> {
+    fn process(&mut self, file: &File, root: Place<'_>) -> (ProcessConfig, EdgeConfig) {
+        let region = file.region.clone();
+        if region.is_empty() || region.len() > 64 || region.chars().any(|c| c.is_control() || c.is_whitespace()) {
+            self.error(root.get("region"), "not a name for a region", "use a short word such as `eu-west-1`");
+        }
+        let listeners = self.listeners(&file.listeners, root.get("listeners"));
+        let operations = file.operations.bound();
+        if let Some(address) = operations
+            && listeners.iter().any(|listener| same_port(listener.address, address))
+        {
+            self.error(root.get("operations"), format!("{address} is a listener's address too"), "give one of them another port");
+        }
+        let (control, control_files) = file.control.as_ref().map(|control| self.control(control, root)).unzip();
+        let telemetry = self.telemetry(&file.telemetry, &region, root.get("telemetry"));
+        if file.console.is_some() && file.control.is_some() {
+            self.error(
+                root.get("console"),
+                "an edge that follows control nodes serves no console",
+                "move `console` to the files of the control nodes",
+            );
+        }
+        let taken: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).chain(operations).collect();
+        let console = file.console.as_ref().map(|raw| self.console(raw, &taken, root.get("console")));
+        let process =
+            ProcessConfig { log: file.log.config(), telemetry, control: control_files, may_remove: file.may_remove.clone(), console };
+        self.request_limits(&file.limits, root.get("limits"));
+        let storage = self.storage(&file.storage, file.keys_pepper.as_ref(), &file.quota, root);
+        let masking = file.guardrails.0.iter().find(|(_, guardrail)| guardrail.action == Action::Mask);
+        if let Some((name, _)) = masking.filter(|_| storage.secret.is_none() && !self.is_part) {
+            let message = "placeholders will differ between edges and restarts, which defeats prompt caches";
+            self.warning(root.get("guardrails").get(name), message, SAME_SECRET_HELP);
+        }
+        let edge = EdgeConfig {
+            listeners,
+            operations,
+            admin_tokens: self.admin_tokens(&file.admin.tokens, root.get("admin")),
+            workers: file.runtime,
+            limits: file.limits.clone(),
+            access_log: file.access_log.clone(),
+            region,
+            generations_kept: file.generations.kept,
+            generations_ttl: file.generations.ttl,
+            control,
+            ledger: self.ledger(&file.ledger, root.get("ledger")),
+            quota: self.quota(&file.quota, root.get("quota")),
+            storage,
+        };
+        (process, edge)
+    }
+}

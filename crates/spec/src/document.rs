@@ -1,0 +1,25 @@
+//! YAML and JSON with the position of every value, and reports that point at those positions.
+//!
+//! Files, resources of the control plane and the catalog are all read here, so they follow the same rules and get the same messages.
+
+mod de;
+pub(crate) mod duration;
+mod escape;
+pub mod json;
+mod mapping;
+mod mask;
+mod place;
+mod problem;
+mod read;
+pub mod suggest;
+mod tree;
+pub(crate) mod typing;
+mod yaml;
+
+pub use de::ReadError;
+pub use escape::visible;
+pub(crate) use place::Place;
+pub use problem::{Finding, Problem, Report, Severity, Source};
+pub(crate) use read::read_structure;
+pub use read::{Environment, Reading, read, read_file};
+pub use tree::{Entry, Node, SourceId, Span, Value};

@@ -1,0 +1,204 @@
+//! All resources together, with their references checked.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt;
+
+use secrecy::SecretString;
+use tidegate_proto::v1::Override;
+use tidegate_routing::Settings;
+
+use crate::document::{Node, Place};
+use crate::file::{CatalogChoice, File};
+use crate::resource::{
+    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig,
+    ServiceConfig, ServiceKind, WorkspaceConfig,
+};
+use crate::validator::{Names, Validator};
+
+/// What a reload replaces.
+#[derive(Debug, Clone, Default)]
+pub struct MeshConfig {
+    /// Number of this configuration; grows with each reload of a process.
+    pub revision: u64,
+    /// Vendors and our accounts there.
+    pub providers: Vec<ProviderConfig>,
+    /// What clients can name.
+    pub models: Vec<ModelConfig>,
+    /// Which provider serves which model, and for how much.
+    pub endpoints: Vec<EndpointConfig>,
+    /// Who pays for keys.
+    pub organisations: Vec<OrganisationConfig>,
+    /// Parts of organisations.
+    pub workspaces: Vec<WorkspaceConfig>,
+    /// Who may call.
+    pub keys: Vec<KeyConfig>,
+    /// Key of the digest function (BLAKE3 keyed mode); `None` uses plain BLAKE3.
+    pub keys_pepper: Option<SecretString>,
+    /// Named request fragments (`@preset/slug`).
+    pub presets: Vec<PresetConfig>,
+    /// Guardrails, classes and services.
+    pub policies: Policies,
+    /// Whose tokens are accepted in place of keys.
+    pub issuers: Vec<IssuerConfig>,
+    /// What holds when neither key nor request say otherwise.
+    pub defaults: Defaults,
+    /// Constants of health, breakers and weights.
+    pub settings: Settings,
+    /// What operators force here, already applied to `endpoints`: to be shown.
+    pub overrides: Vec<Override>,
+}
+
+/// What rules and requests refer to by name.
+#[derive(Debug, Clone, Default)]
+pub struct Policies {
+    /// Checks of requests and responses.
+    pub guardrails: Vec<GuardrailConfig>,
+    /// The models of each class, by its name without `auto/`.
+    pub classes: Vec<(String, Vec<String>)>,
+    /// The models to try after a model, by its slug.
+    pub fallbacks: Vec<(String, Vec<String>)>,
+    /// The servers that guardrails and alerts call.
+    pub services: Vec<ServiceConfig>,
+}
+
+/// The edge's compiler, which has the last word on a configuration: `tidegate_edge::check`.
+pub type Check = fn(&MeshConfig) -> Result<(), Vec<StateProblem>>;
+
+/// One thing that is wrong with a configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StateProblem {
+    /// Which part, such as `endpoints` or `providers`.
+    pub section: &'static str,
+    /// Which entry of it, by name.
+    pub entry: String,
+    /// What is wrong and what to do.
+    pub message: String,
+}
+
+impl fmt::Display for StateProblem {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} `{}`: {}", self.section, self.entry, self.message)
+    }
+}
+
+impl Validator<'_> {
+    pub(crate) fn mesh(&mut self, file: &File, endpoints: Vec<Node>, root: Place<'_>, whole: Option<&Node>) -> MeshConfig {
+        let says_endpoints = !endpoints.is_empty();
+        let mut providers = self.providers(&file.providers, root.get("providers"));
+        let services = take_services(&mut providers);
+        let mut models = self.models(&file.models, root.get("models"));
+        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
+        self.mcp_models(&providers, &mut models, root);
+        let webhooks = services.iter().filter(|service| service.kind == ServiceKind::Webhook);
+        let names = Names {
+            guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
+            classes: file.classes.0.iter().map(|(name, _)| name.clone()).collect(),
+            webhooks: webhooks.map(|service| service.provider.info.slug.clone()).collect(),
+            ..names_of(&providers, &models)
+        };
+        let mut endpoints = self.endpoints(endpoints, &names, whole);
+        if let Some(mut shipped) = shipped {
+            // The file's own entries win.
+            let own: HashSet<&str> = endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
+            shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
+            endpoints.extend(shipped);
+        }
+        self.mcp_endpoints(&providers, &mut endpoints, root);
+        self.models_are_consistent(&file.models, &names, root.get("models"));
+        if endpoints.is_empty() && file.control.is_none() && !self.is_part && !says_endpoints && names.servers.is_empty() {
+            let help = match file.catalog {
+                Some(CatalogChoice::Shipped) => {
+                    "set the key variable of a provider, such as `OPENAI_API_KEY`, or give it `credentials` under `providers`"
+                }
+                _ => "name who serves which model under `endpoints`, or add `catalog: shipped`",
+            };
+            self.warning(root.get("endpoints"), "no endpoints: every model will return 404", help);
+        }
+        self.defaults(&file.defaults, &names, root.get("defaults"));
+        self.access(file, root.get("defaults"));
+        for (name, reason) in file.routing.problems() {
+            self.error(root.get("routing").get(name), format!("`{name}` {reason}"), "leave it out to use the built-in value");
+        }
+        let keys_pepper = match &file.keys_pepper {
+            Some(reference) => self.pepper(reference, root.get("keys_pepper")),
+            None => None,
+        };
+        MeshConfig {
+            overrides: Vec::new(),
+            revision: 1,
+            organisations: self.organisations(&file.organisations, &names, root.get("organisations")),
+            workspaces: self.workspaces(&file.workspaces, &file.organisations, &names, root.get("workspaces")),
+            keys: self.keys(&file.keys, &names, root.get("keys")),
+            presets: self.presets(&file.presets, root.get("presets")),
+            policies: self.policies(file, services, &names, root),
+            issuers: self.issuers(&file.issuers, &names, root.get("issuers")),
+            defaults: file.defaults.clone(),
+            settings: file.routing.clone(),
+            keys_pepper,
+            providers,
+            models,
+            endpoints,
+        }
+    }
+
+    fn policies(&mut self, file: &File, services: Vec<ServiceConfig>, names: &Names, root: Place<'_>) -> Policies {
+        let mut policies = Policies { services, classes: self.classes(&file.classes, names, root.get("classes")), ..Policies::default() };
+        for (name, raw) in &file.guardrails.0 {
+            self.slug_of(name, "a guardrail", root.get("guardrails"));
+            policies.guardrails.push(self.guardrail(name, raw, &policies.services, root.get("guardrails").get(name)));
+        }
+        for (slug, raw) in file.models.0.iter().filter(|(_, raw)| !raw.fallbacks.is_empty()) {
+            policies.fallbacks.push((slug.clone(), self.model_slugs(&raw.fallbacks, names, root.get("models").get(slug).get("fallbacks"))));
+        }
+        policies
+    }
+
+    /// Reports a file that lets everybody in, or nobody.
+    fn access(&mut self, file: &File, place: Place<'_>) {
+        if file.defaults.anonymous && !file.listeners.iter().all(|listener| listener.address.ip().is_loopback()) {
+            self.error(
+                place.get("anonymous"),
+                "requests without a key would be served to everyone who can reach a listener",
+                "bind every listener to a loopback address such as `127.0.0.1:8080`, or require keys",
+            );
+        }
+        // Keys that cannot be read count too: they have been reported already.
+        let has_keys = !file.keys.0.is_empty()
+            || !file.issuers.0.is_empty()
+            || (self.whole.has("keys") && !self.whole.get("keys").node().entries().is_empty());
+        if !file.defaults.anonymous && file.control.is_none() && !self.is_part && !has_keys {
+            self.warning(
+                place,
+                "no keys and no anonymous access: every request will be rejected",
+                "make a key with `tidegate key new`, or set `defaults.anonymous: true` on a loopback listener",
+            );
+        }
+    }
+}
+
+/// Takes the providers that are services out of the list. MCP servers stay, because they are routed to.
+fn take_services(providers: &mut Vec<ProviderConfig>) -> Vec<ServiceConfig> {
+    let services = providers.extract_if(.., |provider| provider.service.is_some_and(|kind| kind != ServiceKind::Mcp));
+    services.filter_map(|provider| Some(ServiceConfig { kind: provider.service?, provider })).collect()
+}
+
+pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> Names {
+    let mut by_name = HashMap::new();
+    for model in models {
+        for alias in &model.aliases {
+            by_name.insert(alias.clone(), model.slug.clone());
+        }
+    }
+    // Slugs are added after all aliases, so that a slug means its own model even if it is also an alias of another one.
+    for model in models {
+        by_name.insert(model.slug.clone(), model.slug.clone());
+    }
+    let servers = || providers.iter().filter_map(|provider| Some((&provider.info.slug, provider.server.as_ref()?)));
+    Names {
+        providers: providers.iter().map(|provider| provider.info.slug.clone()).collect(),
+        models: by_name,
+        servers: servers().map(|(slug, _)| slug.clone()).collect(),
+        discovered: servers().flat_map(|(_, server)| &server.models).map(|(_, slug)| slug.clone()).collect(),
+        ..Names::default()
+    }
+}

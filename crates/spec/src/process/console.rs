@@ -1,0 +1,317 @@
+//! The web console, in the file of a control node or of a standalone edge.
+
+mod binding;
+mod url;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+pub use binding::{Binding, Role};
+use schemars::JsonSchema;
+use secrecy::{ExposeSecret, SecretString};
+use serde::Deserialize;
+pub use tidegate_identity::Algorithm as SigningAlgorithm;
+pub use url::PublicUrl;
+
+use super::listener::same_port;
+use crate::document::Place;
+use crate::validator::Validator;
+use crate::value::{Address, As, Convert, Named, SecretRef};
+
+/// The web console.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Console")]
+pub struct ConsoleConfig {
+    /// The address and port of its listener. It speaks plain HTTP, so put an ingress or a proxy with TLS in front of it.
+    #[serde(default = "listen", with = "As::<Address>")]
+    pub listen: SocketAddr,
+    /// The address that browsers open, with a path prefix if it has one. It must be `https` unless its host is `localhost` or a loopback
+    /// address. Requests with another `Host` are rejected.
+    pub url: PublicUrl,
+    /// A random secret of at least 32 characters that encrypts cookies: `env:NAME` or `file:PATH`. Use the same one on every node. Whoever has it
+    /// can sign in with all roles.
+    #[serde(rename = "session_key")]
+    pub session_key_ref: SecretRef,
+    /// The address at which clients and browsers reach your edges, without `/v1`. Code snippets and the playground use it.
+    pub edge_url: Option<PublicUrl>,
+    /// Sign-in with OpenID Connect. Admin tokens, API keys and sign-in links work without it.
+    pub oidc: Option<OidcConfig>,
+    /// The roles of people who sign in with OpenID Connect. Somebody without a binding cannot sign in.
+    #[serde(default)]
+    pub bindings: Vec<Binding>,
+    /// Whether keys that members created before feature level 4 become personal keys at their creator's next sign-in. They then count against
+    /// that person's budgets and obey their mapping, as newer keys do. Default: `false`, with a warning if a binding gives `member`.
+    #[serde(default)]
+    pub bind_existing_keys: bool,
+    /// Publish `/status`, which shows the names and uptime of providers without sign-in.
+    #[serde(default)]
+    pub status_page: bool,
+    /// A ClickHouse table of exported records, to search months of requests.
+    pub clickhouse: Option<ClickHouseConfig>,
+    /// The country of each model author that the catalog does not know, for rankings.
+    #[serde(default, with = "As::<Named<String>>")]
+    pub author_countries: BTreeMap<String, String>,
+    /// Show a fictional history, labelled as demo data. It has no effect if any provider is not one of `tidegate dev providers`.
+    #[serde(default)]
+    pub demo: bool,
+
+    /// The secret itself. It also seals sign-in links.
+    #[serde(skip)]
+    pub session_key: SecretString,
+}
+
+impl ConsoleConfig {
+    /// A console with every other setting at its default. Port 0 in `url` stands for the port that is bound.
+    #[must_use]
+    pub fn new(listen: SocketAddr, url: PublicUrl, session_key: SecretString) -> Self {
+        Self {
+            listen,
+            url,
+            session_key_ref: SecretRef::None,
+            edge_url: None,
+            oidc: None,
+            bindings: Vec::new(),
+            bind_existing_keys: false,
+            status_page: false,
+            clickhouse: None,
+            author_countries: BTreeMap::new(),
+            demo: false,
+            session_key,
+        }
+    }
+}
+
+/// An OpenID Connect client. Its redirect URI is `console.url` followed by `/sign-in/callback`.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Oidc")]
+pub struct OidcConfig {
+    /// The identity provider's issuer URL, exactly as in its tokens.
+    pub issuer: String,
+    /// The client's id at the identity provider.
+    pub client_id: String,
+    /// The client's secret: `env:NAME` or `file:PATH`. Leave it out for a public client.
+    #[serde(rename = "client_secret")]
+    pub client_secret_ref: Option<SecretRef>,
+    /// The scopes to request. Some providers, such as Okta and Dex, also need `groups`.
+    #[serde(default = "scopes")]
+    pub scopes: Vec<String>,
+    /// The claim that lists a person's groups, in the ID token or at the userinfo endpoint: a name, a dotted path or a JSON pointer.
+    #[serde(default = "groups_claim")]
+    pub groups_claim: String,
+    /// The accepted signature algorithms of ID tokens. Symmetric ones are not allowed. Default: `[RS256, ES256]`.
+    #[serde(default = "algorithms", with = "As::<Vec<String>>")]
+    pub algorithms: Vec<SigningAlgorithm>,
+    /// A PEM file of CAs to trust in addition to the system's.
+    pub ca: Option<PathBuf>,
+
+    /// The secret itself.
+    #[serde(skip)]
+    pub client_secret: Option<SecretString>,
+}
+
+/// A table with the schema of `docs/examples/clickhouse.sql`.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ClickHouse")]
+pub struct ClickHouseConfig {
+    /// The address of ClickHouse's HTTP interface, such as `https://clickhouse.internal:8443`.
+    pub url: PublicUrl,
+    /// The database of the table.
+    #[serde(default = "database")]
+    pub database: String,
+    /// Name of the table.
+    #[serde(default = "table")]
+    pub table: String,
+    /// A user with `SELECT` on the table.
+    #[serde(default = "user")]
+    pub user: String,
+    /// Password of the ClickHouse user: `env:NAME` or `file:PATH`.
+    #[serde(rename = "password")]
+    pub password_ref: Option<SecretRef>,
+    /// A PEM file of CAs to trust in addition to the system's.
+    pub ca: Option<PathBuf>,
+
+    /// The password itself.
+    #[serde(skip)]
+    pub password: Option<SecretString>,
+}
+
+impl Validator<'_> {
+    /// `taken` are the other addresses of the process.
+    pub(crate) fn console(&mut self, raw: &ConsoleConfig, taken: &[SocketAddr], place: Place<'_>) -> ConsoleConfig {
+        if taken.iter().any(|address| same_port(*address, raw.listen)) {
+            self.error(place.get("listen"), format!("{} is the address of another listener", raw.listen), "give the console another port");
+        }
+        if raw.oidc.is_none() && !raw.bindings.is_empty() {
+            self.error(place.get("bindings"), "bindings have no effect without an identity provider", "add `console.oidc`");
+        }
+        if raw.oidc.is_some() && raw.bindings.is_empty() {
+            let help = "add an entry such as `{ role: viewer, groups: [sre] }` to `console.bindings`";
+            self.warning(place.get("oidc"), "nobody can sign in with the identity provider", help);
+        }
+        self.confidential(&raw.url, place.get("url"));
+        if raw.edge_url.as_ref().is_some_and(|url| url.prefix().ends_with("/v1")) {
+            self.error(place.get("edge_url"), "the console adds `/v1` itself", "remove `/v1`");
+        }
+        for (index, binding) in raw.bindings.iter().enumerate() {
+            self.binding(binding, place.get("bindings").item(index));
+        }
+        ConsoleConfig {
+            session_key: self.session_key(raw, place.get("session_key")).unwrap_or_default(),
+            oidc: raw.oidc.as_ref().map(|oidc| self.oidc(oidc, place.get("oidc"))),
+            clickhouse: raw.clickhouse.as_ref().map(|clickhouse| self.clickhouse(clickhouse, place.get("clickhouse"))),
+            ..raw.clone()
+        }
+    }
+
+    /// For a control node: a standalone edge has no keys of members.
+    pub(crate) fn existing_member_keys(&mut self, raw: &ConsoleConfig, place: Place<'_>) {
+        let member = raw.bindings.iter().position(|binding| binding.role == Role::Member);
+        if let Some(index) = member.filter(|_| !place.is_set("bind_existing_keys")) {
+            self.warning(
+                place.get("bindings").item(index).get("role"),
+                "existing keys that members created before 0.3.0 do not count against their person's budgets or obey their mapping",
+                "set `console.bind_existing_keys: true` to change that at each member's next sign-in, or `false` to keep it",
+            );
+        }
+    }
+
+    fn session_key(&mut self, raw: &ConsoleConfig, place: Place<'_>) -> Option<SecretString> {
+        let problems = self.report.problems.len();
+        let key = self.secret(&raw.session_key_ref, place);
+        // A secret that is missing has been reported, and has a placeholder.
+        if self.report.problems.len() == problems && key.as_ref().is_none_or(|key| key.expose_secret().trim().len() < SHORTEST_KEY) {
+            self.error(
+                place,
+                format!("the session key needs at least {SHORTEST_KEY} characters"),
+                "make one with `openssl rand -base64 32`",
+            );
+        }
+        key
+    }
+
+    fn confidential(&mut self, url: &PublicUrl, place: Place<'_>) {
+        if !url.is_confidential() {
+            self.error(place, "sign-in over plain HTTP can be read on the network", "use `https`, or `localhost` as the host");
+        }
+    }
+
+    fn oidc(&mut self, raw: &OidcConfig, place: Place<'_>) -> OidcConfig {
+        match PublicUrl::parse(&raw.issuer) {
+            Ok(url) => self.confidential(&url, place.get("issuer")),
+            Err(problem) => self.error(place.get("issuer"), problem, url::HELP),
+        }
+        self.optional_file(raw.ca.as_deref(), place.get("ca"));
+        if !raw.scopes.iter().any(|scope| scope == "openid") {
+            self.error(place.get("scopes"), "without `openid` there is no ID token", "add `openid` to the list");
+        }
+        let client_secret = raw.client_secret_ref.as_ref().and_then(|secret| self.secret(secret, place.get("client_secret")));
+        OidcConfig { client_secret, ..raw.clone() }
+    }
+
+    fn clickhouse(&mut self, raw: &ClickHouseConfig, place: Place<'_>) -> ClickHouseConfig {
+        self.optional_file(raw.ca.as_deref(), place.get("ca"));
+        ClickHouseConfig {
+            password: raw.password_ref.as_ref().and_then(|secret| self.secret(secret, place.get("password"))),
+            ..raw.clone()
+        }
+    }
+}
+
+impl Convert<Vec<SigningAlgorithm>> for Vec<String> {
+    fn convert(self) -> Result<Vec<SigningAlgorithm>, String> {
+        let help = "use RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA";
+        let algorithms: Option<Vec<_>> = self.iter().map(|name| name.parse().ok().filter(|_| !name.starts_with("HS"))).collect();
+        algorithms.filter(|all| !all.is_empty()).ok_or_else(|| format!("not a list of asymmetric signature algorithms\n{help}"))
+    }
+}
+
+fn listen() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 7204))
+}
+
+fn algorithms() -> Vec<SigningAlgorithm> {
+    vec![SigningAlgorithm::RS256, SigningAlgorithm::ES256]
+}
+
+fn scopes() -> Vec<String> {
+    ["openid", "email", "profile"].map(str::to_owned).into()
+}
+
+fn groups_claim() -> String {
+    "groups".to_owned()
+}
+
+fn database() -> String {
+    "tidegate".to_owned()
+}
+
+fn table() -> String {
+    "requests".to_owned()
+}
+
+fn user() -> String {
+    "default".to_owned()
+}
+
+const SHORTEST_KEY: usize = 32;
+
+#[cfg(test)]
+mod tests {
+    use crate::process::control_node::parse;
+    use crate::{Environment, Secrets};
+
+    /// The paths of the errors of a section.
+    fn errors(section: &str) -> Vec<String> {
+        let mut environment = Environment::default();
+        environment.set("KEY", "k".repeat(32));
+        environment.set("SHORT", "k".repeat(31));
+        let text = format!("name: c\ndata_dir: d\nraft: {{ listen: 127.0.0.1:7201 }}\nconsole: {{ {section} }}\n");
+        let (node, report) = parse("control.yaml", text, &environment, Secrets::Required);
+        assert_eq!(node.is_some_and(|node| node.resolved.console.is_some()), !report.has_errors());
+        report.problems.into_iter().map(|problem| problem.path).collect()
+    }
+
+    #[test]
+    fn a_console_needs_tls_or_loopback_and_a_long_key() {
+        assert!(errors("url: 'http://localhost:7204', session_key: 'env:KEY'").is_empty());
+        assert_eq!(errors("url: 'http://llm.test', session_key: 'env:SHORT'"), ["console.url", "console.session_key"]);
+        assert_eq!(errors("url: 'https://a', session_key: 'env:UNSET'"), ["console.session_key"]);
+        assert_eq!(errors("url: 'https://a', session_key: none"), ["console.session_key"]);
+        assert_eq!(
+            errors("listen: '127.0.0.1:7203', url: 'https://a', session_key: 'env:KEY', edge_url: 'https://e/v1'"),
+            ["console.listen", "console.edge_url"]
+        );
+    }
+
+    #[test]
+    fn members_need_a_decision_about_their_existing_keys() {
+        let section = "url: 'https://a', session_key: 'env:KEY', oidc: { issuer: 'https://i', client_id: c }, \
+                       bindings: [{ role: member, groups: [g], workspace: w }]";
+        assert_eq!(errors(section), ["console.bindings[0].role"]);
+        assert!(errors(&format!("{section}, bind_existing_keys: true")).is_empty());
+    }
+
+    #[test]
+    fn a_role_has_only_the_scopes_that_it_is_made_for() {
+        let with = |oidc: &str, binding: &str| {
+            errors(&format!(
+                "url: 'https://a', session_key: 'env:KEY', oidc: {{ issuer: 'https://i', client_id: c, {oidc} }}, bindings: [{{ {binding} }}], bind_existing_keys: false"
+            ))
+        };
+        for good in
+            ["viewer", "finance", "finance, organisation: o", "owner, organisation: o", "owner, workspace: w", "member, workspace: w"]
+        {
+            assert!(with("", &format!("groups: [g], role: {good}")).is_empty(), "{good}");
+        }
+        for bad in
+            ["viewer, organisation: o", "finance, workspace: w", "owner", "owner, organisation: ''", "member", "member, organisation: o"]
+        {
+            assert_eq!(with("", &format!("groups: [g], role: {bad}")), ["console.bindings[0]"], "{bad}");
+        }
+        assert_eq!(with("algorithms: [RS256, HS256]", "role: viewer"), ["console.oidc.algorithms", "console.bindings[0]"]);
+    }
+}

@@ -1,0 +1,70 @@
+//! Logs and traces.
+
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use smart_default::SmartDefault;
+use tidegate_runtime::logging::{LogConfig, LogFormat};
+use tidegate_runtime::telemetry::TelemetryConfig;
+
+use crate::document::Place;
+use crate::validator::Validator;
+
+/// Logging. Command-line options take precedence.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Log {
+    /// Log format.
+    pub format: LogFormat,
+    /// Level, or levels by target such as `info,tidegate_edge=debug`. Libraries log errors only, unless named or from `debug` on. Default: `info`.
+    pub level: Option<String>,
+}
+
+impl Log {
+    /// The same for the logger.
+    #[must_use]
+    pub fn config(&self) -> LogConfig {
+        LogConfig { format: self.format, filter: self.level.clone().unwrap_or_else(|| LogConfig::default().filter) }
+    }
+}
+
+/// Traces to an OpenTelemetry collector (OTLP over gRPC).
+#[derive(Debug, SmartDefault, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Telemetry {
+    /// The collector, such as `http://127.0.0.1:4317`. If unset, no traces are sent.
+    pub otlp_endpoint: Option<String>,
+    /// PEM file of CAs to trust for an `https` collector, besides the system's.
+    pub ca: Option<PathBuf>,
+    /// Share of traces that are recorded, 0 to 1. A client's own sampling decision wins.
+    #[default(0.01)]
+    pub sample_ratio: f64,
+    /// Record failed requests whatever the ratio.
+    #[default(true)]
+    pub always_on_error: bool,
+}
+
+impl Validator<'_> {
+    pub(crate) fn telemetry(&mut self, raw: &Telemetry, region: &str, place: Place<'_>) -> Option<TelemetryConfig> {
+        if !(0.0..=1.0).contains(&raw.sample_ratio) {
+            self.error(
+                place.get("sample_ratio"),
+                format!("{} is not a share", raw.sample_ratio),
+                "use 0 to 1: `0.01` records one in a hundred",
+            );
+        }
+        let endpoint = raw.otlp_endpoint.as_ref()?;
+        if !(endpoint.starts_with("http://") || endpoint.starts_with("https://")) || endpoint.parse::<http::Uri>().is_err() {
+            self.error(place.get("otlp_endpoint"), format!("`{endpoint}` is not an address"), "write `http://127.0.0.1:4317`");
+        }
+        self.optional_file(raw.ca.as_deref(), place.get("ca"));
+        Some(TelemetryConfig {
+            ca: raw.ca.clone(),
+            sample_ratio: raw.sample_ratio,
+            always_on_error: raw.always_on_error,
+            region: region.to_owned(),
+            ..TelemetryConfig::new(endpoint)
+        })
+    }
+}

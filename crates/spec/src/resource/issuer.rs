@@ -1,0 +1,183 @@
+//! Identity providers whose tokens are accepted in place of API keys.
+
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tidegate_identity::{Claims, PersonId, Undecided, is_confidential};
+
+use super::key::KeyPolicy;
+use crate::document::Place;
+use crate::validator::{Names, Validator};
+use crate::value::{As, Convert, Named};
+
+/// An identity provider or Kubernetes cluster whose JWTs are accepted in place of API keys.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Issuer")]
+pub struct IssuerConfig {
+    /// The exact value of the claim `iss`.
+    pub issuer: String,
+    /// The claim `aud` must have one of these values.
+    pub audiences: Vec<String>,
+    /// URL of the issuer's public keys (JWKS), or `kubernetes` for the cluster in which the edge runs. Default: found by OpenID discovery.
+    #[serde(rename = "jwks", default, with = "As::<String>")]
+    pub keys: KeySource,
+    /// PEM file of additional CAs for fetching the keys.
+    pub ca: Option<PathBuf>,
+    /// The claim that identifies a user in limits and records: a name, or a JSON pointer.
+    #[serde(default = "default_subject_claim")]
+    pub subject_claim: String,
+    /// People who have no access, by the value of `subject_claim`: no tokens, console sessions or personal keys. In a mesh, prefer
+    /// `tidegate people disable`, which a rollback does not undo.
+    #[serde(default)]
+    pub disabled_subjects: Vec<String>,
+    /// Lets people sign in with `tidegate login`.
+    pub login: Option<LoginClient>,
+    /// What the holders of tokens may do. The first mapping that matches applies, and a token without one is rejected.
+    pub mappings: Vec<ClaimMapping>,
+
+    /// Part of its users' IDs.
+    #[serde(skip)]
+    pub name: String,
+}
+
+impl IssuerConfig {
+    /// The entry and mapping for the personal keys of somebody whose last sign-in at `issuer` had these claims.
+    ///
+    /// # Errors
+    /// When the claims do not decide it.
+    pub fn for_key<'a>(all: &'a [Self], issuer: &str, claims: &Claims) -> Result<Option<(&'a Self, &'a ClaimMapping)>, Undecided> {
+        let select = |entry: &'a Self| {
+            let conditions: Vec<_> = entry.mappings.iter().map(|mapping| &mapping.claims).collect();
+            Some(claims.select_for_key(&conditions).transpose()?.map(|found| (entry, &entry.mappings[found])))
+        };
+        all.iter().filter(|entry| PersonId::is_same_issuer(&entry.issuer, issuer)).find_map(select).transpose()
+    }
+
+    /// Whether `disabled_subjects` has this subject.
+    #[must_use]
+    pub fn disables(&self, subject: &str) -> bool {
+        self.disabled_subjects.iter().any(|disabled| disabled == subject)
+    }
+}
+
+/// An OAuth client of the issuer that allows the device authorization grant, or redirects to a loopback address.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Login")]
+pub struct LoginClient {
+    /// The client's ID.
+    #[serde(rename = "client_id")]
+    pub id: String,
+    /// The client's secret, for issuers that give one to installed applications, as Google does. Edges publish it to everyone, so never use
+    /// the secret of a confidential client here.
+    #[serde(rename = "client_secret")]
+    pub secret: Option<String>,
+    /// The scopes to ask for. Default: `[openid, profile, email, offline_access]`.
+    #[serde(default = "default_scopes")]
+    pub scopes: Vec<String>,
+}
+
+/// Access for the holders of tokens with certain claims.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Mapping")]
+pub struct ClaimMapping {
+    /// Claims by name, dotted path or JSON pointer, each with a pattern for its value, one of its elements or one of its scopes. All must match. Default: every token.
+    #[serde(with = "As::<Named<String>>")]
+    pub claims: Vec<(String, String)>,
+    /// Name of the workspace that pays.
+    pub workspace: Option<String>,
+    /// What each holder may do, as if they had a key of their own.
+    pub policy: KeyPolicy,
+}
+
+/// Where an issuer's public keys are.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum KeySource {
+    /// Its OpenID discovery document says where.
+    #[default]
+    Discovery,
+    /// At this URL.
+    Url(String),
+    /// At the API server of the cluster in which the edge runs.
+    Kubernetes,
+}
+
+impl Convert<KeySource> for String {
+    fn convert(self) -> Result<KeySource, String> {
+        Ok(if self == "kubernetes" { KeySource::Kubernetes } else { KeySource::Url(self) })
+    }
+}
+
+impl Validator<'_> {
+    pub(crate) fn issuers(&mut self, issuers: &Named<IssuerConfig>, names: &Names, place: Place<'_>) -> Vec<IssuerConfig> {
+        let each = issuers.0.iter().map(|(name, raw)| {
+            self.slug_of(name, "an issuer", place);
+            self.issuer(name, raw, names, place.get(name))
+        });
+        each.collect()
+    }
+
+    fn issuer(&mut self, name: &str, raw: &IssuerConfig, names: &Names, place: Place<'_>) -> IssuerConfig {
+        let fetched = match &raw.keys {
+            KeySource::Discovery => Some(("issuer", &raw.issuer)),
+            KeySource::Kubernetes => None,
+            KeySource::Url(url) => Some(("jwks", url)),
+        };
+        if let Some((field, url)) = fetched.filter(|(_, url)| !is_confidential(url)) {
+            self.error(
+                place.get(field),
+                format!("keys cannot be fetched safely from `{url}`"),
+                "use `https://`; plain HTTP is for loopback only",
+            );
+        }
+        if raw.audiences.is_empty() || raw.audiences.iter().any(String::is_empty) {
+            self.error(place.get("audiences"), "no audience", "name the `aud` of the tokens that are meant for this gateway");
+        }
+        if raw.mappings.is_empty() {
+            self.error(
+                place.get("mappings"),
+                "no mappings: every token would be rejected",
+                "add one, such as `{claims: {groups: ai-users}}`",
+            );
+        }
+        let is_subject = |text: &String| !text.contains('*') && PersonId::split_usage_key(text).is_none_or(|(issuer, _)| issuer != name);
+        if let Some(index) = raw.disabled_subjects.iter().position(|text| !is_subject(text)) {
+            let help = format!("write one exact subject, without `*` and without `jwt:{name}:`");
+            self.error(place.get("disabled_subjects").item(index), "this would disable nobody", help);
+        }
+        if let Some(login) = &raw.login {
+            self.login(login, place.get("login"));
+        }
+        let mappings =
+            raw.mappings.iter().enumerate().map(|(index, raw)| self.mapping(raw, names, place.get("mappings").item(index))).collect();
+        let ca = raw.ca.as_ref().and_then(|path| self.ca_file(path, place.get("ca")));
+        IssuerConfig { name: name.to_owned(), ca, mappings, ..raw.clone() }
+    }
+
+    fn login(&mut self, raw: &LoginClient, place: Place<'_>) {
+        if raw.secret.as_ref().is_some_and(|secret| ["env:", "file:"].iter().any(|prefix| secret.starts_with(prefix))) {
+            let help = "write the value itself if it may be public; otherwise people set TIDEGATE_CLIENT_SECRET for `tidegate login`";
+            self.error(place.get("client_secret"), "edges publish this value, so it cannot refer to a secret", help);
+        }
+    }
+
+    fn mapping(&mut self, raw: &ClaimMapping, names: &Names, place: Place<'_>) -> ClaimMapping {
+        // The leader finds a global limit by its owner, and the holder of a token is no resource.
+        if let Some(index) = raw.policy.limits.iter().position(|limit| limit.global) {
+            let help = "put it on the workspace, with `per_user: true`";
+            self.error(place.get("policy").get("limits").item(index).get("global"), "a limit of a mapping cannot be global", help);
+        }
+        ClaimMapping { policy: self.key_policy(raw.policy.clone(), Some(names), place.get("policy")), ..raw.clone() }
+    }
+}
+
+fn default_subject_claim() -> String {
+    "sub".to_owned()
+}
+
+fn default_scopes() -> Vec<String> {
+    ["openid", "profile", "email", "offline_access"].map(str::to_owned).into()
+}

@@ -1,0 +1,169 @@
+//! Rate limits and budgets as they are written.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tidegate_ledger::Money;
+use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window, matches_pattern};
+
+use crate::document::Place;
+use crate::validator::{Names, Validator};
+use crate::value::{As, Convert, Decimal, Each};
+
+/// The written form of a field `limits`. [`Validator::limits`] gives them their scope.
+pub(super) type WrittenLimits = Vec<Each<WrittenLimit, Limit>>;
+
+/// A rate limit or budget. Set exactly one amount.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Limit")]
+pub(super) struct WrittenLimit {
+    /// Requests that may begin per minute.
+    requests_per_minute: Option<u64>,
+    /// Tokens of prompts and responses together per minute.
+    tokens_per_minute: Option<u64>,
+    /// Tokens of prompts per minute.
+    input_tokens_per_minute: Option<u64>,
+    /// Tokens of responses per minute.
+    output_tokens_per_minute: Option<u64>,
+    /// Requests that may run at the same time.
+    concurrent_requests: Option<u64>,
+    /// US dollars from midnight to midnight.
+    #[serde(with = "As::<Option<Dollars>>")]
+    spend_per_day: Option<u64>,
+    /// US dollars from Monday to Monday.
+    #[serde(with = "As::<Option<Dollars>>")]
+    spend_per_week: Option<u64>,
+    /// US dollars per calendar month.
+    #[serde(with = "As::<Option<Dollars>>")]
+    spend_per_month: Option<u64>,
+    /// Lifetime budget in US dollars.
+    #[serde(with = "As::<Option<Dollars>>")]
+    spend_total: Option<u64>,
+    /// Requests to models that cost nothing, from midnight to midnight.
+    free_requests_per_day: Option<u64>,
+    /// Counts only requests for this model. Default: all.
+    model: Option<String>,
+    /// Counts only requests that this provider serves. When the limit is reached, they go to another provider. Default: all providers.
+    provider: Option<String>,
+    /// Counts requests for these models together, in place of `model`. `*` stands for any text: `[anthropic/*-opus-*, openai/gpt-5*]`.
+    models: Vec<String>,
+    /// Counts requests that these providers serve together, in place of `provider`. `*` stands for any text.
+    providers: Vec<String>,
+    /// The model to use when this limit has no room for the requested one. Requires `model` or `models`.
+    fallback: Option<String>,
+    /// Each user gets the full amount. A user is the holder of a JWT, the `user` of a request under `rules.trust_user`, or else the key.
+    per_user: bool,
+    /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
+    burst: Option<u64>,
+    /// Count and report, but never reject.
+    shadow: bool,
+    /// Usage percentage from which warnings appear in logs and metrics. A budget then sends an alert.
+    warn_at: Option<u8>,
+    /// Share the limit across all regions of `defaults.quota_regions`. Requires a control plane. Otherwise each region gets the full amount.
+    global: bool,
+    /// Start of the day for budgets, in minutes east of UTC.
+    utc_offset_minutes: i16,
+}
+
+impl Convert<Limit> for WrittenLimit {
+    fn convert(self) -> Result<Limit, String> {
+        let amounts = [
+            (self.requests_per_minute, Dimension::RequestsPerMinute),
+            (self.tokens_per_minute, Dimension::TokensPerMinute(TokenKind::Both)),
+            (self.input_tokens_per_minute, Dimension::TokensPerMinute(TokenKind::Input)),
+            (self.output_tokens_per_minute, Dimension::TokensPerMinute(TokenKind::Output)),
+            (self.concurrent_requests, Dimension::Concurrent),
+            (self.free_requests_per_day, Dimension::FreeRequestsPerDay),
+            (self.spend_per_day, Dimension::Spend(Window::Day)),
+            (self.spend_per_week, Dimension::Spend(Window::Week)),
+            (self.spend_per_month, Dimension::Spend(Window::Month)),
+            (self.spend_total, Dimension::Spend(Window::Total)),
+        ];
+        let given: Vec<_> = amounts.into_iter().filter_map(|(amount, dimension)| Some((amount?, dimension))).collect();
+        let [(amount, dimension)] = given[..] else {
+            let message = if given.is_empty() { "a limit without an amount" } else { "a limit with more than one amount" };
+            return Err(format!("{message}\ngive exactly one, such as `{{requests_per_minute: 60}}`; each limit is an item of its own"));
+        };
+        Ok(Limit {
+            model: counted(self.model, &self.models),
+            provider: counted(self.provider, &self.providers),
+            per_user: self.per_user,
+            fallback: self.fallback.map(Into::into),
+            burst: self.burst,
+            shadow: self.shadow,
+            warn_at: self.warn_at,
+            global: self.global,
+            utc_offset_minutes: self.utc_offset_minutes,
+            ..Limit::new(Scope::Key, dimension, amount)
+        })
+    }
+}
+
+/// What a limit counts: `one` name, or `patterns` as one text. Their order does not change the limit's counter.
+fn counted(one: Option<String>, patterns: &[String]) -> Option<Arc<str>> {
+    if patterns.is_empty() {
+        return one.map(Into::into);
+    }
+    Some(patterns.iter().map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(",").into())
+}
+
+impl Validator<'_> {
+    /// The limits of one scope. `owner` is the mapping that has the key `limits`. Without `names`, references are not looked up.
+    pub(crate) fn limits(&mut self, limits: &[Limit], scope: Scope, names: Option<&Names>, owner: Place<'_>) -> Vec<Limit> {
+        let each = limits.iter().enumerate();
+        each.map(|(index, limit)| self.limit(Limit { scope, ..limit.clone() }, names, owner.get("limits").item(index))).collect()
+    }
+
+    fn limit(&mut self, mut limit: Limit, names: Option<&Names>, place: Place<'_>) -> Limit {
+        if let Some(names) = names {
+            if let Some((model, at)) = place.text("model") {
+                self.known_model(model, names, at);
+                limit.model = Some(names.slug(model).into());
+            }
+            if let Some((provider, at)) = place.text("provider") {
+                self.known_provider(provider, names, at);
+            }
+            if let Some((fallback, at)) = place.text("fallback") {
+                self.known_model(fallback, names, at);
+            }
+        }
+        self.patterns(("model", "models"), names.map(|names| names.models.values()), place);
+        self.patterns(("provider", "providers"), names.map(|names| names.providers.iter()), place);
+        if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
+            let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
+            self.error(place.get("fallback"), "this fallback would never be used", help);
+        }
+        limit
+    }
+
+    fn patterns<'k>(&mut self, (one, list): (&str, &str), known: Option<impl Iterator<Item = &'k String> + Clone>, place: Place<'_>) {
+        if place.is_set(one) && place.texts(list).next().is_some() {
+            self.error(place.get(list), "both one name and a list", "move the name into the list");
+        }
+        for (pattern, at) in place.texts(list) {
+            if pattern.contains(',') {
+                self.error(at, "a pattern with a comma", "make each pattern an item of the list");
+            } else if known.clone().is_some_and(|mut known| !known.any(|slug| matches_pattern(pattern, slug))) {
+                self.warning(at, format!("`{pattern}` matches nothing yet"), "patterns match whole slugs, not aliases");
+            }
+        }
+    }
+}
+
+/// US dollars, read as micro-dollars.
+#[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(super) struct Dollars(Decimal);
+
+impl Convert<u64> for Dollars {
+    fn convert(self) -> Result<u64, String> {
+        let Self(Decimal(text)) = self;
+        let picodollars = Money::parse_usd(&text).ok().map(Money::picodollars).filter(|picodollars| picodollars % 1_000_000 == 0);
+        picodollars
+            .and_then(|picodollars| u64::try_from(picodollars / 1_000_000).ok())
+            .ok_or_else(|| format!("`{text}` is not an amount of US dollars\nwrite a number with at most six decimals, such as `12.50`"))
+    }
+}

@@ -1,0 +1,147 @@
+//! Models that clients can name, and classes of them.
+
+use std::collections::HashMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use smart_default::SmartDefault;
+
+use crate::document::Place;
+use crate::validator::{Names, Validator, is_model_slug};
+use crate::value::{As, Convert, Date, Named};
+
+/// A model that clients can name.
+#[derive(Debug, Clone, SmartDefault, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Model")]
+pub struct ModelConfig {
+    /// Display name in model lists. Default: the slug.
+    pub name: String,
+    /// Other slugs that mean this model, such as `~author/family-latest`.
+    pub aliases: Vec<String>,
+    /// Slugs of the models to try when this one fails, as if the request had them in `models`. For chat models only.
+    pub fallbacks: Vec<String>,
+    /// Description in model lists.
+    pub description: String,
+    /// Release date, such as `2026-11-23`, or an RFC 3339 timestamp.
+    #[serde(with = "As::<Date>")]
+    pub created: u64,
+    /// Day on which its providers stop serving it. From then on it is not listed, and a 404 from them names this date.
+    #[serde(with = "As::<Option<Date>>")]
+    pub retires: Option<u64>,
+    /// The author permits training on the output.
+    pub distillable: bool,
+    /// Output modalities. An `embeddings`, `rerank`, `speech`, `transcription` or `moderation` model serves nothing else; an `image`
+    /// model serves `/v1/images`. Default: text.
+    #[serde(with = "As::<Vec<OutputModality>>")]
+    #[default(vec!["text".to_owned()])]
+    pub output_modalities: Vec<String>,
+    /// Tokenizer family, informational.
+    pub tokenizer: Option<String>,
+    /// Retires the model: requests get 404, with this slug named as the successor.
+    pub successor: Option<String>,
+
+    /// `author/name`.
+    #[serde(skip)]
+    pub slug: String,
+}
+
+impl ModelConfig {
+    /// A chat model with every setting at its default.
+    #[must_use]
+    pub fn new(slug: impl Into<String>) -> Self {
+        let slug = slug.into();
+        Self { name: slug.clone(), slug, ..Self::default() }
+    }
+}
+
+/// Interchangeable models. A request for `auto/NAME` gets the cheapest healthy one that can serve it.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Class {
+    /// Slugs of its models.
+    pub models: Vec<String>,
+}
+
+/// A kind of output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum OutputModality {
+    Text,
+    Image,
+    File,
+    Audio,
+    Video,
+    /// Vectors of texts, by `POST /v1/embeddings`.
+    Embeddings,
+    /// Texts ranked by a question, by `POST /v1/rerank`.
+    Rerank,
+    /// Spoken text, by `POST /v1/audio/speech`.
+    Speech,
+    /// The text of a recording, by `POST /v1/audio/transcriptions` and `/translations`.
+    Transcription,
+    /// Scores for harmful content, by `POST /v1/moderations`.
+    Moderation,
+    /// The model stands for an MCP server.
+    Tools,
+}
+
+impl Convert<Vec<String>> for Vec<OutputModality> {
+    fn convert(self) -> Result<Vec<String>, String> {
+        serde_json::to_value(self).and_then(serde_json::from_value).map_err(|error| error.to_string())
+    }
+}
+
+impl Validator<'_> {
+    pub(crate) fn models(&mut self, models: &Named<ModelConfig>, place: Place<'_>) -> Vec<ModelConfig> {
+        let mut configs = Vec::with_capacity(models.0.len());
+        for (slug, raw) in &models.0 {
+            if is_model_slug(slug) {
+                configs.push(self.model(slug, raw, place.get(slug)));
+            } else {
+                let message = format!("`{slug}` cannot be the slug of a model");
+                self.error_of_key(place, slug, message, "write `author/name` without spaces and `@`");
+            }
+        }
+        configs
+    }
+
+    fn model(&mut self, slug: &str, raw: &ModelConfig, place: Place<'_>) -> ModelConfig {
+        for (index, alias) in raw.aliases.iter().enumerate() {
+            if alias.is_empty() || alias.contains([' ', '@']) {
+                self.error(place.get("aliases").item(index), format!("`{alias}` cannot be an alias"), "leave out spaces and `@`");
+            }
+        }
+        let name = if place.is_set("name") { raw.name.clone() } else { slug.to_owned() };
+        ModelConfig { slug: slug.to_owned(), name, ..raw.clone() }
+    }
+
+    /// Checks that are possible only when all models are known.
+    pub(crate) fn models_are_consistent(&mut self, models: &Named<ModelConfig>, names: &Names, place: Place<'_>) {
+        let mut owners: HashMap<&str, &str> = models.0.iter().map(|(slug, _)| (slug.as_str(), slug.as_str())).collect();
+        for (slug, raw) in &models.0 {
+            for (index, alias) in raw.aliases.iter().enumerate() {
+                if let Some(owner) = owners.insert(alias, slug) {
+                    let message = format!("`{alias}` already means `{owner}`");
+                    self.error(place.get(slug).get("aliases").item(index), message, "an alias belongs to one model");
+                }
+            }
+            if let Some(successor) = &raw.successor {
+                self.known_model(successor, names, place.get(slug).get("successor"));
+            }
+        }
+    }
+
+    /// The slugs of the models of each class.
+    pub(crate) fn classes(&mut self, classes: &Named<Class>, names: &Names, section: Place<'_>) -> Vec<(String, Vec<String>)> {
+        let each = classes.0.iter().map(|(name, class)| {
+            self.slug_of(name, "a class", section);
+            let place = section.get(name).get("models");
+            if class.models.is_empty() {
+                self.error(place, "a class without models", "list the slugs of the models that it may choose from");
+            }
+            (name.clone(), self.model_slugs(&class.models, names, place))
+        });
+        each.collect()
+    }
+}

@@ -1,0 +1,194 @@
+//! Providers: a built-in entry with the operator's changes, and the accounts there.
+
+mod address;
+pub mod cloud;
+pub mod credential;
+pub(crate) mod exposure;
+mod mcp;
+mod server;
+mod settings;
+
+pub use credential::CredentialConfig;
+pub use exposure::{Inspection, inspect};
+pub use server::{ServerConfig, ServerOutput};
+pub use settings::{DialectName, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
+
+use tidegate_wire::{AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo};
+
+use self::address::Host;
+use self::settings::unknown_vendor;
+use crate::document::{Place, suggest};
+use crate::validator::{Files, SLUG_HELP, Validator, is_slug};
+use crate::value::Named;
+
+impl Validator<'_> {
+    pub(crate) fn providers(&mut self, providers: &Named<ProviderConfig>, place: Place<'_>) -> Vec<ProviderConfig> {
+        let mut configs = Vec::with_capacity(providers.0.len());
+        for (slug, raw) in &providers.0 {
+            if !is_slug(slug) {
+                self.error_of_key(place, slug, format!("`{slug}` cannot be the slug of a provider"), SLUG_HELP);
+                self.dangling.entry("providers").or_default().push(slug.clone());
+                continue;
+            }
+            match self.provider(slug, raw, place.get(slug)) {
+                Some(config) => configs.push(config),
+                None => self.dangling.entry("providers").or_default().push(slug.clone()),
+            }
+        }
+        configs
+    }
+
+    fn provider(&mut self, slug: &str, raw: &ProviderConfig, place: Place<'_>) -> Option<ProviderConfig> {
+        let is_mcp = raw.service == Some(ServiceKind::Mcp);
+        if is_mcp && !self.is_usable_mcp_server(slug, raw, place) {
+            return None;
+        }
+        let own = raw.server.as_ref().map(|_| ProviderConfig { allow_private_addresses: true, allow_plain_http: true, ..raw.clone() });
+        let raw = own.as_ref().unwrap_or(raw);
+        let shipped = self.inherited(slug, raw, place)?;
+        let mut info = shipped.cloned().unwrap_or_else(|| unknown_vendor(slug));
+        slug.clone_into(&mut info.slug);
+        match raw.service {
+            Some(ServiceKind::Guardrail) => info.auth = AuthScheme::Header("x-api-key".to_owned()),
+            Some(ServiceKind::Webhook) => info.auth = AuthScheme::None,
+            Some(ServiceKind::Presidio | ServiceKind::Mcp) | None => {}
+        }
+        apply(raw, &mut info);
+        info.quirks.correct(&raw.quirks);
+        info.inherits = shipped.map(|shipped| shipped.slug.clone());
+        info.corrections = OwnCorrections { provider: raw.quirks.clone(), models: self.models_of_provider(raw, place.get("models")) };
+        let Some(base_url) = raw.base_url.as_ref().or(shipped.map(|shipped| &shipped.base_url)) else {
+            let problem = place.problem(format!("`{slug}` does not ship with Tidegate and has no `base_url`"));
+            let known: Vec<&str> = ProviderCatalog::shipped().iter().map(|known| known.slug.as_str()).collect();
+            let near = suggest::nearest(slug, known).map(|near| format!("did you mean the shipped provider `{near}`?"));
+            self.report.problems.push(problem.maybe_help(near).help("add `base_url: https://…/v1`, or `inherits: SLUG`"));
+            return None;
+        };
+        // Some MCP servers redirect from `/mcp` to `/mcp/`.
+        info.base_url = if is_mcp { base_url } else { base_url.trim_end_matches('/') }.to_owned();
+        self.cloud(raw, &mut info, place);
+        // llama.cpp has an API of its own at the root, which answers `/embeddings` with 200 in another format.
+        if (info.inherits.as_deref() == Some("llama.cpp") || raw.server.is_some()) && info.base_url.matches('/').count() == 2 {
+            info.base_url.push_str("/v1");
+        }
+        let host = self.base_url(raw, &info.base_url, place)?;
+        let loopback = host == Host::Loopback;
+        for (key, path, usual) in [
+            ("chat_path", &raw.chat_path, "/chat/completions"),
+            ("embeddings_path", &raw.embeddings_path, "/embeddings"),
+            ("rerank_path", &raw.rerank_path, "/rerank"),
+        ] {
+            if let Some(path) = path.as_ref().filter(|path| !path.starts_with('/')) {
+                self.error(place.get(key), format!("`{path}` does not start with a slash"), format!("write `{usual}`"));
+            }
+        }
+        self.headers(raw, &mut info, place.get("headers"));
+
+        let (identity, credentials) = match &raw.identity_spec {
+            Some(identity) => {
+                self.provider_identity((raw, identity), &info, place).map(|(config, credential)| (Some(config), vec![credential]))?
+            }
+            None => (None, self.credentials(raw, &info, place)?),
+        };
+        let mut extra_roots = Vec::new();
+        for (index, path) in raw.tls.extra_roots.iter().enumerate() {
+            let place = place.get("tls").get("extra_roots").item(index);
+            extra_roots.extend(self.ca_file(path, place).inspect(|path| self.file_exists(path, place)));
+        }
+        if raw.tls.only_extra_roots && raw.tls.extra_roots.is_empty() {
+            self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
+        }
+        if let Some(server) = &raw.server {
+            if info.dialect != Dialect::OpenaiChat || identity.is_some() {
+                let message = "discovery needs an OpenAI-compatible server without a cloud identity";
+                self.error(place.get("server"), message, "write its `endpoints` instead");
+            }
+            self.server(server, place.get("server"));
+        }
+        Some(ProviderConfig {
+            proxy: self.proxy(raw, &info.base_url, place.get("proxy")),
+            // A control node has no CA files, and connects to no provider.
+            tls: ProviderTls { extra_roots, only_extra_roots: raw.tls.only_extra_roots && !matches!(self.files, Files::Unread) },
+            allow_plain_http: raw.allow_plain_http || loopback,
+            allow_private_addresses: raw.allow_private_addresses || loopback,
+            info,
+            credentials,
+            identity,
+            ..raw.clone()
+        })
+    }
+
+    fn models_of_provider(&mut self, raw: &ProviderConfig, place: Place<'_>) -> Vec<(NamePattern, Corrections)> {
+        let mut models = Vec::with_capacity(raw.models.0.len());
+        for (pattern, corrections) in &raw.models.0 {
+            match pattern.parse() {
+                Ok(pattern) => models.push((pattern, corrections.clone())),
+                Err(error) => {
+                    self.error_of_key(place, pattern, BadPattern::to_string(&error), "write `*gpt-5*`, or `*gpt-{5.1..}*` for versions")
+                }
+            }
+        }
+        models
+    }
+
+    /// The shipped entry to start from; the outer `None` is a reported error.
+    fn inherited(&mut self, slug: &str, raw: &ProviderConfig, place: Place<'_>) -> Option<Option<&'static ProviderInfo>> {
+        let catalog = ProviderCatalog::shipped();
+        let Some(parent) = &raw.inherits else { return Some(catalog.get(slug)) };
+        if let Some(info) = catalog.get(parent) {
+            return Some(Some(info));
+        }
+        let known: Vec<&str> = catalog.iter().map(|info| info.slug.as_str()).collect();
+        let problem = place.get("inherits").problem(format!("no provider `{parent}` ships with Tidegate"));
+        self.report.problems.push(problem.maybe_help(suggest::advice(parent, &known)));
+        None
+    }
+
+    fn headers(&mut self, raw: &ProviderConfig, info: &mut ProviderInfo, place: Place<'_>) {
+        for (name, value) in &raw.headers.0 {
+            let place = place.get(name);
+            let reserved = ["authorization", "host", "content-length", "transfer-encoding", "connection", "x-api-key", "x-goog-api-key"];
+            if reserved.contains(&name.to_ascii_lowercase().as_str()) {
+                self.error(place, format!("header `{name}` is Tidegate's own"), "use `credentials` and `auth` for keys");
+            } else if http::HeaderName::try_from(name.as_str()).is_err() || http::HeaderValue::try_from(value.as_str()).is_err() {
+                self.error(place, format!("`{name}` is not a header"), "names are letters, digits and `-`; values are one line of ASCII");
+            } else {
+                info.extra_headers.insert(name.to_ascii_lowercase(), value.clone());
+            }
+        }
+    }
+}
+
+fn apply(raw: &ProviderConfig, info: &mut ProviderInfo) {
+    if let Some(name) = &raw.name {
+        info.name.clone_from(name);
+    }
+    match raw.dialect {
+        Some(DialectName::OpenaiChat) => info.dialect = Dialect::OpenaiChat,
+        Some(DialectName::OpenaiResponses) => info.dialect = Dialect::OpenaiResponses,
+        Some(DialectName::AnthropicMessages) => info.dialect = Dialect::AnthropicMessages,
+        Some(DialectName::Gemini) => info.dialect = Dialect::Gemini,
+        None => {}
+    }
+    if let Some(auth) = &raw.auth {
+        info.auth = match auth {
+            AuthScheme::Header(name) => AuthScheme::Header(name.to_ascii_lowercase()),
+            other => other.clone(),
+        };
+    }
+    if let Some(scheme) = raw.rate_limits {
+        info.rate_limits = scheme;
+    }
+    if let Some(cancels) = raw.cancels_billing {
+        info.cancels_billing = cancels;
+    }
+    for (given, path) in [
+        (&raw.chat_path, &mut info.chat_path),
+        (&raw.embeddings_path, &mut info.embeddings_path),
+        (&raw.rerank_path, &mut info.rerank_path),
+    ] {
+        if given.is_some() {
+            path.clone_from(given);
+        }
+    }
+}

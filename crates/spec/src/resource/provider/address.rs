@@ -1,0 +1,110 @@
+//! Which addresses a provider may have, and the forward proxy on the way there.
+
+use std::net::IpAddr;
+
+use tidegate_runtime::proxy::Proxy;
+
+use super::settings::{ProviderConfig, ProxyChoice};
+use crate::document::Place;
+use crate::validator::Validator;
+
+impl Validator<'_> {
+    /// Checks an address; `None` is a reported error.
+    pub(super) fn base_url(&mut self, raw: &ProviderConfig, url: &str, place: Place<'_>) -> Option<Host> {
+        let place = place.get("base_url");
+        if let Some(start) = url.find('{') {
+            let end = url[start..].find('}').map_or(url.len(), |end| start + end + 1);
+            let message = format!("the address has a placeholder: `{}`", &url[start..end]);
+            let setting = match url[start..end].trim_matches(['{', '}']) {
+                "region" | "location" => "set `region`, or ".to_owned(),
+                key @ ("project" | "resource") => format!("set `{key}`, or "),
+                _ => String::new(),
+            };
+            self.error(place, message, format!("{setting}give the whole address: `base_url: {url}` with your own value in it"));
+            return None;
+        }
+        let example = "write `https://api.example.com/v1`";
+        let (scheme, rest) = match url.split_once("://") {
+            Some((scheme @ ("https" | "http"), rest)) => (scheme, rest),
+            _ => {
+                self.error(place, format!("`{url}` is not an http(s) address"), example);
+                return None;
+            }
+        };
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+        if authority.contains('@') {
+            self.error(place, "an address with a user name", "put secrets under `credentials`");
+            return None;
+        }
+        let host = Host::of(authority);
+        if host != Host::Empty && (rest.contains(['?', '#', ' ', '\\']) || url.parse::<http::Uri>().is_err()) {
+            self.error(place, format!("`{url}` is not a plain address"), "leave out queries, fragments and spaces");
+            return None;
+        }
+        match host {
+            Host::Empty => {
+                self.error(place, "an address without a host", example);
+                return None;
+            }
+            Host::Internal if !raw.allow_private_addresses => {
+                let message = "an internal address, which is rejected to prevent SSRF";
+                self.error(place, message, "set `allow_private_addresses: true` if this provider is yours");
+                return None;
+            }
+            Host::Internal | Host::Loopback | Host::Other => {}
+        }
+        if scheme == "http" && host != Host::Loopback && !raw.allow_plain_http {
+            let message = "plain HTTP sends credentials and prompts in the clear";
+            self.error(place, message, "use `https://`, or set `allow_plain_http: true` for a network you trust");
+            return None;
+        }
+        Some(host)
+    }
+
+    pub(super) fn proxy(&mut self, raw: &ProviderConfig, base_url: &str, place: Place<'_>) -> ProxyChoice {
+        let proxy = match raw.proxy_spec.as_deref() {
+            None if raw.allow_private_addresses => return ProxyChoice::Direct,
+            None | Some("environment") => return ProxyChoice::Environment,
+            Some("none") => return ProxyChoice::Direct,
+            Some(url) if url.contains('@') => Err("a password here would be stored in the clear".to_owned()),
+            Some(_) if base_url.starts_with("http://") => Err("only HTTPS goes through a proxy".to_owned()),
+            Some(url) if !url.contains("://") => Err("not the address of a proxy".to_owned()),
+            Some(url) => Proxy::parse(url),
+        };
+        proxy.map(ProxyChoice::Through).unwrap_or_else(|problem| {
+            self.error(place, problem, "write `http://host:port`, `none`, or `environment` for the proxy and password in HTTPS_PROXY");
+            ProxyChoice::Direct
+        })
+    }
+}
+
+/// Kind of host in an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Host {
+    Empty,
+    Loopback,
+    /// A literal private or link-local address; names are checked when they are resolved.
+    Internal,
+    Other,
+}
+
+impl Host {
+    fn of(authority: &str) -> Host {
+        let host = match authority.strip_prefix('[') {
+            Some(rest) => rest.split(']').next().unwrap_or_default(),
+            None => authority.split(':').next().unwrap_or_default(),
+        };
+        if host.is_empty() {
+            return Host::Empty;
+        }
+        if host.eq_ignore_ascii_case("localhost") {
+            return Host::Loopback;
+        }
+        match host.parse::<IpAddr>() {
+            Ok(address) if address.is_loopback() => Host::Loopback,
+            Ok(IpAddr::V4(v4)) if v4.is_private() || v4.is_link_local() || v4.is_unspecified() => Host::Internal,
+            Ok(IpAddr::V6(v6)) if v6.is_unique_local() || v6.is_unicast_link_local() || v6.is_unspecified() => Host::Internal,
+            _ => Host::Other,
+        }
+    }
+}
