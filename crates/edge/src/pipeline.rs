@@ -60,9 +60,9 @@ use phase::{Attempting, Begun, settle};
 
 /// What is known of a request when it arrives.
 pub(crate) fn arrive(shared: &Shared, api: Api) -> Arrived {
-    let created_ms = shared.clock.unix_millis();
-    let id = shared.generations.new_id(created_ms, fastrand::u128(..));
-    Arrived { id, created_ms, region: Arc::clone(&shared.region), api, path: InPath::default() }
+    let created_us = shared.clock.unix_micros();
+    let id = shared.generations.new_id(created_us, fastrand::u128(..));
+    Arrived { id, created_ms: created_us / 1_000, region: Arc::clone(&shared.region), api, path: InPath::default() }
 }
 
 /// Serves a request of any API. A rejection before the first attempt is returned as an error; later failures become the response.

@@ -31,10 +31,13 @@ impl Generations {
         Self { slots, next: AtomicU64::new(0), ttl }
     }
 
-    /// A new id: `gen-` and a ULID, which sorts by time and says when it was made. 24 of its 80 random bits are the slot.
-    pub(crate) fn new_id(&self, unix_millis: u64, random: u128) -> Arc<str> {
+    /// A new id: `gen-` and a ULID, which sorts by time and says when it was made. The first 8 of its 80 random bits are the fraction of the
+    /// millisecond, so that lists keep the order of consecutive requests. The last 24 are the slot.
+    pub(crate) fn new_id(&self, unix_micros: u64, random: u128) -> Arc<str> {
         let slot = self.next.fetch_add(1, Ordering::Relaxed) % self.slots.len() as u64;
-        let ulid = ulid::Ulid::from_parts(unix_millis, random >> SLOT_BITS << SLOT_BITS | u128::from(slot));
+        let fraction = u128::from(unix_micros % 1_000 / 4) << FRACTION_SHIFT;
+        let random = random & ((1 << FRACTION_SHIFT) - (1 << SLOT_BITS));
+        let ulid = ulid::Ulid::from_parts(unix_micros / 1_000, fraction | random | u128::from(slot));
         let mut text = [0; ID_LENGTH];
         text[..4].copy_from_slice(b"gen-");
         let mut digits = [0; ulid::ULID_LEN];
@@ -99,8 +102,9 @@ const ID_LENGTH: usize = 4 + ulid::ULID_LEN;
 const BITS_PER_DIGIT: usize = 5;
 /// Digits that hold the bits of a slot.
 const SLOT_DIGITS: usize = 5;
-/// Room for 16 million generations; 56 random bits are left to tell two of the same millisecond apart.
+/// Room for 16 million generations; 48 random bits are left to tell two of the same 4 microseconds apart.
 const SLOT_BITS: u32 = 24;
+const FRACTION_SHIFT: u32 = 72;
 const MOST: u64 = 1 << SLOT_BITS;
 
 #[cfg(test)]
@@ -110,13 +114,20 @@ mod tests {
     #[test]
     fn ids_carry_their_time_and_differ() {
         let generations = Generations::new(4, Duration::from_secs(1));
-        let ids: Vec<Arc<str>> = (0..9).map(|_| generations.new_id(1_700_000_000_000, 0x1234_5678_9abc_def0_1234)).collect();
+        let ids: Vec<Arc<str>> = (0..9).map(|_| generations.new_id(1_700_000_000_000_999, 0x1234_5678_9abc_def0_1234)).collect();
         let ulid: ulid::Ulid = ids[0].strip_prefix("gen-").expect("the prefix").parse().expect("a ULID");
         assert_eq!(ulid.timestamp_ms(), 1_700_000_000_000);
         assert_ne!(ids[0], ids[1]);
         for id in &ids {
             assert!(generations.slot(id).is_some_and(|slot| slot < 4));
         }
+    }
+
+    #[test]
+    fn ids_of_one_millisecond_sort_by_arrival() {
+        let generations = Generations::new(4, Duration::from_secs(1));
+        let id = |micros: u64| generations.new_id(1_700_000_000_000_000 + micros, u128::MAX / u128::from(micros + 1));
+        assert!((0..2_000).step_by(4).map(id).is_sorted());
     }
 
     #[test]
