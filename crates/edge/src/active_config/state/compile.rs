@@ -1,0 +1,166 @@
+//! Compiles a configuration into a [`RoutingState`], or reports everything that is wrong with it.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tidegate_routing::{Health, Snapshot};
+use tidegate_spec::StateProblem;
+use tidegate_wire::Quirks;
+
+use super::RoutingState;
+use super::credential::Credential;
+use super::model::{BareNames, ModelFacts};
+use super::provider::Provider;
+use super::snapshot::{quirks_of, spec_of};
+use super::target::Target;
+use super::texts::Texts;
+use crate::active_config::auth::{Account, Owners};
+use crate::active_config::issuers::Issuers;
+use crate::active_config::services::{Service, Services};
+use crate::config::MeshConfig;
+use crate::metrics::Metrics;
+use crate::net::upstream::Origin;
+
+/// Compiles everything that can be wrong, for `tidegate check`.
+///
+/// # Errors
+/// Everything that is wrong with the configuration.
+pub fn check(config: &MeshConfig) -> Result<(), Vec<StateProblem>> {
+    Compiled::of(&mut Cow::Borrowed(config), None).map(drop)
+}
+
+impl RoutingState {
+    /// Compiles a configuration. `previous` lends its health and its connections.
+    pub(crate) fn build(config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
+        let declared = config.providers.iter().any(|provider| provider.server.is_some()).then(|| Box::new(config.clone()));
+        let (declared_models, mut config) = (config.models.len(), Cow::Owned(config));
+        let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
+        let mut config = config.into_owned();
+        let models = std::mem::take(&mut config.models);
+        let models = ModelFacts::all(models, &config, metrics);
+        let endpoints = std::mem::take(&mut config.endpoints);
+        let (mut targets, mut texts) = (Vec::with_capacity(endpoints.len()), Texts::default());
+        for ((endpoint, compiled), quirks) in endpoints.into_iter().zip(snapshot.endpoints()).zip(quirks) {
+            // The snapshot was built, so the provider exists.
+            let Some(provider) = providers.get(&endpoint.provider) else { continue };
+            let model = &models[compiled.model().get()].slug;
+            targets.push(Arc::new(Target::of(endpoint, compiled, &mut texts, provider, model, quirks, metrics)));
+        }
+        let health = Health::new(&snapshot, previous.map(|previous| &previous.health));
+        let presets = config.presets.iter().map(|preset| (preset.slug.clone(), preset.clone())).collect();
+        let bare_names = BareNames::of(&models, declared_models);
+        let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
+        let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
+        let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
+        Ok(Self {
+            services,
+            issuers,
+            config,
+            snapshot,
+            health,
+            owners,
+            identities,
+            servers,
+            declared,
+            targets,
+            credentials,
+            models,
+            origins,
+            presets,
+            bare_names,
+        })
+    }
+}
+
+/// The parts of a state that a configuration can spoil.
+struct Compiled {
+    origins: HashMap<String, Arc<Origin>>,
+    providers: HashMap<String, Arc<Provider>>,
+    credentials: Vec<Credential>,
+    snapshot: Snapshot,
+    /// The quirks of each endpoint.
+    quirks: Vec<Arc<Quirks>>,
+    owners: Arc<Owners>,
+    services: Services,
+}
+
+impl Compiled {
+    /// Adds the models and endpoints that the servers of `previous` have discovered to `config`.
+    fn of(config: &mut Cow<'_, MeshConfig>, previous: Option<&RoutingState>) -> Result<Self, Vec<StateProblem>> {
+        let mut problems = Vec::new();
+        let mut origins = HashMap::new();
+        let mut providers = HashMap::new();
+        let mut credentials = Vec::new();
+        for provider in &config.providers {
+            let slug = provider.info.slug.to_string();
+            for credential in &provider.credentials {
+                match Credential::of(credential, &provider.info) {
+                    Ok(credential) => credentials.push(credential),
+                    Err(message) => problems.push(StateProblem { section: "providers", entry: slug.clone(), message }),
+                }
+            }
+            match Provider::of(provider, previous) {
+                Ok(compiled) => {
+                    origins.insert(slug.clone(), Arc::clone(&compiled.origin));
+                    providers.insert(slug, Arc::new(compiled));
+                }
+                Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
+            }
+        }
+        let mut services = Services::new();
+        for service in &config.policies.services {
+            let slug = service.provider.info.slug.to_string();
+            match Provider::of(&service.provider, previous) {
+                Ok(compiled) => {
+                    origins.insert(slug.clone(), Arc::clone(&compiled.origin));
+                    services.insert(slug, Service::new(service, compiled));
+                }
+                Err(message) => problems.push(StateProblem { section: "providers", entry: slug, message }),
+            }
+        }
+        let mut servers: Vec<_> = providers.iter().filter_map(|(slug, provider)| Some((slug, provider.server.as_ref()?))).collect();
+        servers.sort_by_key(|(slug, _)| *slug);
+        for (slug, server) in servers {
+            server.add_to(config.to_mut(), slug);
+        }
+        let quirks = quirks_of(config);
+        let snapshot = Snapshot::build(spec_of(config, &quirks)).map_err(|errors| {
+            problems.extend(errors.iter().map(|error| StateProblem {
+                section: "endpoints",
+                entry: String::new(),
+                message: error.to_string(),
+            }));
+        });
+        let Ok(snapshot) = snapshot else { return Err(problems) };
+        if !problems.is_empty() {
+            return Err(problems);
+        }
+        let owners = owners_of(config, previous)?;
+        Ok(Self { origins, providers, credentials, snapshot, quirks, owners, services })
+    }
+}
+
+/// Compiles the organizations and workspaces, and checks the keys and issuer mappings against them.
+fn owners_of(config: &MeshConfig, previous: Option<&RoutingState>) -> Result<Arc<Owners>, Vec<StateProblem>> {
+    let owners = Owners::of_config(config);
+    let owners = match previous {
+        Some(previous) => owners.sharing(&config.defaults.quota_regions, previous.owners.own_region(), previous.owners.shares()),
+        None => owners,
+    };
+    let owners = match previous {
+        // The same owners stay the same, so that no key's account is put together again.
+        Some(previous) if *previous.owners == owners => Arc::clone(&previous.owners),
+        _ => Arc::new(owners),
+    };
+    let wrong = config.keys.iter().filter_map(|key| {
+        let message = Account::of_config(key, &owners).err()?;
+        Some(StateProblem { section: "keys", entry: key.name.clone(), message })
+    });
+    let wrong_mappings = config.issuers.iter().filter_map(|issuer| {
+        let message = issuer.mappings.iter().find_map(|mapping| Account::of_mapping(mapping, &owners).err())?;
+        Some(StateProblem { section: "issuers", entry: issuer.name.clone(), message })
+    });
+    let wrong: Vec<StateProblem> = wrong.chain(wrong_mappings).collect();
+    if wrong.is_empty() { Ok(owners) } else { Err(wrong) }
+}

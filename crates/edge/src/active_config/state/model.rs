@@ -1,0 +1,109 @@
+//! A model as the edge uses it, and the short names by which clients may ask for it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tidegate_ledger::{PriceOption, PriceOptions};
+use tidegate_quota::ForModel;
+use tidegate_routing::ModelIndex;
+use tidegate_wire::Task;
+
+use super::provider::price_region;
+use crate::active_config::ceiling::Ceiling;
+use crate::config::{MeshConfig, ModelConfig};
+use crate::metrics::{Metrics, ModelMetrics};
+
+/// What the edge knows of a model besides what routing knows. The fields have this order in memory.
+#[repr(C)]
+pub(crate) struct ModelFacts {
+    pub(crate) slug: Arc<str>,
+    pub(crate) metrics: ModelMetrics,
+    /// The most that any endpoint takes for it.
+    pub(crate) ceiling: Ceiling,
+    /// It has a successor and is not served any more.
+    pub(crate) is_retired: bool,
+    /// The one task that it can be asked to do.
+    pub(crate) task: Task,
+    pub(crate) config: ModelConfig,
+}
+
+impl ModelFacts {
+    /// Compiles `models`, which are served by the endpoints of `config`.
+    pub(super) fn all(models: Vec<ModelConfig>, config: &MeshConfig, metrics: &Metrics) -> Vec<Self> {
+        let ceilings = ceilings(config);
+        models
+            .into_iter()
+            .map(|model| (Task::of_outputs(model.output_modalities.iter().map(String::as_str)), model))
+            .map(|(task, model)| Self {
+                slug: model.slug.as_str().into(),
+                metrics: metrics.model(&model.slug),
+                // Limits on requests to free models are not meant for tools.
+                ceiling: ceilings
+                    .get(model.slug.as_str())
+                    .map_or_else(Ceiling::default, |most| Ceiling { free: most.free && task != Task::Tools, ..*most }),
+                is_retired: model.successor.is_some(),
+                task,
+                config: model,
+            })
+            .collect()
+    }
+
+    /// Whether it can take the place of another model in a request for `task`.
+    pub(crate) fn serves(&self, task: Task) -> bool {
+        self.task == task && !self.is_retired
+    }
+
+    /// As limits see it.
+    pub(crate) fn as_limited(&self) -> ForModel<'_> {
+        ForModel { slug: &self.slug, is_free: self.ceiling.free }
+    }
+}
+
+/// Models by their name without its author; `None` where several authors have a model of that name.
+pub(super) struct BareNames(HashMap<String, Option<ModelIndex>>);
+
+impl BareNames {
+    /// The first `declared_models` of `models` are configured, and the rest were discovered.
+    pub(super) fn of(models: &[ModelFacts], declared_models: usize) -> Self {
+        let mut bare_names = HashMap::with_capacity(models.len());
+        for (position, model) in (0u32..).zip(models).filter(|(_, model)| model.task != Task::Tools) {
+            let found = bare_names.entry(bare(&model.slug)).or_insert(Some(ModelIndex::new(position)));
+            // A discovered model takes no short name away.
+            if *found != Some(ModelIndex::new(position)) && ModelIndex::new(position).get() < declared_models {
+                *found = None;
+            }
+        }
+        Self(bare_names)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<ModelIndex> {
+        let bare = bare(Some(name).filter(|name| !name.contains('/'))?);
+        let known = |name: &str| self.0.get(name).copied().flatten();
+        // Anthropic's tools ask for a model by a name that ends in a date.
+        known(&bare).or_else(|| known(bare.rsplit_once('-').filter(|(_, day)| is_day(day))?.0))
+    }
+}
+
+/// The name of a model without its author, in one common spelling: some write `4-5` for `4.5`.
+fn bare(slug: &str) -> String {
+    slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase().replace('.', "-")
+}
+
+/// Whether it is a date such as `20251001`.
+fn is_day(text: &str) -> bool {
+    text.len() == 8 && text.starts_with("20") && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// The ceiling of each model that is served, over all its endpoints.
+fn ceilings(config: &MeshConfig) -> HashMap<&str, Ceiling> {
+    let mut ceilings: HashMap<&str, Ceiling> = HashMap::new();
+    let regions: HashMap<&str, &str> =
+        config.providers.iter().filter_map(|provider| Some((provider.info.slug.as_str(), price_region(&provider.info)?))).collect();
+    for endpoint in &config.endpoints {
+        let mut options = PriceOptions::default();
+        options.set(PriceOption::Region, regions.get(endpoint.provider.as_str()).copied());
+        let one = Ceiling::of(&endpoint.prices, endpoint.max_output, &options, false);
+        ceilings.entry(&endpoint.model).and_modify(|most| *most = most.max(one)).or_insert(one);
+    }
+    ceilings
+}

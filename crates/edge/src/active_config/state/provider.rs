@@ -1,0 +1,85 @@
+//! A provider as the edge uses it: its connections, cloud identity and headers.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
+use http::{HeaderName, HeaderValue};
+use tidegate_cloud::Identity;
+use tidegate_wire::ProviderInfo;
+
+use super::RoutingState;
+use crate::active_config::discovery::Server;
+use crate::config::ProviderConfig;
+use crate::net::upstream::Origin;
+
+/// What the edge knows of a provider.
+pub(crate) struct Provider {
+    pub(crate) info: ProviderInfo,
+    pub(crate) name: Arc<str>,
+    pub(crate) origin: Arc<Origin>,
+    pub(crate) identity: Option<Arc<Identity>>,
+    pub(crate) server: Option<Box<Server>>,
+    pub(crate) propagate_trace: bool,
+    /// Headers that every request to this provider carries.
+    pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
+    /// The region whose prices apply because of the provider's address.
+    pub(crate) price_region: Option<Box<str>>,
+    /// The base URL lacks the API's version, and the provider was seen to need it.
+    pub(crate) needs_version: AtomicBool,
+    pub(crate) logged_connect_error: AtomicBool,
+    unpooled: OnceLock<Arc<Origin>>,
+}
+
+impl Provider {
+    /// Its origin without kept-alive HTTP/1.1 connections, for requests that must not be sent twice.
+    pub(crate) fn unpooled(&self) -> &Arc<Origin> {
+        self.unpooled.get_or_init(|| {
+            let mut origin = Arc::unwrap_or_clone(self.origin.at(self.origin.host.clone(), self.origin.port));
+            origin.idle_connections = 0;
+            Arc::new(origin)
+        })
+    }
+
+    /// The path of the base URL itself, with its trailing slash.
+    pub(crate) fn own_path(&self) -> String {
+        let has_slash = self.info.base_url.ends_with('/') || self.origin.base_path.is_empty();
+        format!("{}{}", self.origin.base_path, if has_slash { "/" } else { "" })
+    }
+
+    pub(crate) fn of(config: &ProviderConfig, previous: Option<&RoutingState>) -> Result<Self, String> {
+        let slug = &config.info.slug;
+        let origin = Origin::of(config, previous.and_then(|previous| previous.origins.get(slug))).map_err(|error| error.to_string())?;
+        let identity = config.identity.as_ref().map(|wanted| {
+            let unchanged = previous.and_then(|previous| previous.identities.get(slug)).filter(|known| known.config() == wanted);
+            unchanged.cloned().unwrap_or_else(|| Arc::new(Identity::new(slug, wanted.clone())))
+        });
+        let same_address = previous.and_then(|previous| previous.servers.get(slug)).filter(|known| Arc::ptr_eq(&known.origin, &origin));
+        let found = same_address.and_then(|known| known.server.as_ref()).map(|known| &known.found);
+        let server = config.server.as_ref().map(|server| Box::new(Server::new(server, found)));
+        let mut headers = Vec::new();
+        for (name, value) in &config.info.extra_headers {
+            let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("`{name}` is not a header name"))?;
+            let value =
+                HeaderValue::try_from(value.as_str()).map_err(|_| format!("the value of header `{name}` holds control characters"))?;
+            headers.push((name, value));
+        }
+        Ok(Self {
+            name: config.info.name.as_str().into(),
+            info: config.info.clone(),
+            origin,
+            identity,
+            server,
+            propagate_trace: config.propagate_trace,
+            price_region: price_region(&config.info).map(Into::into),
+            needs_version: AtomicBool::new(false),
+            logged_connect_error: AtomicBool::new(false),
+            unpooled: OnceLock::new(),
+            headers,
+        })
+    }
+}
+
+/// OpenAI's regional hosts, such as `eu.api.openai.com`, have a surcharge that responses do not report.
+pub(super) fn price_region(provider: &ProviderInfo) -> Option<&str> {
+    provider.base_url.strip_prefix("https://")?.split(['/', ':']).next()?.strip_suffix(".api.openai.com")
+}

@@ -1,0 +1,117 @@
+//! An endpoint as the edge uses it: its provider, prices and metrics. What routing needs of it is in the snapshot.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+
+use http::Uri;
+use tidegate_ledger::{PriceOption, PriceTable};
+use tidegate_routing::{Endpoint, Tier};
+use tidegate_wire::{Call, Dialect, Quirks};
+
+use super::provider::Provider;
+use super::texts::Texts;
+use crate::active_config::sample::Sample;
+use crate::config::{EndpointConfig, Prior};
+use crate::metrics::{EndpointMetrics, Metrics};
+
+/// What the edge knows of an endpoint besides what routing knows. The fields have this order in memory: what every request needs comes first.
+#[repr(C)]
+pub(crate) struct Target {
+    pub(crate) provider: Arc<Provider>,
+    pub(crate) upstream_model: Arc<str>,
+    /// What the provider does with this model. Endpoints that do the same share it.
+    pub(crate) quirks: Arc<Quirks>,
+    /// The path of the first request, and its URI under the provider's base. Nearly all requests have the same path.
+    pub(crate) usual_uri: OnceLock<(String, Uri)>,
+    pub(crate) model: Arc<str>,
+    pub(crate) name: Arc<str>,
+    pub(crate) prices: PriceTable,
+    pub(crate) metrics: EndpointMetrics,
+    /// Its id in the mesh: a hash of the name.
+    pub(crate) id: u64,
+    pub(crate) region: Option<Arc<str>>,
+    pub(crate) implicit_caching: bool,
+    /// Chooses the answers whose tool calls are judged.
+    pub(crate) tool_sample: Sample,
+    /// The service tier that `prices` are for.
+    tier: Tier,
+    /// Longest prompt, tokens.
+    pub(crate) max_input: u32,
+    /// When the circuit breaker's last logged opening ends, in microseconds.
+    pub(crate) logged_opening: AtomicU64,
+}
+
+impl Target {
+    /// Shares the texts of `compiled`.
+    pub(super) fn of(
+        endpoint: EndpointConfig,
+        compiled: &Endpoint,
+        texts: &mut Texts,
+        provider: &Arc<Provider>,
+        model: &Arc<str>,
+        quirks: Arc<Quirks>,
+        metrics: &Metrics,
+    ) -> Self {
+        Self {
+            id: compiled.id().0,
+            metrics: metrics.endpoint(&texts.share(&endpoint.provider), model, &compiled.name),
+            name: Arc::clone(&compiled.name),
+            provider: Arc::clone(provider),
+            model: Arc::clone(model),
+            upstream_model: texts.share(&endpoint.upstream_model),
+            quirks,
+            prices: endpoint.prices,
+            region: compiled.region.clone(),
+            implicit_caching: endpoint.implicit_caching,
+            usual_uri: OnceLock::new(),
+            tool_sample: Sample::default(),
+            tier: endpoint.tier,
+            max_input: endpoint.max_input.unwrap_or(endpoint.context_length),
+            logged_opening: AtomicU64::new(0),
+        }
+    }
+
+    /// The configuration that this target and `spec` were compiled from.
+    pub(super) fn to_config(&self, spec: &Endpoint) -> EndpointConfig {
+        EndpointConfig {
+            name: spec.name.to_string(),
+            provider: self.provider.info.slug.clone(),
+            model: self.model.to_string(),
+            tag: spec.tag.to_string(),
+            upstream_model: self.upstream_model.to_string(),
+            prices: self.prices.clone(),
+            context_length: spec.context_length,
+            max_input: Some(self.max_input),
+            max_output: spec.max_output,
+            quantization: spec.quantization,
+            region: spec.region.as_deref().map(str::to_owned),
+            data: spec.data,
+            parameters: spec.parameters,
+            inputs: spec.inputs,
+            tier: spec.tier,
+            drained: spec.drained,
+            pinned: spec.pinned,
+            provisioned: spec.provisioned,
+            max_concurrency: spec.max_concurrency,
+            cache_lifetime: spec.cache_lifetime,
+            implicit_caching: self.implicit_caching,
+            prior: Prior { first_token: spec.prior_first_token, tokens_per_second: spec.prior_tokens_per_second },
+        }
+    }
+
+    /// The API that serves `call` here.
+    pub(crate) fn dialect_for(&self, call: &Call) -> Dialect {
+        self.quirks.dialect_for(self.provider.info.dialect, call)
+    }
+
+    /// Whether the prices cover this value of `option`.
+    pub(crate) fn has_price(&self, option: PriceOption, value: &str) -> bool {
+        let is_own_tier = matches!((self.tier, value), (Tier::Flex, "flex") | (Tier::Priority, "priority"));
+        (option == PriceOption::ServiceTier && is_own_tier) || self.prices.has_option(option, value)
+    }
+
+    /// Whether a cost that the provider reports is charged instead of the prices.
+    pub(crate) fn charges_reported_cost(&self) -> bool {
+        self.quirks.authoritative_cost && self.prices.is_list_price
+    }
+}

@@ -1,0 +1,236 @@
+//! The order in which an edge starts: configuration, ports, accounting, workers, background tasks, and then the listeners.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+
+use arc_swap::ArcSwap;
+use tidegate_admin::operations::Operations;
+use tidegate_admin::{Access, Routes};
+use tidegate_runtime::mesh::Identity;
+use tidegate_runtime::ops::{BuildInfo, Readiness};
+use tidegate_runtime::proxy::ProxyVariables;
+use tidegate_runtime::telemetry::Telemetry;
+use tidegate_runtime::tls::Watched;
+use tidegate_runtime::{Clock, Shutdown, Tasks};
+use tokio::sync::Notify;
+
+use super::accounting::Accounting;
+use super::background::Background;
+use super::error::StartError;
+use super::ports::Ports;
+use super::{Edge, standalone};
+use crate::active_config::auth::{FailureLimiter, Freshness, Keys, RevokedKeys};
+use crate::active_config::management::Management;
+use crate::active_config::problems::StatusProblems;
+use crate::active_config::state::RoutingState;
+use crate::api::alarms::AlarmGauges;
+use crate::api::gauges::ScrapedGauges;
+use crate::api::operations::EdgeSource;
+use crate::api::{operations, since};
+use crate::config::{EdgeConfig, MeshConfig};
+use crate::health::affinity::AffinityTable;
+use crate::health::learned_quirks::LearnedQuirks;
+use crate::health::observers::Observers;
+use crate::health::region_health::RegionHealth;
+use crate::health::tool_calls::{self, Judge};
+use crate::mesh::control_link::ControlServices;
+use crate::mesh::shares::ShareGauges;
+use crate::metrics::Metrics;
+use crate::net::draining::Draining;
+use crate::net::memory::MemoryWatch;
+use crate::net::open_connections::Connections;
+use crate::records::access_log::AccessLog;
+use crate::records::content::ContentSink;
+use crate::records::generations::Generations;
+use crate::records::missed::Missed;
+use crate::records::notes::Notes;
+use crate::records::rejections::Rejections;
+use crate::shared::Shared;
+use crate::spend::share_link::ShareLink;
+use crate::storage::Storage;
+use crate::worker::Workers;
+
+/// What an edge is given besides its configuration.
+pub struct Services {
+    /// Everything under `/metrics`; the edge adds its own.
+    pub registry: prometheus::Registry,
+    /// Trace export.
+    pub telemetry: Telemetry,
+    /// More routes for the operations port.
+    pub routes: Routes,
+    /// Time.
+    pub clock: Clock,
+    /// What an edge that follows the control plane needs; its configuration then has to name control nodes.
+    pub control: Option<ControlServices>,
+    /// The certificate that other members of the mesh see, to be measured with those that callers see.
+    pub identity: Option<Arc<Identity>>,
+}
+
+impl Default for Services {
+    fn default() -> Self {
+        Self {
+            registry: prometheus::Registry::new(),
+            telemetry: Telemetry::off(),
+            routes: Routes::new(),
+            clock: Clock::start(),
+            control: None,
+            identity: None,
+        }
+    }
+}
+
+impl Edge {
+    /// Binds every address, starts the workers, and serves. To be called within a tokio runtime, which then serves the operations port;
+    /// the workers accept connections and serve requests on runtimes of their own.
+    ///
+    /// # Errors
+    /// See [`StartError`]; nothing keeps running after an error.
+    pub async fn start(config: EdgeConfig, mesh: MeshConfig, services: Services) -> Result<Self, StartError> {
+        let Services { registry, telemetry, routes, clock, control, identity } = services;
+        let following = config.control.clone().zip(control);
+        let metrics = Metrics::register(&registry)?;
+        let region: Arc<str> = config.region.as_str().into();
+        let state = RoutingState::build(standalone(mesh, following.is_some()), None, &metrics).map_err(StartError::Config)?;
+        let state = state.in_region(&region);
+        metrics.state_revision.with_label_values(&["snapshot"]).set(i64::try_from(state.snapshot.revision()).unwrap_or(i64::MAX));
+        let background = Tasks::new();
+        let ports = Ports::bind(&config, clock, &background)?;
+        let bound = ports.bound();
+        let Ports { listeners, operations, certificates } = ports;
+
+        let link = following.as_ref().map(|(link, _)| link);
+        let accounting = Accounting::open(&config, link, clock, &registry).await?;
+        let keys = Keys::of_config(&state.config.keys, state.config.keys_pepper.as_ref(), &state.config.defaults);
+        accounting.restore_budgets(&config, &state, &keys, clock).await;
+        let Accounting { quotas, ledger, totals, mesh_totals, cluster_level, writers, .. } = accounting;
+
+        let freshness = || link.map_or_else(Freshness::own_authority, |link| Freshness::following(link.key_grace));
+        let (tool_judge, tool_cases) = Judge::new();
+        let shared = Arc::new(Shared {
+            learned_quirks: LearnedQuirks::default(),
+            tool_judge,
+            totals,
+            mesh_totals,
+            cluster_level,
+            ledger,
+            quotas,
+            content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.queue.content, metrics.content_dropped.clone())?,
+            access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone())?,
+            generations: Arc::new(Generations::new(config.generations_kept, config.generations_ttl)),
+            affinity: AffinityTable::new(),
+            auth_failures: FailureLimiter::new(config.limits.auth_failures_per_minute),
+            connections: Connections::new(config.limits.connections, config.limits.connections_per_ip),
+            in_flight: Arc::new(AtomicUsize::new(0)),
+            memory: MemoryWatch::start(config.limits.memory_share, &background),
+            region,
+            share_link: ShareLink::default(),
+            keys: ArcSwap::from_pointee(keys),
+            limits_changed: Notify::new(),
+            file: ArcSwap::default(),
+            problems: StatusProblems::default(),
+            health_news: Notify::new(),
+            region_health: RegionHealth::default(),
+            observers: Observers::default(),
+            contact: freshness(),
+            routed: freshness(),
+            revoked_keys: RevokedKeys::default(),
+            management: Management::new(following.is_some()),
+            missed: Missed::default(),
+            rejections: Rejections::default(),
+            notes: Notes::default(),
+            storage: Storage::open(&config.storage)?,
+            state: ArcSwap::from_pointee(state),
+            clock,
+            metrics,
+            telemetry,
+            config,
+        });
+        let (draining, stop) = (Draining::default(), Shutdown::new());
+        let (workers, threads) = Workers::start(shared.config.workers, &shared, &draining, &stop)?;
+        let measured = certificates.iter().cloned().map(Watched::from).chain(identity.map(Watched::from)).collect();
+        register_collectors(&registry, &shared, &workers, measured)?;
+        log_environment(&shared);
+
+        let readiness = Readiness::new();
+        let beside = Background { shared: &shared, workers: &workers, readiness: &readiness, tasks: &background };
+        if let Some((link, services)) = following {
+            beside.follow(link, services, &writers.passing_on);
+        }
+        beside.require_ledger();
+        beside.contact_providers().await;
+        beside.watch();
+        background.spawn("tool-calls", tool_calls::judge_all(tool_cases, clock, background.shutdown().clone()));
+
+        let accepting = Tasks::new();
+        for listener in listeners {
+            listener.start(&shared, &workers, &accepting)?;
+        }
+        let ready = readiness.condition("serving");
+        ready.met();
+        if let Some(server) = operations {
+            let served = Operations {
+                registry: registry.clone(),
+                region: Some(Arc::clone(&shared.region)),
+                readiness: readiness.clone(),
+                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness))),
+                access: Access::for_reads(shared.config.admin_tokens.clone(), server.local_addr()),
+            };
+            server.serve(served, &background);
+        }
+        Ok(Self {
+            shared,
+            workers,
+            threads,
+            bound,
+            certificates,
+            readiness,
+            ready,
+            accepting,
+            draining,
+            stop,
+            background,
+            writers,
+            registry,
+        })
+    }
+}
+
+/// Registers the metrics that are computed at each scrape.
+fn register_collectors(
+    registry: &prometheus::Registry,
+    shared: &Arc<Shared>,
+    workers: &Arc<Workers>,
+    certificates: Vec<Watched>,
+) -> Result<(), StartError> {
+    registry.register(Box::new(ScrapedGauges::new(shared, workers)?))?;
+    registry.register(Box::new(ShareGauges::new(shared.state.load().owners.shares())?))?;
+    registry.register(Box::new(AlarmGauges::new(shared)?))?;
+    tidegate_runtime::ops::register_disk_metrics(registry, shared.config.folders())?;
+    since::register(registry, shared)?;
+    tidegate_runtime::ops::register_process_metrics(registry)?;
+    tidegate_runtime::ops::register_build_info(registry, &BUILD)?;
+    tidegate_runtime::tls::register_certificate_metrics(registry, certificates, shared.clock)?;
+    Ok(())
+}
+
+/// Logs where limits are counted, and which proxy is used.
+fn log_environment(shared: &Shared) {
+    let limited = || shared.keys.load().accounts(&shared.state.load().owners).any(|(_, account)| account.limits.is_some());
+    if !shared.config.quota.is_shared() && (shared.config.control.is_some() || limited()) {
+        tracing::info!("limits are counted in this edge's memory: another edge lets in as much again, unless they share a `quota.redis`");
+    }
+    match ProxyVariables::of_process().proxy() {
+        Ok(Some(proxy)) => tracing::info!(%proxy, "HTTPS goes through the proxy in HTTPS_PROXY, except to the hosts in NO_PROXY"),
+        Ok(None) => {}
+        Err(problem) => tracing::warn!(problem, "HTTPS_PROXY is ignored"),
+    }
+}
+
+const BUILD: BuildInfo = BuildInfo {
+    version: env!("CARGO_PKG_VERSION"),
+    commit: match option_env!("TIDEGATE_COMMIT") {
+        Some(commit) => commit,
+        None => "unknown",
+    },
+    rustc: "unknown",
+};
