@@ -76,20 +76,19 @@ fn the_free_texts_of_quirks_are_only_names_of_fields() {
 
 #[test]
 fn every_replicated_setting_that_names_a_file_or_a_secret_is_known() {
-    let of_process = ["console", "control", "control_node", "ledger", "limits", "process", "quota", "storage"];
-    let mut found = BTreeSet::new();
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/file")).unwrap() {
-        let path = entry.unwrap().path();
-        let module = path.file_stem().unwrap().to_str().unwrap();
-        if !of_process.contains(&module) {
-            let text = std::fs::read_to_string(&path).unwrap();
-            let fields = text.lines().filter_map(|line| line.trim().strip_prefix("pub(crate) ")?.split_once(": "));
-            let naming = fields.filter(|(_, kind)| kind.contains("PathBuf") || kind.contains("SecretRef"));
-            found.extend(naming.map(|(name, _)| format!("{module}.{name}")));
+    let (mut found, mut unread) = (BTreeSet::new(), vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src/resource"))]);
+    while let Some(path) = unread.pop() {
+        if path.is_dir() {
+            unread.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            continue;
         }
+        let (module, text) = (path.file_stem().unwrap().to_str().unwrap(), std::fs::read_to_string(&path).unwrap());
+        let fields = text.lines().filter_map(|line| line.trim().strip_prefix("pub ")?.split_once(": ")).filter(|(name, _)| !name.contains('('));
+        let naming = fields.filter(|(_, kind)| kind.contains("PathBuf") || kind.contains("SecretRef"));
+        found.extend(naming.map(|(name, _)| format!("{module}.{name}")));
     }
-    let known = ["issuer.ca", "provider.extra_roots", "provider.secret"];
-    assert_eq!(Vec::from_iter(found), known, "report a new one in `inspect`, and read it with `Lowering::secret` or `Lowering::ca_file`");
+    let known = ["credential.secret_ref", "issuer.ca", "settings.extra_roots"];
+    assert_eq!(Vec::from_iter(found), known, "report a new one in `inspect`, and read it with `Validator::secret` or `Validator::ca_file`");
 }
 
 fn resource(kind: Kind, name: &str, body: impl Into<bytes::Bytes>) -> Resource {
