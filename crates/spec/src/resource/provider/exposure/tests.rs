@@ -83,7 +83,8 @@ fn every_replicated_setting_that_names_a_file_or_a_secret_is_known() {
             continue;
         }
         let (module, text) = (path.file_stem().unwrap().to_str().unwrap(), std::fs::read_to_string(&path).unwrap());
-        let fields = text.lines().filter_map(|line| line.trim().strip_prefix("pub ")?.split_once(": ")).filter(|(name, _)| !name.contains('('));
+        let fields =
+            text.lines().filter_map(|line| line.trim().strip_prefix("pub ")?.split_once(": ")).filter(|(name, _)| !name.contains('('));
         let naming = fields.filter(|(_, kind)| kind.contains("PathBuf") || kind.contains("SecretRef"));
         found.extend(naming.map(|(name, _)| format!("{module}.{name}")));
     }
