@@ -86,7 +86,7 @@ pub use model::{Credential, CredentialSpec, Model, ModelSpec, Provider, Provider
 pub use outcome::{AttemptEnd, BlockReason, Outcome, RateHint};
 pub use parameter::ParameterSet;
 pub use plan::{Abandoned, AttemptPlan, Check, Exhausted, Next, Plan, Progress, ReplicaHealth};
-pub use preferences::{Preferences, PreferencesError, SortBy};
+pub use preferences::{Cutoffs, DataCollection, Preferences, PreferencesError, SortBy};
 pub use price::{MaxPrice, Price};
 pub use quantization::{Quantization, QuantizationSet};
 pub use record::{Decision, Reason};

@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidegate_guardrails::{Rule, Scanner};
+use serde_json::{Value, json};
+use tidegate_guardrails::{Detector, Rule, Scanner};
 use tidegate_quota::Scope;
 
 use crate::config::{CacheMode, GuardrailConfig, Rules};
@@ -112,10 +113,21 @@ impl Guardrails {
         Ok(Self {
             requests: Scanner::new(&rules(|config| config.scan.requests())).map_err(|error| error.to_string())?,
             responses: Scanner::restoring(&rules(|config| config.scan.responses())).map_err(|error| error.to_string())?,
-            fingerprint: blake3::hash(format!("{configs:?}").as_bytes()),
+            fingerprint: blake3::hash(configs.iter().map(encode).collect::<Value>().to_string().as_bytes()),
             configs,
         })
     }
+}
+
+/// A guardrail as part of the response cache's key, which must not depend on Rust names.
+fn encode(config: &GuardrailConfig) -> Value {
+    let GuardrailConfig { name, detectors, external, action, scan, .. } = config;
+    let detectors = detectors.iter().map(|detector| match detector {
+        Detector::Builtin(builtin) => json!([builtin.as_str()]),
+        Detector::Pattern { name, regex } => json!([&**name, regex]),
+    });
+    let external = external.as_ref().map(|check| json!([check.service, check.fails_open, check.parameters]));
+    json!([&**name, detectors.collect::<Value>(), external, action.as_str(), scan.requests(), scan.responses()])
 }
 
 /// As many as the ledger tells apart.
@@ -123,7 +135,20 @@ const MAX_USERS: u32 = 10_000;
 
 #[cfg(test)]
 mod tests {
+    use tidegate_guardrails::Builtin;
+    use tidegate_spec::document::{Environment, read};
+
     use super::*;
+
+    #[test]
+    fn the_fingerprint_of_guardrails_is_the_same_in_every_version() {
+        let written =
+            read::<GuardrailConfig>("guardrail", "{action: mask, scan: requests}".to_owned(), &Environment::default()).ok().unwrap();
+        let detectors = vec![Detector::Builtin(Builtin::Email), Detector::Pattern { name: "id".into(), regex: "ID-[0-9]+".to_owned() }];
+        let config = GuardrailConfig { name: "pii".into(), detectors, ..written.file };
+        let expected = blake3::hash(br#"[["pii",[["email"],["id","ID-[0-9]+"]],null,"mask",true,false]]"#);
+        assert_eq!(Guardrails::compile(vec![config]).unwrap().fingerprint, expected);
+    }
 
     #[test]
     fn a_key_cannot_switch_on_what_its_organization_switched_off() {

@@ -105,6 +105,11 @@ impl Restrictions {
         self.model_lists.iter().all(|list| list.contains_class(class) || list.contains(snapshot, model))
     }
 
+    /// The entries of each level's list of models.
+    pub(crate) fn model_lists(&self) -> impl Iterator<Item = &[String]> {
+        self.model_lists.iter().map(ModelList::entries)
+    }
+
     /// The list, if only one level has one.
     pub(crate) fn only_list(&self) -> Option<&ModelList> {
         self.model_lists.first().filter(|_| self.model_lists.len() == 1)

@@ -2,6 +2,8 @@
 //!
 //! Entries hold responses as the provider sent them, with placeholders. A hit passes the guardrails like any response.
 
+mod key;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +18,6 @@ use super::ModelRequest;
 use crate::config::CacheMode;
 use crate::error::EdgeError;
 use crate::hints::CacheHints;
-use crate::net::offload::offload_if_large;
 use crate::pipeline::generation::Completed;
 use crate::storage::{Kind, Name, Owner};
 use crate::worker::Worker;
@@ -80,7 +81,7 @@ pub(super) async fn look_up(request: &ModelRequest<'_>) -> Result<Lookup, EdgeEr
         return Ok(Lookup::Bypass);
     }
 
-    let naming = name_of(request, format!("{:?}", request.policy));
+    let naming = key::of(request);
     let (worker, name) = (request.worker, naming.await);
     let (storage, deadline) = (&worker.shared.storage, Instant::now() + request.timeout.div_f64(2.0).min(LONGEST_WAIT));
     let done = loop {
@@ -142,32 +143,6 @@ fn hit(request: &mut ModelRequest<'_>, entry: &Entry, body: &[u8]) -> Hit {
     filter.header("x-openrouter-cache-source-id", &entry.source);
     entry.changed.iter().for_each(|changed| filter.header("x-tidegate-changed", changed));
     Hit { body: body.into(), saved }
-}
-
-/// Everything that decides who may see a response, and what it is.
-fn name_of(request: &ModelRequest<'_>, preferences: String) -> impl Future<Output = Name> + use<> {
-    let ModelRequest { worker, state, caller, account, arrived, hints, call, models, .. } = request;
-    let guardrails = account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()).map(|guardrails| guardrails.fingerprint);
-    let mut models: Vec<&str> = models.iter().map(|model| &*state.model(*model).slug).collect();
-    models.sort_unstable();
-    let owner = (caller.counted_as(), &account.organisation, &account.workspace, &caller.policy.own);
-    let context = format!("{:?}", (owner, guardrails, models, arrived.api, &arrived.path, &hints.anthropic_beta, hints.metadata_field));
-    let preset = request.preset.as_deref().and_then(|slug| state.preset(slug)).map_or("", |preset| &preset.fields);
-    let (shared, preset, body) = (Arc::clone(&worker.shared), preset.to_owned(), call.as_sent().clone());
-    offload_if_large(body.len(), move || {
-        let texts = [&context, &preferences, &preset].map(String::as_bytes);
-        shared.storage.derive(&[b"cache", texts[0], texts[1], texts[2], &without_whitespace(&body)])
-    })
-}
-
-fn without_whitespace(json: &[u8]) -> Vec<u8> {
-    let (mut in_string, mut is_escaped) = (false, false);
-    let keep = |byte: &u8| {
-        in_string ^= *byte == b'"' && !is_escaped;
-        is_escaped = *byte == b'\\' && !is_escaped;
-        in_string || !byte.is_ascii_whitespace()
-    };
-    json.iter().copied().filter(keep).collect()
 }
 
 fn flag(header: &str, value: Option<String>) -> Result<Option<bool>, RequestError> {
