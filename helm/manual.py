@@ -31,6 +31,7 @@ KEYS: dict[str, Any] = {
         "type": ["object", "null"],
         "additionalProperties": False,
         "properties": {"organisation": {"type": "string"}, "workspace": {"type": "string"}, "policy": {"type": "object"}},
+        "patternProperties": {"^organization$": {"type": "string"}},
     },
 }
 # Parts of the binary's configuration files that the chart writes, so that values need to name only what they change.
@@ -45,6 +46,7 @@ DECLARED = (
     "endpoints",
     "organisations",
     "workspaces",
+    "role_bindings",
     "presets",
     "guardrails",
     "classes",
@@ -175,6 +177,7 @@ def definitions() -> dict[str, Any]:
     edge, control = of_binary("edge", "tidegate"), of_binary("control", "control")
     sections = {name: edge["edge"]["properties"][name] for name in DECLARED}
     declaration = {"type": "object", "additionalProperties": False, "properties": sections}
+    declaration["patternProperties"] = edge["edge"]["patternProperties"]
     close(declaration)
     return {**edge, **control, "declaration": declaration}
 
@@ -210,7 +213,8 @@ def bare(schema: Any) -> Any:
 def close(place: dict[str, Any]) -> None:
     """Lets the error of a mistyped key name the keys that there are."""
     if "properties" in place:
-        place["propertyNames"] = {"enum": sorted(place["properties"])}
+        spellings = [pattern.strip("^$") for pattern in place.get("patternProperties", {})]
+        place["propertyNames"] = {"enum": sorted([*place["properties"], *spellings])}
 
 
 def hint(place: dict[str, Any]) -> None:

@@ -404,8 +404,10 @@ identity:
 mesh: {}
 # How `mesh` is applied: by the Deployment `<fullname>-declare`, which is ready only while the current values and Secrets are applied.
 declare:
-  # -- Also delete resources that are no longer in `mesh`.
+  # -- Also delete resources that are no longer in `mesh`. What was made in the console or through the API stays.
   prune: false
+  # -- Take over fields that the console or the API has set to other values than `mesh` has. Otherwise such a conflict fails the release.
+  forceConflicts: false
   # -- Secrets with the keys of providers, as `envFrom` of a container. A change of such a Secret is applied within seconds.
   # @type list of object
   extraEnvFrom: []

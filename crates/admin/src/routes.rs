@@ -98,6 +98,11 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
         Routes { router: self.router.merge(other.router), routes: self.routes }
     }
 
+    /// Adds other spellings of routes, which [`list`](Self::list) and the document leave out.
+    pub fn merge_undocumented(self, other: Routes<S>) -> Self {
+        Routes { router: self.router.merge(other.router), routes: self.routes }
+    }
+
     /// Puts a prefix before every path.
     pub fn under(self, prefix: &str) -> Self {
         let routes = self.routes.into_iter().map(|route| Route { path: format!("{prefix}{}", route.path), ..route }).collect();

@@ -3,7 +3,6 @@
 //! Nothing is guessed silently: each setting is carried over or gets a [`Finding`]. Findings name settings and models, and never quote a value
 //! that could be a secret.
 
-mod emit;
 pub mod litellm;
 mod source;
 

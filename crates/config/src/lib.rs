@@ -5,6 +5,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod emit;
+pub mod export;
 pub mod import;
 pub mod resources;
 

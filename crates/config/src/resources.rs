@@ -4,7 +4,7 @@
 //! part of what a model reads), numbers as they were written, references to secrets replaced by `sealed`. So a set difference over bodies
 //! is the difference between what is declared and what is agreed.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -12,13 +12,13 @@ use secrecy::SecretString;
 use serde_json::Value as Json;
 use tidegate_proto::Kind;
 use tidegate_runtime::text_file;
-use tidegate_spec::catalog::{self, Selection};
+use tidegate_spec::catalog::{Supplied, endpoint_name};
 use tidegate_spec::document::json::{as_written, canonical, sorted};
 use tidegate_spec::document::{self, Node, Problem, read_file};
 use tidegate_spec::resource::provider::credential::{default_name, well_known};
 use tidegate_spec::resource::section_of;
 use tidegate_spec::value::SecretRef;
-use tidegate_spec::{Check, Environment, File, Report, Scope, Secrets};
+use tidegate_spec::{Check, Environment, Report, Scope, Secrets};
 use tidegate_wire::{AuthScheme, ProviderCatalog};
 
 /// What a file declares.
@@ -68,7 +68,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
         Ok(reading) => reading,
         Err(report) => return (None, report),
     };
-    let (tree, shipped) = (reading.tree.clone(), selection(&reading.file));
+    let (tree, supplied) = (reading.tree.clone(), Supplied::of(&reading));
     let (config, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {
         let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);
@@ -98,26 +98,15 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
             }
             Kind::Endpoint => section.items().iter().for_each(|item| declared.endpoint(canonical(item))),
             Kind::Preset => section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, as_written(&entry.node))),
-            Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace => {
+            Kind::Model | Kind::Class | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace | Kind::RoleBinding => {
                 section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, canonical(&entry.node)));
             }
             Kind::Defaults | Kind::Routing | Kind::Credential | Kind::Person | Kind::Key | Kind::Override => {}
         }
     }
-    declared.add_mcp_endpoints(&tree);
-    if let Some(shipped) = shipped {
-        declared.add_shipped(shipped);
-    }
+    declared.add_supplied(supplied);
     declared.resources.sort_by_key(|resource| resource.kind);
     (Some(declared), report)
-}
-
-/// What `catalog: shipped` adds for the providers that the file declares. Validation reports a `catalog_file` that cannot be read.
-fn selection(file: &File) -> Option<Selection> {
-    file.catalog?;
-    let changes = file.catalog_file.as_deref().and_then(|path| catalog::read_changes(path).ok()?);
-    let providers: Vec<&str> = file.providers.0.iter().map(|(slug, _)| slug.as_str()).collect();
-    Some(Selection::of(file, &providers, changes.as_ref(), false))
 }
 
 impl ResourceFile {
@@ -190,36 +179,10 @@ impl ResourceFile {
         self.push(Kind::Endpoint, &endpoint_name(&body), body);
     }
 
-    /// Control nodes keep the health of declared endpoints only, so each MCP server gets the one that validation would give it.
-    fn add_mcp_endpoints(&mut self, tree: &Node) {
-        let is = |node: &Node, key: &str, text: &str| node.get(key).and_then(Node::text) == Some(text);
-        let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
-        for server in tree.get("providers").map(Node::entries).unwrap_or_default().iter().filter(|entry| is(&entry.node, "service", "mcp"))
-        {
-            let name = &*server.key;
-            if !own.iter().any(|endpoint| is(endpoint, "provider", name)) {
-                let prices = serde_json::json!({ "completion": 0, "prompt": 0 });
-                self.endpoint(
-                    serde_json::json!({ "context_length": 1, "model": format!("mcp/{name}"), "prices": prices, "provider": name }),
-                );
-            }
-        }
-    }
-
-    /// Adds the catalog's endpoints and the models that they serve; the file's own entries win.
-    fn add_shipped(&mut self, Selection { models, mut endpoints, updated }: Selection) {
-        let from_file = self.resources.len();
-        let names = |kind| self.resources.iter().filter(|own| own.kind == kind).map(|own| own.name.clone()).collect::<HashSet<_>>();
-        let (own_models, own_endpoints) = (names(Kind::Model), names(Kind::Endpoint));
-        endpoints.retain(|endpoint| !own_endpoints.contains(&endpoint_name(endpoint)));
-        let served: HashSet<&str> = endpoints.iter().map(catalog::model_of).collect();
-        for (slug, model) in models.into_iter().filter(|(slug, _)| served.contains(slug.as_str()) && !own_models.contains(slug)) {
-            self.push(Kind::Model, &slug, sorted(model));
-        }
-        self.catalog_dates =
-            endpoints.iter().filter_map(|endpoint| Some((endpoint["provider"].as_str()?.to_owned(), updated.clone()))).collect();
-        endpoints.into_iter().for_each(|endpoint| self.endpoint(sorted(endpoint)));
-        self.resources[from_file..].iter_mut().for_each(|resource| resource.shipped = true);
+    fn add_supplied(&mut self, Supplied { entries, priced, day }: Supplied) {
+        let entry = |(kind, name, spec): (Kind, String, Json)| ResourceEntry { kind, name, body: spec.to_string().into(), shipped: true };
+        self.resources.extend(entries.into_iter().map(entry));
+        self.catalog_dates = priced.into_iter().map(|provider| (provider, day.clone())).collect();
     }
 
     /// Gives each provider with endpoints from the catalog its `prices_updated`. That setting needs feature level 3.
@@ -234,16 +197,6 @@ impl ResourceFile {
             }
         }
     }
-}
-
-fn endpoint_name(body: &Json) -> String {
-    // A plain scalar such as `7` is a number here, and a name in the file.
-    let text = |key: &str| {
-        body.get(key).filter(|value| !value.is_null()).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
-    };
-    text("name").unwrap_or_else(|| {
-        format!("{}@{}", text("model").unwrap_or_default(), text("tag").or_else(|| text("provider")).unwrap_or_default())
-    })
 }
 
 fn reference_of(text: &str) -> Option<SecretRef> {

@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 
 use crate::access::{Binding, Role, Scope, Viewer};
 use crate::archive::Archive;
+use crate::catalog::Catalog;
 use crate::config::ConsoleConfig;
 use crate::data::Data;
 use crate::demo::Demo;
@@ -144,7 +145,12 @@ impl App {
             };
             Some((binding.role, Scope::of(organisation, binding.workspace.as_deref())))
         };
-        self.config.bindings.iter().filter(applies).filter_map(grant).collect()
+        self.bindings(catalog.as_deref()).filter(applies).filter_map(grant).collect()
+    }
+
+    /// Those of this process's file, and the replicated ones.
+    pub(crate) fn bindings<'a>(&'a self, catalog: Option<&'a Catalog>) -> impl Iterator<Item = &'a Binding> {
+        self.config.bindings.iter().chain(catalog.into_iter().flat_map(|catalog| &catalog.role_bindings))
     }
 }
 

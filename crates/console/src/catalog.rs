@@ -9,6 +9,7 @@ use serde_json::Value;
 use tidegate_ledger::{Money, PriceTable, Rate, UsageTotals};
 use tidegate_routing::{Endpoint, EndpointIndex, Snapshot};
 
+use crate::access::Binding;
 use crate::market::Market;
 
 /// One revision of the configuration.
@@ -18,6 +19,7 @@ pub struct Catalog {
     pub(crate) models: BTreeMap<String, ModelInfo>,
     pub(crate) teams: Vec<Team>,
     pub(crate) issuers: Vec<IssuerInfo>,
+    pub(crate) role_bindings: Vec<Binding>,
     /// In the order of the snapshot's endpoints.
     prices: Vec<Prices>,
     by_name: HashMap<Arc<str>, EndpointIndex>,
@@ -74,6 +76,7 @@ impl Catalog {
             models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(),
             teams,
             issuers: Vec::new(),
+            role_bindings: Vec::new(),
             prices,
             by_name,
         }
@@ -83,6 +86,12 @@ impl Catalog {
     #[must_use]
     pub fn with_issuers(self, issuers: Vec<IssuerInfo>) -> Self {
         Self { issuers, ..self }
+    }
+
+    /// With the entries of `role_bindings`.
+    #[must_use]
+    pub fn with_role_bindings(self, role_bindings: Vec<Binding>) -> Self {
+        Self { role_bindings, ..self }
     }
 
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {

@@ -112,7 +112,7 @@ impl Deref for Context<'_> {
 impl<'a> Context<'a> {
     /// Fails unless the viewer has a role in the scope that the request names.
     pub(crate) async fn new(visit: &'a Visit, viewer: Viewer) -> Result<Self> {
-        let no_role = || forbidden(format!("{} has no role here. Ask an operator for an entry in `console.bindings`.", viewer.name));
+        let no_role = || forbidden(format!("{} has no role here. Ask an operator for an entry in `role_bindings`.", viewer.name));
         let home = viewer.home().ok_or_else(no_role)?;
         let scope = match visit.query.get("scope").filter(|text| *text != home.parameter()) {
             None => Some(home.clone()),
@@ -253,7 +253,7 @@ impl<'a> Context<'a> {
 pub(crate) fn scope_named(app: &App, text: &str) -> Result<Option<Scope>> {
     match text.split_once(':').unwrap_or((text, "")) {
         ("mesh", "") => Ok(Some(Scope::default())),
-        ("organisation", name) if !name.is_empty() => Ok(Some(Scope::of(Some(name), None))),
+        ("organisation" | "organization", name) if !name.is_empty() => Ok(Some(Scope::of(Some(name), None))),
         ("workspace", name) => {
             Ok(app.source.catalog()?.organisation_of(name).map(|organisation| Scope::of(Some(organisation), Some(name))))
         }

@@ -9,6 +9,7 @@ mod fields;
 pub(crate) mod health;
 pub(crate) mod keys;
 mod limits;
+mod managers;
 mod matrix;
 pub(crate) mod models;
 pub(crate) mod overview;

@@ -49,7 +49,7 @@ impl Harness {
         Self::with("a", |_| {})
     }
 
-    /// Each person's subject is the name of their role.
+    /// Each person's subject is the name of their role. The binding of `member` is a replicated one, in the fixture.
     fn with(provider: &str, change: impl FnOnce(&mut ConsoleConfig)) -> Self {
         let binding = |subject: &str, role, organisation: Option<&str>, workspace: Option<&str>| Binding {
             role,
@@ -63,7 +63,6 @@ impl Harness {
             binding("finance", Role::Finance, Some("acme"), None),
             binding("owner", Role::Owner, Some("acme"), None),
             binding("lead", Role::Owner, None, Some("search")),
-            binding("member", Role::Member, None, Some("search")),
         ]);
         let (issuer, client_id, groups_claim) = ("https://idp.test".into(), "console".into(), "groups".into());
         let mut config = ConsoleConfig {

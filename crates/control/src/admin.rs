@@ -3,6 +3,7 @@
 //! Any node serves it. Reads are linearizable unless the caller passes `stale=true`. Writes go to the leader and return their revision. The
 //! audit log has the caller and the reason of every change.
 
+mod change;
 mod cluster;
 mod credentials;
 mod declared;
@@ -14,9 +15,11 @@ mod keys;
 mod management;
 mod overrides;
 mod people;
+mod planning;
 mod privileges;
 mod read;
 mod request;
+mod resources;
 mod rollouts;
 mod routes;
 mod sign_ins;

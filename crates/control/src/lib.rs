@@ -15,6 +15,7 @@ pub mod health_batch;
 pub mod leader;
 mod machine;
 pub mod node;
+pub mod ownership;
 mod packing;
 mod proposer;
 mod published;

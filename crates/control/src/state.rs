@@ -15,6 +15,7 @@ mod health;
 mod history;
 mod id;
 mod keys;
+mod managers;
 mod overrides;
 mod owners;
 mod people;
@@ -42,15 +43,17 @@ pub use health::{Health, UptimeCounts};
 pub use history::{History, REVISION_BYTES_KEPT, REVISIONS_KEPT};
 pub use id::Id;
 pub use keys::KEY_TOMBSTONE_SECONDS;
+pub use managers::ManagerChanges;
 pub use overrides::{override_name, overrides};
 pub use owners::{organisation_in, organisation_of};
 pub use prices::{PRICE_CHANGES_KEPT, Prices};
 pub use requests::REQUESTS_KEPT;
-pub use resources::ResourceSet;
+pub use resources::{BODY_BYTES, ResourceSet};
 pub use rollouts::{ROLLOUTS_KEPT, Rollouts};
 pub use sections::{FORMAT, SectionError};
 
 use changes::Changes;
+use managers::Managers;
 use requests::Requests;
 use resources::Resources;
 
@@ -64,6 +67,7 @@ pub struct State {
     feature_level: FeatureLevel,
     cluster_uid: u64,
     resources: Resources,
+    managers: Managers,
     rollouts: Rollouts,
     history: History,
     prices: Prices,
@@ -153,6 +157,11 @@ impl State {
     /// One resource, the newest.
     pub fn get(&self, kind: Kind, name: &str) -> Option<&Arc<Resource>> {
         self.newest().get(&Id::new(kind, name))
+    }
+
+    /// Whether a request with this id was applied, so that its retry gets the stored response.
+    pub fn has_applied(&self, request_id: &str) -> bool {
+        !matches!(self.requests.look(request_id, &Bytes::new()), requests::Seen::Never)
     }
 
     /// Digest of the newest resources.

@@ -55,6 +55,7 @@ impl Command {
         match &self.body {
             Some(Body::SetFeatureLevel(set)) => FeatureLevel(set.level).max(FeatureLevel::V3),
             Some(Body::Change(change)) if !change.bindings.is_empty() || change.credentials.iter().any(is_bound) => FeatureLevel::V4,
+            Some(Body::Change(change)) if !change.ownership.is_empty() => FeatureLevel::V4,
             Some(Body::PutCredential(put)) if put.credential.iter().any(is_bound) => FeatureLevel::V4,
             Some(Body::RecordSignIn(_) | Body::SetPersonDisabled(_)) => FeatureLevel::V4,
             Some(Body::CreateKey(create)) if create.key.as_ref().is_some_and(|key| !key.person.is_empty() || key.disabled_with_person) => {
@@ -84,8 +85,9 @@ impl Command {
                 batch.regions.iter_mut().flat_map(|region| &mut region.cells).for_each(|cell| (cell.reason, cell.outage) = (0, 0));
                 batch.shares.iter_mut().flat_map(|share| &mut share.counts).for_each(|count| count.down_reason = 0);
             }
-            // Without stored destinations, a secret is bound to those that use it.
+            // Without stored destinations, a secret is bound to those that use it. Without managers, the last writer wins.
             Some(Body::Change(change)) => {
+                change.ownership.clear();
                 change.bindings.clear();
                 change.credentials.iter_mut().for_each(|sealed| sealed.destinations.clear());
             }

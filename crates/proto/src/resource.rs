@@ -35,6 +35,8 @@ pub enum Kind {
     Organisation,
     /// Part of an organisation.
     Workspace,
+    /// A role in the console, for groups or people.
+    RoleBinding,
     /// Somebody who signs in with an identity provider; body is `Person`.
     Person,
     /// A caller's key; body is `Key`.
@@ -50,7 +52,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 15] = [
+    pub const ALL: [Kind; 16] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -63,6 +65,7 @@ impl Kind {
         Kind::Issuer,
         Kind::Organisation,
         Kind::Workspace,
+        Kind::RoleBinding,
         Kind::Person,
         Kind::Key,
         Kind::Override,
@@ -83,10 +86,21 @@ impl Kind {
             Kind::Issuer => "issuer",
             Kind::Organisation => "organisation",
             Kind::Workspace => "workspace",
+            Kind::RoleBinding => "role_binding",
             Kind::Person => "person",
             Kind::Key => "key",
             Kind::Override => "override",
         }
+    }
+
+    /// Whether it is part of the configuration: files declare it, history keeps it, and a rollback restores it.
+    pub fn is_configuration(self) -> bool {
+        !matches!(self, Kind::Credential | Kind::Person | Kind::Key | Kind::Override)
+    }
+
+    /// Whether there is only one, named `mesh`.
+    pub fn is_singleton(self) -> bool {
+        matches!(self, Kind::Defaults | Kind::Routing)
     }
 
     /// Whether it is a key or a person. There are many of those, and they change without a new configuration.
@@ -105,7 +119,8 @@ impl FromStr for Kind {
     type Err = UnknownKind;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Kind::ALL.into_iter().find(|kind| kind.as_str() == name).ok_or_else(|| UnknownKind(name.to_owned()))
+        let stored = if name == "organization" { "organisation" } else { name };
+        Kind::ALL.into_iter().find(|kind| kind.as_str() == stored).ok_or_else(|| UnknownKind(name.to_owned()))
     }
 }
 

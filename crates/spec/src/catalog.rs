@@ -2,6 +2,7 @@
 
 mod expand;
 mod reviewed;
+mod supplied;
 #[cfg(test)]
 mod tests;
 
@@ -10,6 +11,7 @@ use std::path::Path;
 
 pub use expand::{Catalog, parse, validate};
 use serde_json::{Map, Value, json};
+pub use supplied::{Supplied, endpoint_name};
 use tidegate_catalog::{Account, Deployment, Listing, Listings};
 use tidegate_runtime::text_file;
 

@@ -68,7 +68,8 @@ pub fn validate(
 ) -> (Option<Config>, Report) {
     let Reading { report, file, mut tree, whole } = reading;
     let endpoints = tree.take_items("endpoints");
-    let mut validator = Validator::new(environment, secrets, Sealed::Nowhere, report, Place::of(whole.as_ref().unwrap_or(&tree)));
+    let sealed = if scope == Scope::Part { Sealed::Unopened } else { Sealed::Nowhere };
+    let mut validator = Validator::new(environment, secrets, sealed, report, Place::of(whole.as_ref().unwrap_or(&tree)));
     validator.is_part = scope == Scope::Part;
     crate::permissive::warn(&tree, whole.as_ref(), &mut validator.report);
     let root = Place::within(&tree, whole.as_ref());
@@ -119,6 +120,9 @@ impl Validator<'_> {
         }
         let taken: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).chain(operations).collect();
         let console = file.console.as_ref().map(|raw| self.console(raw, &taken, root.get("console")));
+        if !self.is_part && file.control.is_none() {
+            self.standalone_sign_in(file, root);
+        }
         let process =
             ProcessConfig { log: file.log.config(), telemetry, control: control_files, may_remove: file.may_remove.clone(), console };
         self.request_limits(&file.limits, root.get("limits"));

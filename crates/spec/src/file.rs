@@ -7,7 +7,7 @@ use serde::Deserialize;
 use smart_default::SmartDefault;
 use tidegate_routing::Settings;
 
-use crate::process::console::ConsoleConfig;
+use crate::process::console::{Binding, ConsoleConfig};
 use crate::process::{
     AccessLogConfig, ControlLinkConfig, EdgeAdmin, Generations, LedgerConfig, Limits, ListenerConfig, Log, Operations, QuotaConfig,
     StorageConfig, Telemetry, WorkerConfig, default_region,
@@ -69,10 +69,12 @@ pub struct File {
     /// Removals that a hot reload may apply: all `endpoints`, most `keys`, or `restrictions` of the last key. Unlisted removals are rejected until a
     /// restart, because a partially written file looks the same.
     pub may_remove: Vec<Removable>,
-    /// Organizations, which own and pay for keys, by name.
+    /// Organizations, which own and pay for keys, by name. `organizations` and `organization` are accepted too.
     pub organisations: Named<OrganisationConfig>,
     /// Workspaces of organizations, by name.
     pub workspaces: Named<WorkspaceConfig>,
+    /// Roles in the console for people who sign in with OpenID Connect, by name. They add to `console.bindings`, and change without a restart.
+    pub role_bindings: Named<Binding>,
     /// API keys, by name. The file holds only digests. `tidegate key new` generates a key and its digest.
     pub keys: Named<KeyConfig>,
     /// Secret for the keyed hash of API keys, which makes leaked digests useless: `env:NAME` or `file:PATH`.

@@ -9,6 +9,7 @@ use tidegate_routing::Settings;
 
 use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
+use crate::process::console::Binding;
 use crate::resource::{
     Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PresetConfig, ProviderConfig,
     ServiceConfig, ServiceKind, WorkspaceConfig,
@@ -30,6 +31,8 @@ pub struct MeshConfig {
     pub organisations: Vec<OrganisationConfig>,
     /// Parts of organisations.
     pub workspaces: Vec<WorkspaceConfig>,
+    /// Who has which role in the console.
+    pub role_bindings: Vec<Binding>,
     /// Who may call.
     pub keys: Vec<KeyConfig>,
     /// Key of the digest function (BLAKE3 keyed mode); `None` uses plain BLAKE3.
@@ -128,6 +131,7 @@ impl Validator<'_> {
             revision: 1,
             organisations: self.organisations(&file.organisations, &names, root.get("organisations")),
             workspaces: self.workspaces(&file.workspaces, &file.organisations, &names, root.get("workspaces")),
+            role_bindings: self.role_bindings(&file.role_bindings, root.get("role_bindings")),
             keys: self.keys(&file.keys, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
             policies: self.policies(file, services, &names, root),

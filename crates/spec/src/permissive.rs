@@ -136,7 +136,14 @@ impl Search<'_> {
 
 fn restricts(kind: Kind) -> bool {
     match kind {
-        Kind::Defaults | Kind::Preset | Kind::Guardrail | Kind::Issuer | Kind::Organisation | Kind::Workspace | Kind::Key => true,
+        Kind::Defaults
+        | Kind::Preset
+        | Kind::Guardrail
+        | Kind::Issuer
+        | Kind::Organisation
+        | Kind::Workspace
+        | Kind::RoleBinding
+        | Kind::Key => true,
         Kind::Routing | Kind::Provider | Kind::Credential | Kind::Model | Kind::Endpoint | Kind::Class | Kind::Person | Kind::Override => {
             false
         }

@@ -230,6 +230,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::Class
         | Kind::Guardrail
         | Kind::Issuer
+        | Kind::RoleBinding
         | Kind::Person
         | Kind::Override => SharedLimits::default(),
     }

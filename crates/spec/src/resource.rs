@@ -41,6 +41,7 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::Issuer => "issuers",
         Kind::Organisation => "organisations",
         Kind::Workspace => "workspaces",
+        Kind::RoleBinding => "role_bindings",
         Kind::Key => "keys",
         // These are never in files.
         Kind::Person => "people",

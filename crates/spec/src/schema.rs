@@ -8,14 +8,14 @@ use schemars::{JsonSchema, Schema, json_schema};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::document::duration;
+use crate::document::{SPELLINGS, duration};
 
 /// The schema of `T`, with its definitions under `$defs`.
 pub fn of<T: JsonSchema>() -> Value {
     SchemaSettings::draft2020_12().with_transform(as_read).into_generator().into_root_schema_for::<T>().to_value()
 }
 
-/// Adapts a derived schema to two rules of the reader: a duration is a text, and an optional value may be `null`.
+/// Adapts a derived schema to the rules of the reader: a duration is a text, an optional value may be `null`, and some keys have two spellings.
 pub fn as_read(schema: &mut Schema) {
     transform_subschemas(&mut as_read, schema);
     if schema.get("required") == Some(&json!(["secs", "nanos"])) {
@@ -36,6 +36,18 @@ pub fn as_read(schema: &mut Schema) {
     let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
     properties.filter(|(name, _)| !required.iter().any(|known| known == *name)).for_each(|(_, property)| allow_null(property));
+    SPELLINGS.into_iter().for_each(|spellings| allow_spelling(schema, spellings));
+}
+
+/// As a pattern, so that editors and the reference offer each key once.
+fn allow_spelling(schema: &mut Schema, (accepted, stored): (&str, &str)) {
+    let Some(property) = schema.get("properties").and_then(|properties| properties.get(stored)).cloned() else { return };
+    schema.insert("patternProperties".to_owned(), json!({ format!("^{accepted}$"): property }));
+    let Some(required) = schema.get_mut("required").and_then(Value::as_array_mut) else { return };
+    if required.extract_if(.., |name| name == stored).count() > 0 {
+        schema.insert("if".to_owned(), json!({ "required": [accepted] }));
+        schema.insert("else".to_owned(), json!({ "required": [stored] }));
+    }
 }
 
 fn allow_null(property: &mut Value) {

@@ -222,6 +222,7 @@ impl Topology {
             presets: self.presets,
             policies: self.policies,
             issuers: Vec::new(),
+            role_bindings: Vec::new(),
             defaults: self.defaults,
             settings: self.settings,
         };
@@ -398,6 +399,7 @@ pub(crate) fn config_without_providers(slugs: &[&str]) -> MeshConfig {
         presets: Vec::new(),
         policies: Policies::default(),
         issuers: Vec::new(),
+        role_bindings: Vec::new(),
         defaults: topology.defaults,
         settings: topology.settings,
     }

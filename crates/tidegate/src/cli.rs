@@ -15,6 +15,7 @@ use crate::commands::certs::CertsCommand;
 use crate::commands::console::ConsoleCommand;
 use crate::commands::control::ControlArgs;
 use crate::commands::dev::DevArgs;
+use crate::commands::export::ExportArgs;
 use crate::commands::health::HealthArgs;
 use crate::commands::import::ImportCommand;
 use crate::commands::kek::KekCommand;
@@ -75,6 +76,8 @@ pub(crate) enum Command {
     Apply(ApplyArgs),
     /// Compare a file with the applied configuration.
     Diff(DiffArgs),
+    /// Write the applied configuration as a file, without secrets.
+    Export(ExportArgs),
     /// List configuration revisions with their time, author and reason.
     History(HistoryArgs),
     /// Roll the configuration back to an earlier revision.
@@ -400,7 +403,7 @@ pub(crate) struct UsageArgs {
     #[arg(long)]
     pub(crate) key: Option<String>,
     /// Only this organisation.
-    #[arg(long)]
+    #[arg(long, alias = "organization")]
     pub(crate) organisation: Option<String>,
     /// Only this workspace.
     #[arg(long)]
@@ -430,6 +433,7 @@ pub(crate) enum UsageFacet {
     /// Id of the key; for the mesh also its name.
     Key,
     /// Organisation of the key.
+    #[value(alias = "organization")]
     Organisation,
     /// Workspace of the key.
     Workspace,

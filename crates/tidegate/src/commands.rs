@@ -11,6 +11,7 @@ pub(crate) mod control;
 pub(crate) mod dev;
 mod edge;
 mod explain;
+pub(crate) mod export;
 pub(crate) mod health;
 pub(crate) mod import;
 pub(crate) mod kek;
@@ -47,6 +48,7 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Control(args) => control::run(&args, &global, output),
         Command::Apply(args) => apply::apply(&args, output),
         Command::Diff(args) => apply::diff(&args, output),
+        Command::Export(args) => export::run(&args, output),
         Command::History(args) => apply::history(&args, output),
         Command::Rollback(args) => apply::rollback(&args, output),
         Command::Keys(command) => keys::run(&command, output),

@@ -66,7 +66,8 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         disabled_subjects: one.disabled_subjects.clone(),
         mappings: one.mappings.iter().map(|mapping| mapping.claims.clone()).collect(),
     });
-    Ok(Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect()).with_issuers(issuers.collect()))
+    let catalog = Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect());
+    Ok(catalog.with_issuers(issuers.collect()).with_role_bindings(mesh.role_bindings.clone()))
 }
 
 /// The levels of policy above keys.

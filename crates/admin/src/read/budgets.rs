@@ -9,6 +9,7 @@ use crate::{AdminError, Result};
 #[derive(Debug, Deserialize, JsonSchema)]
 pub(super) struct BudgetQuery {
     /// The name of an organisation.
+    #[serde(alias = "organization")]
     organisation: Option<String>,
     /// The name of a workspace.
     workspace: Option<String>,

@@ -15,6 +15,7 @@ pub struct RequestQuery {
     #[schemars(skip)]
     pub keys: Option<Vec<String>>,
     /// Only requests of this organisation.
+    #[serde(alias = "organization")]
     pub organisation: Option<String>,
     /// Only requests of this workspace.
     pub workspace: Option<String>,

@@ -57,6 +57,7 @@ struct UsageParameters {
     /// Only the key with this id, or the keys with this name.
     key: String,
     /// Only this organisation.
+    #[serde(alias = "organization")]
     organisation: String,
     /// Only this workspace.
     workspace: String,
@@ -85,7 +86,10 @@ impl TryFrom<UsageParameters> for UsageQuery {
 
     fn try_from(parameters: UsageParameters) -> Result<Self, String> {
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
-        let facet = |name| Facet::parse(name).ok_or_else(|| format!("`{name}` is nothing that use can be shown by"));
+        let facet = |name| {
+            Facet::parse(if name == "organization" { "organisation" } else { name })
+                .ok_or_else(|| format!("`{name}` is nothing that use can be shown by"))
+        };
         let names = given(parameters.by);
         let default = if parameters.user.is_empty() { "model" } else { "user" };
         let by = names.as_deref().unwrap_or(default).split(',').map(facet).collect::<Result<_, _>>()?;

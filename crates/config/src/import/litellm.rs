@@ -17,7 +17,8 @@ use std::collections::HashMap;
 use serde_json::{Map, Value, json};
 
 use super::source::Source;
-use super::{Imported, Outcome, Text, emit};
+use super::{Imported, Outcome, Text};
+use crate::emit;
 use crate::{Check, Environment, Secrets};
 use tidegate_spec::document::Node;
 use tidegate_spec::document::Severity;

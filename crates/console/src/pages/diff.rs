@@ -38,7 +38,7 @@ fn card(change: &Value) -> Markup {
 }
 
 /// The depth is bounded by the JSON parser.
-fn flatten(path: String, value: &Value, settings: &mut BTreeMap<String, String>) {
+pub(super) fn flatten(path: String, value: &Value, settings: &mut BTreeMap<String, String>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Money;
 
+use super::managers::Managers;
 use crate::params::Params;
 use crate::ui::{self, format};
 
@@ -15,13 +16,22 @@ const EDITED: [(&str, &str, &str); 3] = [
     ("requests_per_minute", "Requests per minute", "requests/min"),
 ];
 
-/// `spec` is a key's policy, an organisation or a workspace.
-pub(super) fn fields(spec: &Value) -> Markup {
+/// `policy` is that of a key.
+pub(super) fn fields(policy: &Value) -> Markup {
+    managed_fields(policy, Managers::default())
+}
+
+/// `spec` is an organisation or a workspace. A limit that a file manages is read-only.
+pub(super) fn managed_fields(spec: &Value, managers: Managers<'_>) -> Markup {
     let limits = spec["limits"].as_array().map_or(&[][..], Vec::as_slice);
     html! {
         @for (name, label, _) in EDITED {
             @let value = limits.iter().find(|limit| is_edited(limit, name)).map(|limit| text(&limit[name]));
-            (ui::field(label, html! { input name=(name) value=[value] inputmode="decimal" placeholder="No limit"; }))
+            @let file = value.as_ref().and_then(|_| managers.file_of(&format!("limits[{name}]")));
+            (ui::field(label, html! {
+                input name=(name) value=[value] readonly[file.is_some()] inputmode="decimal" placeholder="No limit";
+                @if let Some(file) = file { span.note { "Set by " code { (file) } } }
+            }))
         }
     }
 }
@@ -38,7 +48,7 @@ pub(super) fn apply(spec: &mut Value, form: &Params) -> Result<()> {
             Some(text) => Some(json!(text.parse::<u64>().map_err(|_| invalid(text))?)),
         };
         match (limits.iter().position(|limit| is_edited(limit, name)), value) {
-            (Some(at), Some(value)) if text(&limits[at][name]) != text(&value) => limits[at][name] = value,
+            (Some(at), Some(value)) if !is_same_amount(&limits[at][name], &value) => limits[at][name] = value,
             (Some(at), None) => drop(limits.remove(at)),
             (None, Some(value)) => limits.push(json!({ name: value })),
             (Some(_), Some(_)) | (None, None) => {}
@@ -78,9 +88,20 @@ pub(super) fn summary(limits: &Value) -> String {
     if all.is_empty() { format::DASH.to_owned() } else { format::list(&all, 2) }
 }
 
-/// Only an enforced limit for all models and providers is the one that a field shows.
+/// The limits of `spec` that no field shows.
+pub(super) fn others(spec: &Value) -> Vec<&Value> {
+    spec["limits"].as_array().into_iter().flatten().filter(|limit| !EDITED.iter().any(|(name, ..)| is_edited(limit, name))).collect()
+}
+
+/// Only an enforced limit for all models, providers and users is the one that a field shows.
 fn is_edited(limit: &Value, name: &str) -> bool {
-    !limit[name].is_null() && limit["model"].is_null() && limit["provider"].is_null() && limit["shadow"] != true
+    let is_set = |key: &str| limit[key] == true || limit[key].is_string() || limit[key].as_array().is_some_and(|list| !list.is_empty());
+    !limit[name].is_null() && !["model", "models", "provider", "providers", "per_user", "shadow"].into_iter().any(is_set)
+}
+
+/// `4.50` is `4.5`.
+fn is_same_amount(a: &Value, b: &Value) -> bool {
+    text(a) == text(b) || Money::parse_usd(&text(a)).ok().is_some_and(|a| Money::parse_usd(&text(b)).ok() == Some(a))
 }
 
 fn text(value: &Value) -> String {

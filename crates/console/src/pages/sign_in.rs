@@ -92,7 +92,7 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
         // The claims that mappings test were not asked for.
         claims.mark_incomplete();
     }
-    let bound: BTreeSet<&String> = config.bindings.iter().flat_map(|binding| &binding.groups).collect();
+    let bound: BTreeSet<&String> = visit.app.bindings(catalog.as_deref().ok()).flat_map(|binding| &binding.groups).collect();
     // Bindings only add roles, so one that is undecided can be left out.
     let undecided = bound.iter().find_map(|pattern| claims.matches(groups_claim, pattern).err());
     let groups: Vec<String> = bound.into_iter().filter(|pattern| claims.matches(groups_claim, pattern) == Ok(true)).cloned().collect();
@@ -130,7 +130,7 @@ pub(crate) async fn finish_oidc(visit: &Visit) -> Result<Response> {
     }
     if viewer.grants.is_empty() {
         let cause = undecided.map(|undecided| format!("{} ", undecided.message())).unwrap_or_default();
-        let help = format!("Ask an operator to add an entry to `console.bindings` for one of your groups, or for the subject `{subject}`.");
+        let help = format!("Ask an operator to add an entry to `role_bindings` for one of your groups, or for the subject `{subject}`.");
         return Err(forbidden(format!("{name} has no role here. {cause}{help}")));
     }
     let used_up = AppendHeaders([(SET_COOKIE, set_cookie(&config.url, Purpose::SignIn, "", Duration::ZERO))]);

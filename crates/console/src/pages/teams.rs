@@ -1,4 +1,4 @@
-//! Creating an organisation or workspace and editing its limits, by plan and apply.
+//! Creating an organisation or workspace and editing its limits, with a review of the change.
 
 use axum::response::Response;
 use http::{Method, Request, StatusCode};
@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tidegate_admin::{AdminError, PREFIX, Result, Role};
 
 use super::fields::items;
+use super::managers::Managers;
 use super::{diff, limits};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page, forbidden};
@@ -18,7 +19,8 @@ struct Target {
     kind: &'static str,
     name: String,
     spec: Value,
-    exists: bool,
+    /// As the admin API returns it. Null for a new team.
+    resource: Value,
 }
 
 /// An owner changes only what is below their own scope: the workspaces of their organisation.
@@ -53,19 +55,35 @@ async fn target(cx: &Context<'_>) -> Result<Target> {
     }
     let (kind, name) = workspace.map_or(("organisation", organisation), |workspace| ("workspace", workspace));
     let new = if workspace.is_some() { json!({ "organisation": organisation }) } else { json!({}) };
-    let spec = match cx.read::<Value>(Link::new(format!("/resources/{kind}/{}", encode(name)))).await {
-        Ok(resource) => Some(resource["spec"].clone()),
-        Err(error) if error.status == StatusCode::NOT_FOUND => None,
-        Err(error) => return Err(error),
+    let resource = match cx.read::<Value>(Link::new(format!("/resources/{kind}/{}", encode(name)))).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Value::Null,
+        other => other?,
     };
-    if spec.as_ref().is_some_and(|spec| spec["organisation"] != new["organisation"]) {
+    let spec = resource.get("spec").cloned().unwrap_or_else(|| new.clone());
+    if spec["organisation"] != new["organisation"] {
         return Err(AdminError::new(
             StatusCode::CONFLICT,
             "exists",
             "Another organization has a workspace of this name. Choose another name.",
         ));
     }
-    Ok(Target { kind, name: name.to_owned(), exists: spec.is_some(), spec: spec.filter(Value::is_object).unwrap_or(new) })
+    Ok(Target { kind, name: name.to_owned(), spec, resource })
+}
+
+impl Target {
+    /// 0 for a new team.
+    fn revision(&self) -> u64 {
+        self.resource["revision"].as_u64().unwrap_or_default()
+    }
+
+    /// The path and the body of the `PUT` that gives it the limits of the form.
+    fn change(&self, cx: &Context<'_>) -> Result<(String, Value)> {
+        let mut spec = self.spec.clone();
+        limits::apply(&mut spec, &cx.form)?;
+        // Rights were checked against this node's copy, so the change must be made to that revision.
+        let body = json!({ "spec": spec, "revision": self.revision() });
+        Ok((format!("/resources/{}/{}?manager=console", self.kind, encode(&self.name)), body))
+    }
 }
 
 fn step(cx: &Context<'_>, path: &str) -> Link {
@@ -74,61 +92,73 @@ fn step(cx: &Context<'_>, path: &str) -> Link {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
+    let managers = Managers::of(&target.resource);
+    let others = limits::others(&target.spec);
     let form = html! {
-        form.change method="post" action=(step(cx, "/team/plan")) { (limits::fields(&target.spec)) div.submit { button.primary { "Review the change" } } }
+        form.change method="post" action=(step(cx, "/team/plan")) {
+            (limits::managed_fields(&target.spec, managers))
+            div.submit { button.primary { "Review the change" } }
+        }
+        @if !others.is_empty() { p.note { "Further limits, which stay as they are: " (limits::summary(&json!(others))) } }
     };
+    let mut settings = target.spec.clone();
+    settings.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| name != "limits" && name != "organisation"));
     let kind = if target.kind == "workspace" { "Workspace" } else { "Organization" };
+    let about = "All keys of the team share them. Each region has the whole amount, unless a limit is `global` in the configuration.";
     cx.respond(&target.spec, None, || Page {
         title: target.name.clone(),
-        note: if target.exists { kind.to_owned() } else { format!("New {}", kind.to_lowercase()) },
-        body: html! { (ui::card("Limits", "All keys of the team share them. Each region has the whole amount, unless a limit is `global` in the configuration.", form)) (warning()) },
+        note: if target.resource.is_null() { format!("New {}", kind.to_lowercase()) } else { kind.to_owned() },
+        body: html! { (managers.notice()) (ui::card("Limits", about, form)) (managers.settings(&settings)) (warning(cx)) },
         ..Page::default()
     })
 }
 
-fn change(cx: &Context<'_>, target: &Target) -> Result<Value> {
-    let mut spec = target.spec.clone();
-    limits::apply(&mut spec, &cx.form)?;
-    // At once, so that a key of a new team is not rejected while a rollout runs.
-    Ok(json!({ "upserts": [{ "kind": target.kind, "name": target.name, "spec": spec }], "immediate": true }))
-}
-
 pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
-    let plan: Value = cx.call(Role::Viewer, Request::post(format!("{PREFIX}/plan")), change(cx, &target)?.to_string().into()).await?;
-    let changes = items(&plan["changes"]);
-    // The plan reads the agreed state, while this node's copy may have been behind.
-    if changes.iter().any(|change| change["before"] != if target.exists { target.spec.clone() } else { Value::Null }) {
-        return Err(conflict());
-    }
+    let (path, body) = target.change(cx)?;
+    let request = Request::put(format!("{PREFIX}{path}&dry_run=true"));
+    let plan: Value = cx.call(Role::Operator, request, body.to_string().into()).await.map_err(in_console_terms)?;
     let fields = html! {
-        input type="hidden" name="revision" value=(plan["base_revision"]);
+        input type="hidden" name="revision" value=(target.revision());
         (limits::hidden(&cx.form))
     };
-    let body = match changes {
+    let body = match items(&plan["changes"]) {
         [] => html! { section.card { (ui::empty("Nothing would change", "Go back and edit a limit.")) } },
-        _ => {
-            html! { (diff::cards(changes)) (warning()) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, html! { button.primary { "Apply" } })) } }
+        changes => {
+            html! { (diff::cards(changes)) (warning(cx)) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, html! { button.primary { "Apply" } })) } }
         }
     };
     Ok(cx.show(&Page { title: "Review the change".into(), body, ..Page::default() }))
 }
 
 pub(crate) async fn apply(cx: &Context<'_>) -> Result<Response> {
-    // Rights are checked against this node's copy, so that must not be older than the state that the change is applied to.
-    let status: Value = cx.read(Link::new("/status".to_owned())).await?;
     let target = target(cx).await?;
-    let planned = cx.form.number::<u64>("revision")?.filter(|revision| status["revision"] == *revision).ok_or_else(conflict)?;
-    let mut change = change(cx, &target)?;
-    change["expected_revision"] = planned.into();
-    cx.change(Role::Operator, Method::POST, "/apply", change).await?;
+    if cx.form.number::<u64>("revision")? != Some(target.revision()) {
+        return Err(conflict());
+    }
+    let (path, body) = target.change(cx)?;
+    cx.change(Role::Operator, Method::PUT, &path, body).await.map_err(in_console_terms)?;
     Ok(cx.redirect(&cx.link("/keys")))
 }
 
 fn conflict() -> AdminError {
-    AdminError::new(StatusCode::CONFLICT, "conflict", "The configuration has changed since the plan was made.")
+    AdminError::new(StatusCode::CONFLICT, "conflict", "The team has changed since the plan was made.")
 }
 
-fn warning() -> Markup {
-    html! { p.notice.warn { (ui::message("If a file or Helm value names this team, its next `tidegate apply` overwrites this change. One with `--prune` removes a team that it does not name.")) } }
+/// The console does not take over what a file manages.
+fn in_console_terms(mut error: AdminError) -> AdminError {
+    match error.code {
+        "precondition_failed" => conflict(),
+        "ownership_conflict" => {
+            error.problems.iter_mut().for_each(|problem| problem.help = vec!["change it there".to_owned()]);
+            AdminError { status: error.status, code: error.code, ..AdminError::invalid(error.problems) }
+        }
+        _ => error,
+    }
+}
+
+/// Managers are stored from the same feature level on as people.
+fn warning(cx: &Context<'_>) -> Markup {
+    let text = "Until the upgrade is finalized, the next `tidegate apply` overwrites this change if its file names this team.";
+    html! { @if !cx.data.source.stores_people() { p.notice.warn { (ui::message(text)) } } }
 }

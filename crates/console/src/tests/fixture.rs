@@ -96,9 +96,11 @@ impl Fixture {
             team("globex", None),
             team("globex", Some("globex-claims")),
         ];
+        let (groups, subjects, workspace) = (Vec::new(), vec!["member".into()], Some("search".into()));
+        let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
         let changes = Arc::default();
         Self {
-            catalog: Arc::new(catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams)),
+            catalog: Arc::new(catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams).with_role_bindings(vec![member])),
             admin: admin(Arc::clone(&changes)),
             changes,
             records: Mutex::default(),
@@ -126,6 +128,12 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     async fn read(caller: Caller) -> Json<Value> {
         let organisation = if caller.path.contains("globex") { "globex" } else { "acme" };
         let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
+        if caller.path.ends_with("/workspace/support") {
+            let spec = json!({ "organisation": "acme", "limits": [{ "spend_per_day": 5 }, { "spend_per_month": 50 }] });
+            let file = json!({ "name": "file", "source": "mesh.yaml", "declarative": true, "fields": [".", "limits[spend_per_day]"] });
+            let console = json!({ "name": "console", "declarative": false, "fields": ["limits[spend_per_month]"] });
+            return Json(json!({ "revision": 1, "spec": spec, "managers": [console, file] }));
+        }
         Json(json!({ "revision": 1, "spec": spec }))
     }
     type Changes = Arc<Mutex<Vec<(String, Value)>>>;
@@ -140,8 +148,7 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     let routes = routes
         .get("/people", read, Read.to("", ""))
         .post("/people/{id}/{action}", change, keys)
-        .post("/plan", read, Read.to("", ""))
-        .post("/apply", change, operator)
+        .put("/resources/{kind}/{name}", change, operator)
         .put("/overrides", change, operator)
         .delete("/overrides", change, operator)
         .post("/rollouts/{n}/revert", change, operator)

@@ -163,6 +163,14 @@ async fn no_form_changes_a_provider() {
     let form = "reason=r&nonce=n&revision=1&kind=provider&base_url=http://b.test&spend_per_day=2";
     console.post(&console.cookie_of("operator"), &format!("/team/apply?{query}"), form).await;
     let changes = console.source.changes.lock();
-    let [(_, change)] = &changes[..] else { panic!("{changes:?}") };
-    assert!(change["upserts"][0]["kind"] == "organisation" && !change.to_string().contains("b.test"), "{change}");
+    let [(path, change)] = &changes[..] else { panic!("{changes:?}") };
+    assert!(path == "/admin/v1/resources/organisation/acme" && !change.to_string().contains("b.test"), "{change}");
+}
+
+#[tokio::test]
+async fn a_limit_of_a_file_is_read_only_and_names_its_source() {
+    let console = Console::new();
+    let page = console.get(&console.cookie_of("operator"), "/team?organisation=acme&workspace=support").await.text;
+    assert!(page.contains(r#"name="spend_per_day" value="5" readonly"#) && page.contains("Set by <code>mesh.yaml</code>"), "{page}");
+    assert!(page.contains(r#"name="spend_per_month" value="50" inputmode"#), "{page}");
 }

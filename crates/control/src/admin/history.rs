@@ -12,7 +12,8 @@ use tidegate_proto::v1::{AuditChange, AuditEntry, Change, ResourceId, Revision, 
 use tidegate_proto::{Kind, Problem};
 
 use super::Admin;
-use super::declared::{PlanView, changes, expect_revision, parse_kind, with_keys};
+use super::change::{PlanView, expect_revision};
+use super::declared::parse_kind;
 use super::privileges::{Review, Staging, authorize};
 use super::request::{Consistency, Write};
 use super::validation::{RejectingEdge, Secrets};
@@ -262,13 +263,9 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
     if !missing.is_empty() {
         return Err(AdminError::invalid(missing));
     }
-    let mut plan = PlanView {
-        base_revision: state.revision(),
-        dry_run: request.dry_run,
-        changes: changes(state.newest(), &wanted),
-        kept: with_keys(&stay),
-        needs: Vec::new(),
-    };
+    let mut managers = state.history().managers_at(request.to);
+    managers.retain(|id, _| !stay.contains_key(id));
+    let mut plan = PlanView::new(&state, &wanted, &managers, &stay, request.dry_run);
     let mut completed = false;
     if let Err(problems) = admin.validate((&state, &edges), &wanted, &Secrets::new(), !request.staged).await {
         // The revision may need changes that a rollout has not brought to every edge yet: these are then added.
@@ -298,7 +295,12 @@ pub(super) async fn rollback(admin: Admin, Write(context, request): Write<Rollba
     let rollback = match stay.is_empty() && !completed && bindings.is_empty() {
         true => command::Body::Rollback(Rollback { to: request.to, expected_revision, staged: request.staged }),
         // A `Rollback` undoes exactly what has changed since. Here something is left out or added, so the changes are named.
-        false => command::Body::Change(Change { expected_revision, bindings, ..state.change_to(wanted, !request.staged) }),
+        false => command::Body::Change(Change {
+            expected_revision,
+            bindings,
+            ownership: state.ownership_of(managers),
+            ..state.change_to(wanted, !request.staged)
+        }),
     };
     let applied = admin.write(&context, rollback).await?;
     Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))

@@ -12,7 +12,7 @@ use tidegate_proto::v1::{Applied, CreateKey, EdgeStatus, EditKey, Key, KeyRole, 
 use tidegate_proto::{FeatureLevel, Kind};
 use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES, parse_imported_digest};
 
-use super::declared::canonical;
+use super::planning::canonical;
 use super::request::{Consistency, ReasonOnly, Write, WriteContext};
 use super::views::{KeySpec, Written};
 use super::{Admin, unmatched};
@@ -95,7 +95,7 @@ pub(super) async fn get(admin: Admin, Path(path): Path<KeyPath>, consistency: Co
 #[serde(deny_unknown_fields)]
 pub(super) struct NewKey {
     name: String,
-    #[serde(default)]
+    #[serde(default, alias = "organization")]
     organisation: String,
     #[serde(default)]
     workspace: String,
@@ -237,6 +237,7 @@ pub(super) struct Edit {
     /// Unix seconds; 0 is never.
     expires_at: Option<u64>,
     policy: Option<Value>,
+    #[serde(alias = "organization")]
     organisation: Option<String>,
     workspace: Option<String>,
     /// The `revision` of the key that the change was decided on.

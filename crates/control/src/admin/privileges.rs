@@ -8,6 +8,7 @@
 //! rule holds at every feature level. From level 4 they are also stored beside the secret: that binds a secret which nothing uses, and lets
 //! edges check for themselves.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use http::StatusCode;
@@ -17,6 +18,7 @@ use serde::Serialize;
 use tidegate_admin::{AdminError, Principal, Result, Role};
 use tidegate_proto::v1::{CredentialBinding, Destination, SealedCredential};
 use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_spec::process::console::Binding;
 pub use tidegate_spec::resource::provider::Inspection;
 
 use super::validation::{Changes, Secrets};
@@ -61,6 +63,13 @@ impl Review<'_> {
         for (id, body) in self.changes {
             if id.kind() == Some(Kind::Issuer) {
                 need(Role::KeyAdmin, id, "its tokens are accepted in place of API keys".to_owned());
+            }
+            if id.kind() == Some(Kind::RoleBinding) {
+                let versions = [self.state.newest().get(id).map(|stored| &stored.body), body.as_ref()];
+                let granted: BTreeSet<_> = versions.into_iter().filter_map(|body| Binding::role_in(body?)).collect();
+                for (granted, role) in granted.into_iter().filter_map(|granted| Some((granted, granted.needed_to_grant()?))) {
+                    need(role, id, format!("it grants `{}` in the console", granted.as_str()));
+                }
             }
             let (Some(kind), Some(body)) = (id.kind(), body) else { continue };
             let after = (self.inspect)(kind, body);

@@ -2,7 +2,7 @@
 
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
-use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, people, rollouts, status, usage};
+use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, people, resources, rollouts, status, usage};
 
 const READ: Permission = Permission::Read;
 const OPERATOR: Permission = Permission::Needs(Role::Operator);
@@ -35,7 +35,8 @@ pub(super) fn api() -> Routes<Admin> {
         .get("/cluster/backup", cluster::backup, OPERATOR.to("backup", "Download the state and the usage. Secrets stay encrypted"))
         .post("/cluster/restore", cluster::restore, OPERATOR.to("restore", "Bootstrap an empty node from a backup. Needs all roles"))
         .get("/resources", declared::list, READ.to("listResources", "List resources"))
-        .get("/resources/{kind}/{*name}", declared::get, READ.to("getResource", "One resource"))
+        .get("/resources/{kind}/{*name}", declared::get, READ.to("getResource", "One resource of any kind"))
+        .merge(resources::routes())
         .post("/plan", declared::plan, READ.to("plan", "Validate a change and show what it would do"))
         .post("/apply", declared::apply, READ.to("apply", "Apply a change as one revision. Needs `operator` unless `dry_run`"))
         .get("/history", history::list, READ.to("listHistory", "List revisions, newest first"))

@@ -1,5 +1,6 @@
 //! The API over real sockets, on a cluster of one node in memory.
 
+mod resources;
 mod schema_check;
 
 use std::net::SocketAddr;
@@ -198,7 +199,7 @@ async fn both_versions_of_http_are_spoken() {
 #[tokio::test]
 async fn what_is_applied_is_planned_first_and_is_one_revision() {
     let api = Api::start().await;
-    let change = json!({ "upserts": [model("a/b", json!({"z": 1, "a": 2})), model("a/c", json!({}))], "reason": "first" });
+    let change = json!({ "upserts": [model("a/b", json!({"name": "B", "aliases": []})), model("a/c", json!({}))], "reason": "first" });
     let (status, plan) = api.post("/plan", VIEWER, change.clone()).await;
     assert_eq!((status, plan["changes"].as_array().unwrap().len()), (StatusCode::OK, 2));
     assert_eq!(plan["changes"][0]["action"], "create");
@@ -210,10 +211,10 @@ async fn what_is_applied_is_planned_first_and_is_one_revision() {
     let (_, again) = api.post("/apply", OPERATOR, change).await;
     assert_eq!((again["changed"].as_u64(), again["revision"].as_u64()), (Some(0), Some(revision)));
     let one = api.get("/resources/model/a/b").await;
-    assert_eq!(one["spec"].to_string(), r#"{"a":2,"z":1}"#, "canonical");
+    assert_eq!(one["spec"].to_string(), r#"{"aliases":[],"name":"B"}"#, "canonical");
 
     let (_, pruned) = api.post("/apply", OPERATOR, json!({ "upserts": [model("a/c", json!({}))], "prune": true, "reason": "less" })).await;
-    assert_eq!(pruned["changes"], json!([{ "action": "delete", "kind": "model", "name": "a/b", "before": {"a":2,"z":1}, "after": null }]));
+    assert_eq!(pruned["changes"], json!([{ "action": "delete", "kind": "model", "name": "a/b", "before": one["spec"], "after": null }]));
 }
 
 #[tokio::test]
@@ -559,7 +560,7 @@ async fn a_request_without_a_route_gets_a_json_error() {
     let api = Api::start().await;
     let wrong = api.call(Method::PATCH, "/admin/v1/keys", VIEWER, None).await;
     assert_eq!((code(&wrong), &wrong.1["error"]["message"]), ((405, "method_not_allowed"), &json!("/admin/v1/keys takes GET, POST")));
-    for path in ["/", "/admin/v1", "/admin/v1/", "/admin/v1/keys/a/b/c", "/admin/v2/keys", "/admin/v1/resources/model/"] {
+    for path in ["/", "/admin/v1", "/admin/v1/", "/admin/v1/keys/a/b/c", "/admin/v2/keys", "/admin/v1/resources/key/"] {
         assert_eq!(code(&api.call(Method::GET, path, VIEWER, None).await), (404, "not_found"), "{path}");
         assert_eq!(code(&api.call(Method::GET, path, "", None).await), (401, "unauthorized"), "{path}");
     }

@@ -126,6 +126,7 @@ pub(super) struct EraseQuery {
     /// The end user, as callers send it.
     user: String,
     /// Only the totals in this organisation. Without it: in all.
+    #[serde(alias = "organization")]
     organisation: Option<String>,
 }
 

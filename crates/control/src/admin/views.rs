@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tidegate_admin::OverrideView;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Applied, Key, KeyRole, Override, Person, Resource, ResourceId, SealedCredential};
+use tidegate_proto::v1::{Applied, FieldManager, Key, KeyRole, Override, Person, Resource, ResourceId, SealedCredential};
 
 use crate::state::Id;
 
@@ -58,16 +58,44 @@ pub(super) struct ResourceView {
     /// The revision that last changed it.
     revision: u64,
     spec: Spec,
+    /// Who manages its fields. Absent if it has no owner.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    managers: Vec<ManagerView>,
 }
 
 impl ResourceView {
     pub(super) fn new(id: &Id, resource: &Resource) -> Self {
-        ResourceView { id: id.into(), revision: resource.revision, spec: Spec::new(id, &resource.body) }
+        ResourceView { id: id.into(), revision: resource.revision, spec: Spec::new(id, &resource.body), managers: Vec::new() }
+    }
+
+    pub(super) fn with_managers(self, managers: &[FieldManager]) -> Self {
+        ResourceView { managers: managers.iter().map(ManagerView::from).collect(), ..self }
     }
 
     /// `value` may have a start time that the stored resource lacks.
     pub(super) fn of_override(id: &Id, resource: &Resource, value: &Override) -> Self {
-        ResourceView { id: id.into(), revision: resource.revision, spec: Spec::Override(Box::new(value.into())) }
+        ResourceView { id: id.into(), revision: resource.revision, spec: Spec::Override(Box::new(value.into())), managers: Vec::new() }
+    }
+}
+
+/// A writer of the configuration, and the fields of a resource that it has set.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Manager")]
+pub(super) struct ManagerView {
+    /// `file`, `console`, `api`, `catalog`, or a name that a client chose.
+    name: String,
+    /// Where to edit its fields, such as a file name or a Helm release.
+    source: Option<String>,
+    /// It applies a file, so other managers may not change its fields.
+    declarative: bool,
+    /// Paths such as `prices.prompt` and `limits[spend_per_day]`; `.` is the existence of the resource. Null if it manages all fields.
+    fields: Option<Vec<String>>,
+}
+
+impl From<&FieldManager> for ManagerView {
+    fn from(manager: &FieldManager) -> Self {
+        let FieldManager { name, source, declarative, all_fields, fields } = manager.clone();
+        ManagerView { name, source: (!source.is_empty()).then_some(source), declarative, fields: (!all_fields).then_some(fields) }
     }
 }
 
@@ -94,20 +122,7 @@ impl Spec {
                 Spec::Credential(CredentialSpec { provider, credential, version, kek: kek_id, destinations })
             }),
             Some(Kind::Override) => Override::decode(body.clone()).ok().map(|value| Spec::Override(Box::new((&value).into()))),
-            Some(
-                Kind::Defaults
-                | Kind::Routing
-                | Kind::Provider
-                | Kind::Model
-                | Kind::Endpoint
-                | Kind::Preset
-                | Kind::Class
-                | Kind::Guardrail
-                | Kind::Issuer
-                | Kind::Organisation
-                | Kind::Workspace,
-            )
-            | None => serde_json::from_slice(body).ok().map(Spec::Configuration),
+            Some(_) | None => serde_json::from_slice(body).ok().map(Spec::Configuration),
         };
         spec.unwrap_or_else(|| Spec::Configuration(json!({ "unreadable": true })))
     }

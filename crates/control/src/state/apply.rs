@@ -186,6 +186,9 @@ fn change(draft: &mut Draft<'_>, asked: &Change) -> Result<(), Refused> {
         wanted.insert(declared(Some(id))?, None);
     }
     rollouts::put_declared(draft, wanted, asked.immediate);
+    for ownership in &asked.ownership {
+        draft.put_managers(&declared(ownership.id.as_ref())?, &ownership.managers);
+    }
     for sealed in &asked.credentials {
         credentials::put(draft, sealed)?;
     }
@@ -219,7 +222,9 @@ fn rollback(draft: &mut Draft<'_>, asked: &Rollback) -> Result<(), Refused> {
         let floor = draft.state.history.floor();
         return Err(refuse(RefusalCode::TooOld, format!("history reaches back to revision {floor} only")));
     };
+    let managers = draft.state.history.managers_at(asked.to);
     rollouts::put_declared(draft, wanted, !asked.staged);
+    managers.iter().for_each(|(id, managers)| draft.put_managers(id, managers));
     Ok(())
 }
 

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{AuditChange, AuditEntry, Command, RefusalCode, Refused, Resource, Revision, RevisionChange};
+use tidegate_proto::v1::{AuditChange, AuditEntry, Command, FieldManager, RefusalCode, Refused, Resource, Revision, RevisionChange};
 
 use super::changes::{Changed, Digests};
+use super::managers::to_wire;
 use super::resources::{Reach, body_of};
-use super::{Id, State};
+use super::{Id, ManagerChanges, State};
 
 /// Changes that one line of the audit log lists.
 const AUDIT_CHANGES: usize = 200;
@@ -25,6 +26,7 @@ pub(super) struct Draft<'a> {
     action: Cow<'a, str>,
     noted: bool,
     before: BTreeMap<Id, Option<Arc<Resource>>>,
+    managers_before: ManagerChanges,
     /// Ids that edges have to look up again though the newest side did not change.
     revisited: Vec<Id>,
     kill_streams: bool,
@@ -42,6 +44,7 @@ impl<'a> Draft<'a> {
             action: action.into(),
             noted: false,
             before: BTreeMap::new(),
+            managers_before: ManagerChanges::new(),
             revisited: Vec::new(),
             kill_streams: false,
         }
@@ -73,7 +76,20 @@ impl<'a> Draft<'a> {
             return;
         }
         self.before.entry(id.clone()).or_insert(newest);
+        let is_removed = body.is_none();
         self.state.resources.put(id, body, self.index, reach);
+        if is_removed {
+            self.put_managers(id, &[]);
+        }
+    }
+
+    /// Replaces the managers of a resource. Call it after the resource is put: one that does not exist has none.
+    pub(super) fn put_managers(&mut self, id: &Id, managers: &[FieldManager]) {
+        let managers = if self.body(id).is_some() { managers } else { &[] };
+        if self.state.managers(id) != managers {
+            self.managers_before.entry(id.clone()).or_insert_with(|| self.state.managers(id).to_vec());
+            self.state.managers.put(id, managers);
+        }
     }
 
     /// Edges have to look these up again.
@@ -98,7 +114,11 @@ impl<'a> Draft<'a> {
 
     /// Writes what was done to the history, the audit log and the change records. Returns the new state and how many resources changed.
     pub(super) fn finish(self) -> (State, u32) {
-        let Draft { mut state, index, now_ms, command, action, noted, before, revisited, kill_streams } = self;
+        let Draft { mut state, index, now_ms, command, action, noted, before, managers_before, mut revisited, kill_streams } = self;
+        state.managers.follow_rollout(state.resources.differing(), &managers_before);
+        // A change of managers alone is a revision too, so edges must report that they have reached it.
+        let only_managers: Vec<_> = managers_before.keys().filter(|id| !before.contains_key(id)).cloned().collect();
+        revisited.extend_from_slice(&only_managers);
         let changes: Vec<_> = before
             .into_iter()
             .map(|(id, before)| {
@@ -109,7 +129,7 @@ impl<'a> Draft<'a> {
         let mut ids: Vec<Id> = changes.iter().map(|(id, _, _)| id.clone()).chain(revisited).collect();
         ids.sort();
         ids.dedup();
-        if !changes.is_empty() {
+        if !changes.is_empty() || !only_managers.is_empty() {
             state.revision = index;
             for (id, before, after) in changes.iter().filter(|(id, _, _)| id.kind() == Some(Kind::Endpoint)) {
                 state.prices.note(id.name(), index, now_ms, body_of(before.as_ref()), body_of(after.as_ref()));
@@ -123,17 +143,21 @@ impl<'a> Draft<'a> {
                     after: after.as_deref().cloned(),
                 })
                 .collect();
-            if !declared.is_empty() {
+            if !declared.is_empty() || !only_managers.is_empty() {
                 let (actor, reason) = (command.actor.clone(), command.reason.clone());
-                state.history.push(Revision { index, time_ms: now_ms, actor, reason, changes: declared });
+                let ownership_before = to_wire(managers_before);
+                state.history.push(Revision { index, time_ms: now_ms, actor, reason, changes: declared, ownership_before });
             }
         }
         if noted || !ids.is_empty() {
-            let listed = changes.iter().take(AUDIT_CHANGES).map(|(id, before, after)| AuditChange {
+            let unchanged = only_managers.iter().map(|id| (id, state.newest().get(id), state.newest().get(id)));
+            let all = changes.iter().map(|(id, before, after)| (id, before.as_ref(), after.as_ref())).chain(unchanged);
+            let listed = all.take(AUDIT_CHANGES).map(|(id, before, after)| AuditChange {
                 id: Some(id.into()),
-                before: digest(before.as_ref()),
-                after: digest(after.as_ref()),
+                before: digest(before),
+                after: digest(after),
             });
+            let listed = listed.collect();
             state.audit.push(AuditEntry {
                 index,
                 time_ms: now_ms,
@@ -141,8 +165,8 @@ impl<'a> Draft<'a> {
                 reason: command.reason.clone(),
                 action: action.into_owned(),
                 request_id: command.request_id.clone(),
-                changes: listed.collect(),
-                more: changes.len().saturating_sub(AUDIT_CHANGES) as u32,
+                changes: listed,
+                more: (changes.len() + only_managers.len()).saturating_sub(AUDIT_CHANGES) as u32,
                 ..AuditEntry::default()
             });
         }
@@ -156,23 +180,7 @@ impl<'a> Draft<'a> {
 
 /// Whether operators declare it in a file: what history keeps and a rollback touches.
 pub(super) fn is_declared(id: &Id) -> bool {
-    match id.kind() {
-        Some(Kind::Person | Kind::Key | Kind::Credential | Kind::Override) => false,
-        Some(
-            Kind::Defaults
-            | Kind::Routing
-            | Kind::Provider
-            | Kind::Model
-            | Kind::Endpoint
-            | Kind::Preset
-            | Kind::Class
-            | Kind::Guardrail
-            | Kind::Issuer
-            | Kind::Organisation
-            | Kind::Workspace,
-        )
-        | None => true,
-    }
+    id.kind().is_none_or(Kind::is_configuration)
 }
 
 /// A refusal at a revision that the caller fills in.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
+use prost::Message;
 use tidegate_proto::v1::{Resource, Revision};
 
-use super::Id;
+use super::{Id, ManagerChanges};
 
 /// Revisions that are kept.
 pub const REVISIONS_KEPT: usize = 1_000;
@@ -54,6 +55,15 @@ impl History {
         Some(target)
     }
 
+    /// The managers at a revision, of the resources whose managers have changed since.
+    pub fn managers_at(&self, revision: u64) -> ManagerChanges {
+        let undone = self.revisions.range(revision.saturating_add(1)..).rev().flat_map(|(_, revision)| &revision.ownership_before);
+        let mut target = ManagerChanges::new();
+        // Older revisions come later here and win.
+        target.extend(undone.filter_map(|before| Some((Id::from(before.id.as_ref()?), before.managers.clone()))));
+        target
+    }
+
     /// Every version of a resource that is known, oldest first: the revision and what it was then.
     pub fn of<'a>(&'a self, id: &'a Id) -> impl Iterator<Item = (&'a Arc<Revision>, Option<&'a Resource>)> {
         self.revisions.values().filter_map(move |revision| {
@@ -87,5 +97,6 @@ impl History {
 
 fn weight(revision: &Revision) -> usize {
     let body = |resource: &Option<Resource>| resource.as_ref().map_or(0, |resource| resource.body.len());
-    revision.changes.iter().map(|change| body(&change.before) + body(&change.after)).sum()
+    let bodies = revision.changes.iter().map(|change| body(&change.before) + body(&change.after));
+    bodies.chain(revision.ownership_before.iter().map(Message::encoded_len)).sum()
 }

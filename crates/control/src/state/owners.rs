@@ -77,7 +77,9 @@ impl State {
             .collect();
         self.keep_used_owners(&mut back, |_| false);
         self.keep_workspaces_owned(&mut back);
-        (!back.is_empty()).then(|| self.change_to(back, true))
+        let mut managers = self.history().managers_at(revision.saturating_sub(1));
+        managers.retain(|id, _| back.contains_key(id));
+        (!back.is_empty()).then(|| Change { ownership: self.ownership_of(managers), ..self.change_to(back, true) })
     }
 
     /// Leaves out changes that would leave a workspace without its organisation.

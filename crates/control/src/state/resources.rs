@@ -13,7 +13,7 @@ use tidegate_proto::{Digest, Kind};
 use super::Id;
 
 /// Largest body of a resource.
-pub(super) const BODY_BYTES: usize = 256 << 10;
+pub const BODY_BYTES: usize = 256 << 10;
 
 /// A set of resources and its digest.
 #[derive(Debug, Clone, Default)]

@@ -129,6 +129,7 @@ pub(super) fn revert(draft: &mut Draft<'_>, asked: &RevertRollout) -> Result<(),
         let settled = body_of(draft.state.resources.settled().get(&id)).cloned();
         draft.put(&id, settled, Reach::Cohort);
     }
+    draft.state.managers.before_rollout().iter().for_each(|(id, managers)| draft.put_managers(id, managers));
     enter(draft, &rollout, RolloutStage::Reverted, asked.cause.clone(), rollout.cohort.clone());
     super::credentials::sweep(draft);
     Ok(())
@@ -156,6 +157,7 @@ fn is_risky(id: &Id) -> bool {
             | Kind::Issuer
             | Kind::Organisation
             | Kind::Workspace
+            | Kind::RoleBinding
             | Kind::Credential
             | Kind::Person
             | Kind::Key

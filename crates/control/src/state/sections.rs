@@ -11,10 +11,10 @@ use thiserror::Error;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{
     AuditSection, ChangesSection, FeatureLevelSection, GrantsSection, HealthSection, HistorySection, MembersSection, MetaSection,
-    PricesSection, RequestsSection, ResourcesSection, RolloutsSection,
+    OwnershipSection, PricesSection, RequestsSection, ResourcesSection, RolloutsSection,
 };
 
-use super::{Audit, BrokenChain, Changes, Grants, Health, History, Prices, Requests, Resources, Rollouts, State, feature_level};
+use super::{Audit, BrokenChain, Changes, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State, feature_level};
 
 /// Number of the format of the sections together; goes up when an older build could not read a newer snapshot.
 pub const FORMAT: u32 = 1;
@@ -87,6 +87,9 @@ impl State {
             // Builds that do not know it read every other snapshot.
             sections.push(section(GRANTS, &|| self.grants.to_section().encode_to_vec()));
         }
+        if !self.managers.is_empty() {
+            sections.push(section(OWNERSHIP, &|| self.managers.to_section().encode_to_vec()));
+        }
         if self.feature_level >= FeatureLevel::V3 {
             let stored = FeatureLevelSection { level: self.feature_level.get(), cluster_uid: self.cluster_uid };
             sections.push(section(FEATURE_LEVEL, &|| stored.encode_to_vec()));
@@ -119,6 +122,7 @@ impl State {
         let changes: ChangesSection = take(&mut sections, CHANGES)?;
         let health: HealthSection = take(&mut sections, HEALTH)?;
         let grants: GrantsSection = take_optional(&mut sections, GRANTS)?;
+        let ownership: OwnershipSection = take_optional(&mut sections, OWNERSHIP)?;
         if let Some(unknown) = sections.into_keys().next() {
             return Err(SectionError::Unknown(unknown));
         }
@@ -139,6 +143,7 @@ impl State {
             feature_level: stored_level,
             cluster_uid: stored.cluster_uid,
             resources,
+            managers: Managers::from_section(ownership),
             rollouts: Rollouts::restored(rollouts.rollouts),
             history: History::restored(history.revisions, meta.history_floor),
             prices: Prices::restored(prices.changes),
@@ -199,4 +204,5 @@ const MEMBERS: &str = "members_meta";
 const CHANGES: &str = "changes";
 const HEALTH: &str = "health";
 const GRANTS: &str = "grants";
+const OWNERSHIP: &str = "ownership";
 const FEATURE_LEVEL: &str = "feature_level";

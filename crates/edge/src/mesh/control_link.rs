@@ -52,6 +52,7 @@ pub fn nothing() -> MeshConfig {
         keys_pepper: None,
         policies: Policies::default(),
         issuers: Vec::new(),
+        role_bindings: Vec::new(),
         organisations: Vec::new(),
         workspaces: Vec::new(),
         presets: Vec::new(),

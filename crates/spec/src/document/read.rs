@@ -12,9 +12,9 @@ use tidegate_runtime::text_file;
 
 use super::de::Cause;
 use super::mapping::Mapping;
-use super::mask;
 use super::problem::{Problem, Report, Source};
 use super::tree::{Entry, Node, Span, Value, join};
+use super::{mask, spelling};
 
 /// Environment variables as the process found them. Functions take them as an argument, so that tests have their own.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +59,7 @@ pub fn read<T: DeserializeOwned>(name: &str, text: String, environment: &Environ
         return Err(report);
     };
     apply_environment(&mut tree, environment, &mut report);
+    spelling::normalize(&mut tree, &mut report.problems);
     tree.number_all();
     mask::secrets(&tree, &mut report.sources);
 

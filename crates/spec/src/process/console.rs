@@ -16,6 +16,7 @@ pub use url::PublicUrl;
 
 use super::listener::same_port;
 use crate::document::Place;
+use crate::file::File;
 use crate::validator::Validator;
 use crate::value::{Address, As, Convert, Named, SecretRef};
 
@@ -38,7 +39,7 @@ pub struct ConsoleConfig {
     pub edge_url: Option<PublicUrl>,
     /// Sign-in with OpenID Connect. Admin tokens, API keys and sign-in links work without it.
     pub oidc: Option<OidcConfig>,
-    /// The roles of people who sign in with OpenID Connect. Somebody without a binding cannot sign in.
+    /// The roles of people who sign in with OpenID Connect. Somebody without a binding here or in `role_bindings` cannot sign in.
     #[serde(default)]
     pub bindings: Vec<Binding>,
     /// Whether keys that members created before feature level 4 become personal keys at their creator's next sign-in. They then count against
@@ -148,10 +149,6 @@ impl Validator<'_> {
         if raw.oidc.is_none() && !raw.bindings.is_empty() {
             self.error(place.get("bindings"), "bindings have no effect without an identity provider", "add `console.oidc`");
         }
-        if raw.oidc.is_some() && raw.bindings.is_empty() {
-            let help = "add an entry such as `{ role: viewer, groups: [sre] }` to `console.bindings`";
-            self.warning(place.get("oidc"), "nobody can sign in with the identity provider", help);
-        }
         self.confidential(&raw.url, place.get("url"));
         if raw.edge_url.as_ref().is_some_and(|url| url.prefix().ends_with("/v1")) {
             self.error(place.get("edge_url"), "the console adds `/v1` itself", "remove `/v1`");
@@ -164,6 +161,21 @@ impl Validator<'_> {
             oidc: raw.oidc.as_ref().map(|oidc| self.oidc(oidc, place.get("oidc"))),
             clickhouse: raw.clickhouse.as_ref().map(|clickhouse| self.clickhouse(clickhouse, place.get("clickhouse"))),
             ..raw.clone()
+        }
+    }
+
+    /// For a standalone edge. A control node may get `role_bindings` at any time.
+    pub(crate) fn standalone_sign_in(&mut self, file: &File, root: Place<'_>) {
+        let with_oidc = file.console.as_ref().filter(|console| console.oidc.is_some());
+        match (with_oidc, file.role_bindings.0.is_empty()) {
+            (Some(console), true) if console.bindings.is_empty() => {
+                let help = "add an entry such as `sre: { role: viewer, groups: [sre] }` to `role_bindings`";
+                self.warning(root.get("console").get("oidc"), "nobody can sign in with the identity provider", help);
+            }
+            (None, false) => {
+                self.warning(root.get("role_bindings"), "bindings have no effect without an identity provider", "add `console.oidc`");
+            }
+            (Some(_), _) | (None, true) => {}
         }
     }
 

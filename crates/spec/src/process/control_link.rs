@@ -206,7 +206,7 @@ fn split(address: &str) -> Option<(bool, &str)> {
 }
 
 /// Sections that come from the control plane instead of the file.
-const FROM_CONTROL: [&str; 11] = [
+const FROM_CONTROL: [&str; 12] = [
     "catalog",
     "catalog_file",
     "providers",
@@ -218,6 +218,7 @@ const FROM_CONTROL: [&str; 11] = [
     "routing",
     "organisations",
     "workspaces",
+    "role_bindings",
 ];
 
 /// Default for `kek_timeout`: enough for a call to another network, with its retries.

@@ -1,11 +1,12 @@
 //! `tidegate apply` and related commands: what is declared now, what was declared before, and how it changes.
 
+pub(super) mod ownership;
 pub(super) mod rejections;
 mod shipped;
 mod values;
 
 use std::io::{IsTerminal, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 use tidegate_config::Environment;
 use tidegate_config::resources::{self, ResourceFile};
 use tidegate_config::visible;
+use tidegate_proto::FeatureLevel;
 use tidegate_runtime::Clock;
 
 use super::{BAD_CONFIG, show_problems};
@@ -28,6 +30,9 @@ use crate::output::{Output, moment, table};
 Shows the plan first. Resources that are not in the file are kept unless `--prune` is given. All changes are applied atomically, as one
 revision. Changes that can disrupt traffic roll out in stages: one canary edge per region, then 10% of edges, then all. `--immediate`
 skips the stages.
+
+A file manages the fields that it sets. What was made in the console or through the API stays, also with `--prune`. If the file has
+another value for such a field, nothing is applied unless `--force-conflicts` is given.
 
 Secrets that the file references (`env:`, `file:`) are read locally. The control node encrypts them before replication.
 
@@ -45,7 +50,7 @@ pub(crate) struct ApplyArgs {
     /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
-    /// Delete resources that are not in the file. An organization or workspace that has keys is kept, unless `--delete` names it.
+    /// Delete resources that are not in the file. Those of other managers, and teams that have API keys, are kept unless `--delete` names them.
     #[arg(long)]
     prune: bool,
     /// Delete a resource, such as `workspace/search`. Repeatable. Its keys are rejected from then on.
@@ -57,6 +62,11 @@ pub(crate) struct ApplyArgs {
     /// Apply only if this is still the current revision.
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
+    /// Take over the fields that the console, the API or another manager has set to other values.
+    #[arg(long)]
+    force_conflicts: bool,
+    #[command(flatten)]
+    manager: Manager,
     #[command(flatten)]
     reason: Reason,
     #[command(flatten)]
@@ -78,7 +88,27 @@ pub(crate) struct DiffArgs {
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
+    manager: Manager,
+    #[command(flatten)]
     plane: ControlPlane,
+}
+
+/// In whose name a file is applied.
+#[derive(Debug, Args)]
+struct Manager {
+    /// Name of the file's field manager. Files with different managers do not overwrite or prune each other's resources. Default: `file`.
+    #[arg(long = "manager", value_name = "NAME")]
+    name: Option<String>,
+}
+
+impl Manager {
+    /// Names the manager in a request. Returns the query that names the file. Older nodes reject fields that they do not know.
+    fn add_to(&self, body: &mut Value, file: &Path) -> String {
+        if let Some(name) = &self.name {
+            body["manager"] = name.as_str().into();
+        }
+        format!("?source={}", encode(&file.strip_prefix(".").unwrap_or(file).to_string_lossy()))
+    }
 }
 
 /// `tidegate history`.
@@ -145,24 +175,30 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
     if let Some(expect) = args.expect {
         body["expected_revision"] = expect.into();
     }
-    let plan = client.send_json(Method::POST, "/plan", &body)?;
+    if args.force_conflicts {
+        body["force_conflicts"] = true.into();
+    }
+    let query = args.manager.add_to(&mut body, &args.file);
+    let plan = client.send_json(Method::POST, &format!("/plan{query}"), &body)?;
     if !args.plane.json {
         show(&plan, LONGEST, output);
     }
-    if args.dry_run || nothing(&plan) {
+    let is_rejected = ownership::has_conflicts(&plan) && !args.force_conflicts;
+    if args.dry_run || is_rejected || (nothing(&plan) && !ownership::changes(&plan)) {
         if args.plane.json {
             output.line(&plan);
         }
         rejections::warn(&plan, output);
-        return Ok(ExitCode::SUCCESS);
+        return if is_rejected { Err(ownership::rejection(&plan, "`--force-conflicts`")) } else { Ok(ExitCode::SUCCESS) };
     }
-    if !args.yes && !confirmed(output)? {
+    // A change of managers alone does not affect any request.
+    if !args.yes && !nothing(&plan) && !confirmed(output)? {
         output.note("nothing was changed");
         return Ok(ExitCode::FAILURE);
     }
     // Only the plan that was shown is applied: on another revision the plan would be different.
     body["expected_revision"] = plan["base_revision"].clone();
-    let done = client.send_json(Method::POST, "/apply", &body)?;
+    let done = client.send_json(Method::POST, &format!("/apply{query}"), &body)?;
     finish(&done, &client, &args.plane, output)
 }
 
@@ -171,7 +207,8 @@ pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitC
     let client = AdminClient::new(&args.plane)?;
     let mut body = change_request(&mut declared, &client, output)?;
     body["prune"] = args.prune.into();
-    let plan = client.send_json(Method::POST, "/plan", &body)?;
+    let query = args.manager.add_to(&mut body, &args.file);
+    let plan = client.send_json(Method::POST, &format!("/plan{query}"), &body)?;
     if args.plane.json {
         output.line(&plan);
     } else {
@@ -220,7 +257,7 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
     if !args.plane.json {
         show(&plan, LONGEST, output);
     }
-    if args.dry_run || nothing(&plan) {
+    if args.dry_run || (nothing(&plan) && !ownership::changes(&plan)) {
         if args.plane.json {
             output.line(&plan);
         }
@@ -237,7 +274,7 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
     finish(&done, &client, &args.plane, output)
 }
 
-fn read(path: &std::path::Path, output: &mut Output) -> Option<ResourceFile> {
+fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
     let (declared, report) = resources::load(path, &Environment::of_process(), tidegate_edge::check);
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
@@ -246,13 +283,17 @@ fn read(path: &std::path::Path, output: &mut Output) -> Option<ResourceFile> {
 
 /// The body of `/plan` and `/apply` for a file.
 pub(super) fn change_request(declared: &mut ResourceFile, client: &AdminClient, output: &mut Output) -> anyhow::Result<Value> {
-    shipped::fit_to_cluster(declared, client, output)?;
+    let stores_managers = shipped::fit_to_cluster(declared, client, output)? >= Some(FeatureLevel::V4);
     let upserts: Vec<Value> = declared
         .resources
         .iter()
         .map(|resource| {
             let spec: Value = serde_json::from_slice(&resource.body).unwrap_or_default();
-            json!({ "kind": resource.kind.as_str(), "name": resource.name, "spec": spec })
+            let mut upsert = json!({ "kind": resource.kind.as_str(), "name": resource.name, "spec": spec });
+            if resource.shipped && stores_managers {
+                upsert["from_catalog"] = true.into();
+            }
+            upsert
         })
         .collect();
     let secrets: Vec<Value> = declared
@@ -286,6 +327,7 @@ pub(super) fn show(plan: &Value, longest: usize, output: &mut Output) {
         let (kind, name, keys) = (text("kind"), visible(text("name")), &owner["keys"]);
         output.line(format_args!("= {kind} {name} stays, as keys belong to it: {keys}"));
     }
+    ownership::show(plan, output);
     if nothing(plan) {
         output.line("nothing to change");
         return;

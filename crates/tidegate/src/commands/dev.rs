@@ -169,6 +169,7 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         presets: Vec::new(),
         policies: Policies::default(),
         issuers: Vec::new(),
+        role_bindings: Vec::new(),
         defaults: Defaults {
             model: Some(DEFAULT_MODEL.to_owned()),
             rules: Rules { store_responses: Some(true), ..Rules::default() },

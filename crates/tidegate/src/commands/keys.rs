@@ -106,7 +106,7 @@ pub(crate) struct CreateArgs {
     #[arg(long)]
     name: String,
     /// Organization that owns the key, from `organisations`.
-    #[arg(long)]
+    #[arg(long, alias = "organization")]
     organisation: Option<String>,
     /// Workspace of the key, from `workspaces`.
     #[arg(long)]

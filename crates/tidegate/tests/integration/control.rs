@@ -1,5 +1,6 @@
 //! A cluster as processes, told what to do by the command line alone: three nodes, declarations, keys, drains, a backup.
 
+mod ownership;
 mod privileges;
 mod rejections;
 

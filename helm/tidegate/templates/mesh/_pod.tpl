@@ -26,6 +26,9 @@ containers:
       {{- if $root.Values.declare.prune }}
       - --prune
       {{- end }}
+      {{- if $root.Values.declare.forceConflicts }}
+      - --force-conflicts
+      {{- end }}
       {{- end }}
     env:
       - { name: TIDEGATE_CONTROL, value: "https://{{ include "tidegate.host" (dict "root" $root "name" (printf "%s-control" $fullname)) }}:7203" }

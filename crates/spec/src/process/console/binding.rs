@@ -5,8 +5,8 @@ use serde::Deserialize;
 use tidegate_admin::Role as AdminRole;
 
 use crate::document::Place;
-use crate::validator::Validator;
-use crate::value::{As, Convert};
+use crate::validator::{Validator, validate_body};
+use crate::value::{As, Convert, Named};
 
 /// Gives a role to groups or people.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -25,6 +25,13 @@ pub struct Binding {
     pub organisation: Option<String>,
     /// Restricts `owner` or `member` to this workspace.
     pub workspace: Option<String>,
+}
+
+impl Binding {
+    /// The role of a stored binding. `None` if the body cannot be read, which validation rejects.
+    pub fn role_in(body: &[u8]) -> Option<Role> {
+        validate_body(body, |_, binding: &Binding, _| binding.role)
+    }
 }
 
 /// What a binding gives.
@@ -53,9 +60,27 @@ impl Role {
             Role::KeyHolder => "key holder",
         }
     }
+
+    /// The role of the admin API that covers what it may change beyond an operator's rights. Whoever grants or withdraws it needs that one.
+    #[must_use]
+    pub fn needed_to_grant(self) -> Option<AdminRole> {
+        match self {
+            Role::Admin(AdminRole::Viewer | AdminRole::Operator) | Role::Finance | Role::KeyHolder => None,
+            Role::Admin(role) => Some(role),
+            Role::Owner | Role::Member => Some(AdminRole::KeyAdmin),
+        }
+    }
 }
 
 impl Validator<'_> {
+    pub(crate) fn role_bindings(&mut self, raw: &Named<Binding>, place: Place<'_>) -> Vec<Binding> {
+        for (name, binding) in &raw.0 {
+            self.slug_of(name, "a role binding", place);
+            self.binding(binding, place.get(name));
+        }
+        raw.0.iter().map(|(_, binding)| binding.clone()).collect()
+    }
+
     pub(crate) fn binding(&mut self, raw: &Binding, place: Place<'_>) {
         let scope = (raw.organisation.is_some(), raw.workspace.is_some());
         let (fits, help) = match raw.role {

@@ -48,6 +48,7 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Guardrail
         | Kind::Organisation
         | Kind::Workspace
+        | Kind::RoleBinding
         | Kind::Key
         | Kind::Person
         | Kind::Override => None,

@@ -13,16 +13,17 @@ use tidegate_proto::{FeatureLevel, Kind};
 use crate::admin_client::AdminClient;
 use crate::output::Output;
 
-/// Leaves out the shipped models that need a higher feature level than the cluster has, and says so.
-pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, output: &mut Output) -> anyhow::Result<()> {
+/// Leaves out the shipped models that need a higher feature level than the cluster has, and says so. Returns that level, if the file has such
+/// entries and the cluster reports one.
+pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, output: &mut Output) -> anyhow::Result<Option<FeatureLevel>> {
     if !file.resources.iter().any(|resource| resource.shipped) {
-        return Ok(());
+        return Ok(None);
     }
     // This read is linearizable, so the status after it is current.
     let models = client.get("/resources?kind=model")?;
     let level = client.get("/status")?["feature_level"]["current"].as_u64().and_then(|level| FeatureLevel::new(level.try_into().ok()?));
     // An older node reports no level, and rejects what it does not know.
-    let Some(level) = level else { return Ok(()) };
+    let Some(level) = level else { return Ok(None) };
     if level >= FeatureLevel::V3 {
         file.date_prices();
     } else if file.resources.iter_mut().filter(|resource| resource.shipped).filter_map(without_level_3).count() > 0 {
@@ -44,7 +45,7 @@ pub(super) fn fit_to_cluster(file: &mut ResourceFile, client: &AdminClient, outp
             names.join(", ")
         ));
     }
-    Ok(())
+    Ok(Some(level))
 }
 
 /// Removes the settings of feature level 3 from a model or an endpoint, and the parameters that they are the prices of. `None` if it has none.

@@ -40,6 +40,7 @@ pub(crate) struct KeysArgs {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct KeySpec {
+    #[serde(alias = "organization")]
     organisation: String,
     workspace: String,
     policy: Option<Value>,

@@ -43,6 +43,9 @@ pub(crate) struct ReconcileArgs {
     /// Delete resources that are not in the configuration.
     #[arg(long, requires = "file")]
     prune: bool,
+    /// Take over the fields that the console or the API has set to other values.
+    #[arg(long, requires = "file")]
+    force_conflicts: bool,
     /// API keys, as `tidegate kubernetes keys` takes them.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     keys: Option<PathBuf>,

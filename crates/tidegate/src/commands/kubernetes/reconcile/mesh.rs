@@ -10,7 +10,7 @@ use serde_json::Value;
 use tidegate_config::{Environment, resources};
 
 use super::ReconcileArgs;
-use crate::admin_client::AdminClient;
+use crate::admin_client::{AdminClient, encode};
 use crate::commands::kubernetes::api::{ApiServer, Content};
 use crate::commands::{apply, show_problems};
 use crate::output::Output;
@@ -29,25 +29,43 @@ impl Source<'_> {
         let mut body = apply::change_request(&mut file, control, output)?;
         body["prune"] = self.args.prune.into();
         body["reason"] = self.args.reason.or("tidegate kubernetes reconcile").into();
-        let plan = control.send_json(Method::POST, "/plan", &body)?;
+        if self.args.force_conflicts {
+            body["force_conflicts"] = true.into();
+        }
+        let query = format!("?source={}", encode(&format!("Helm values of {}", self.args.cluster.name)));
+        let plan = control.send_json(Method::POST, &format!("/plan{query}"), &body)?;
         show_problems(&report, output);
 
         let cluster_id = control.get("/status")?["cluster_id"].take();
-        let digest = blake3::hash(format!("{cluster_id} {} {}", body["prune"], body["upserts"]).as_bytes()).to_string();
+        // Without what depends on the feature level, so that finalizing an upgrade does not undo a rollback.
+        let mut upserts = body["upserts"].clone();
+        upserts
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_object_mut)
+            .for_each(|upsert| drop(upsert.remove("from_catalog")));
+        let digest = blake3::hash(format!("{cluster_id} {} {upserts}", body["prune"]).as_bytes()).to_string();
         let record_name = format!("{}-applied", self.args.cluster.name);
         let record = server.secret(&record_name)?;
-        if record.as_ref().is_some_and(|record| was_applied(&record.content, &digest, &plan)) && !rotates_a_secret(&plan) {
+        let is_known = record.as_ref().is_some_and(|record| was_applied(&record.content, &digest, &plan));
+        // The same values take ownership of what they applied before the upgrade was finalized.
+        let only_takes_ownership = apply::nothing(&plan) && apply::ownership::changes(&plan);
+        if is_known && !rotates_a_secret(&plan) && !only_takes_ownership {
             if !apply::nothing(&plan) {
                 output.line("this configuration was applied before; changes that were made since then stay");
             }
             return Ok(());
         }
         apply::show(&plan, apply::LONGEST, output);
+        if apply::ownership::has_conflicts(&plan) && !self.args.force_conflicts {
+            return Err(apply::ownership::rejection(&plan, "`declare.forceConflicts: true`"));
+        }
         // Not a failure: the upgrade that runs this may also replace the edges, and so remove the cause.
         apply::rejections::warn(&plan, output);
         let mut revision = plan["base_revision"].clone();
-        if !apply::nothing(&plan) {
-            revision = control.send_json(Method::POST, "/apply", &body)?["revision"].take();
+        if !apply::nothing(&plan) || only_takes_ownership {
+            revision = control.send_json(Method::POST, &format!("/apply{query}"), &body)?["revision"].take();
             output.line(format_args!("revision {revision}"));
         }
         let content = Content::from([("digest".to_owned(), digest), ("revision".to_owned(), revision.to_string())]);

@@ -1,0 +1,286 @@
+//! The one path by which `/apply`, `PUT` and `DELETE` change the configuration: plan, validate, check roles, seal secrets, write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use http::StatusCode;
+use prost::Message;
+use schemars::JsonSchema;
+use secrecy::SecretString;
+use serde::{Deserialize, Serialize};
+use tidegate_admin::{AdminError, Result};
+use tidegate_proto::v1::{Change, RefusalCode, SealedCredential, command};
+use tidegate_proto::{Kind, Problem};
+
+use super::Admin;
+use super::credentials::{fingerprint, seal};
+use super::planning::{self, Intent, Plan};
+use super::privileges::{NeededRole, Review, Staging, authorize};
+use super::request::WriteContext;
+use super::validation::{Changes, RejectingEdge, Secrets};
+use super::views::{ChangeView, IdView, Written};
+use crate::ownership::{Conflict, ROOT};
+use crate::proposer::SubmitError;
+use crate::state::{Id, ManagerChanges, State};
+
+/// How a change is made.
+pub(super) struct Options<'a> {
+    pub(super) secrets: &'a [SecretInput],
+    pub(super) immediate: bool,
+    pub(super) dry_run: bool,
+    pub(super) conflicts: Conflicts,
+}
+
+/// What happens when a change takes fields from another manager.
+#[derive(Clone, Copy)]
+pub(super) enum Conflicts {
+    /// It fails, with this advice.
+    Reject(&'static str),
+    /// The response lists them.
+    Report,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SecretInput {
+    pub(super) provider: String,
+    pub(super) credential: String,
+    /// Without it the secret has to be there already.
+    #[schemars(with = "Option<String>")]
+    pub(super) secret: Option<SecretString>,
+    /// Where the caller looked for it, for messages.
+    pub(super) reference: Option<String>,
+}
+
+/// What a change or a rollback does.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PlanView {
+    /// The revision that the change was compared with.
+    base_revision: u64,
+    dry_run: bool,
+    changes: Vec<ChangeView>,
+    /// The number of resources that stay as they are, but get other managers.
+    ownership_changes: usize,
+    /// Organisations and workspaces that would be removed, but stay because keys belong to them.
+    kept: Vec<UsedOwner>,
+    /// The roles that it needs besides `operator`.
+    pub(super) needs: Vec<NeededRole>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct UsedOwner {
+    #[serde(flatten)]
+    id: IdView,
+    /// The number of keys that belong to it.
+    keys: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ChangeResponse {
+    #[serde(flatten)]
+    plan: PlanView,
+    /// Fields that the change takes from other managers. It is rejected unless it is forced.
+    conflicts: Vec<ConflictView>,
+    /// Resources that a prune leaves because of other managers.
+    not_pruned: Vec<NotPruned>,
+    /// Organisations and workspaces that are removed by name although keys belong to them. These keys stop working.
+    orphaned: Vec<UsedOwner>,
+    /// Secrets that are new or changed.
+    secrets: Vec<CredentialName>,
+    /// Why all edges get the change at once although `immediate` is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_staged: Option<String>,
+    /// Edges that rejected their configuration before this change. It takes effect there only if it removes the cause.
+    rejecting_edges: Vec<RejectingEdge>,
+    /// Absent in a dry run.
+    #[serde(flatten)]
+    written: Option<Written>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Conflict")]
+struct ConflictView {
+    #[serde(flatten)]
+    id: IdView,
+    /// Its path, or `.` for the whole resource.
+    field: String,
+    /// Its manager, with that manager's source.
+    manager: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct NotPruned {
+    #[serde(flatten)]
+    id: IdView,
+    reason: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct CredentialName {
+    provider: String,
+    credential: String,
+}
+
+impl Admin {
+    /// Makes a change, or only plans it. `precondition` is asked about each state that the change is planned on.
+    pub(super) async fn change(
+        &self,
+        context: &WriteContext,
+        intent: &Intent,
+        options: Options<'_>,
+        precondition: impl Fn(&State) -> Result<()>,
+    ) -> Result<ChangeResponse> {
+        let edges = self.connected().await;
+        let mut refusal = None;
+        for _ in 0..ATTEMPTS {
+            let state = self.read(context.consistency).await?;
+            if !options.dry_run && state.has_applied(&context.request_id) {
+                // The precondition of a repeated request no longer holds, and the state returns its first outcome.
+                let applied = self.write(context, command::Body::Change(Change::default())).await?;
+                let nothing = ChangeResponse::of(&state, &Plan::default(), options.dry_run);
+                return Ok(ChangeResponse { written: Some((&applied).into()), rejecting_edges: edges.rejecting, ..nothing });
+            }
+            precondition(&state)?;
+            let plan = planning::plan(&state, intent);
+            if let (Conflicts::Reject(help), false) = (options.conflicts, plan.conflicts.is_empty()) {
+                return Err(conflict_error(&plan.conflicts, help));
+            }
+            let new_secrets = new_secrets(&state, options.secrets)?;
+            let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
+            let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
+            // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
+            // model, and yet ready: an organisation in it, which is never staged, makes them so.
+            let is_at_once = options.immediate || state.settled().of_kind(Kind::Endpoint).next().is_none();
+            let moved = if is_at_once { None } else { review.moves_with_new_secret() };
+            let immediate = is_at_once || moved.is_some();
+            self.validate((&state, &edges), &plan.changes, &secrets, immediate).await?;
+            self.reject_permissive(&state, &plan.changes)?;
+            let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
+            let mut response = ChangeResponse {
+                secrets: new_secrets.iter().map(name).collect(),
+                not_staged: moved.map(|id| format!("the new secret of {id} must not reach its old destination")),
+                rejecting_edges: edges.rejecting.clone(),
+                ..ChangeResponse::of(&state, &plan, options.dry_run)
+            };
+            response.plan.needs = review.needed_roles();
+            if options.dry_run {
+                return Ok(response);
+            }
+            authorize(&context.principal, &response.plan.needs)?;
+            let change = self.sealed_change(review, &plan.managers, &new_secrets, immediate)?;
+            match self.write(context, command::Body::Change(change)).await {
+                Ok(applied) => return Ok(ChangeResponse { written: Some((&applied).into()), ..response }),
+                // Another change came first: plan again on the new state.
+                Err(SubmitError::Refused(refused)) if refused.code() == RefusalCode::Conflict => refusal = Some(refused),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(refusal.unwrap_or_default().into())
+    }
+
+    fn sealed_change(&self, review: Review<'_>, managers: &ManagerChanges, secrets: &[&SecretInput], immediate: bool) -> Result<Change> {
+        let (state, staging) = (review.state, Staging::of(immediate));
+        let mut change = Change {
+            bindings: review.bindings(review.changes.keys(), staging),
+            ownership: state.ownership_of(managers.clone()),
+            ..state.change_to(review.changes.clone(), immediate)
+        };
+        for new in secrets {
+            let SecretInput { provider, credential, secret: Some(secret), .. } = new else { continue };
+            let destinations = review.destinations_of_new(provider, credential, staging);
+            change.credentials.push(SealedCredential { destinations, ..seal(&self.parts, state, provider, credential, secret)? });
+        }
+        Ok(change)
+    }
+}
+
+/// A change is checked against this state, so it must not be written for another revision.
+pub(super) fn expect_revision(state: &State, expected: Option<u64>) -> Result<()> {
+    let Some(expected) = expected.filter(|expected| *expected != state.revision()) else { return Ok(()) };
+    let message = format!("revision {expected} was expected, the state is at revision {}", state.revision());
+    Err(AdminError { revision: Some(state.revision()), ..AdminError::new(StatusCode::CONFLICT, "conflict", message) })
+}
+
+impl PlanView {
+    /// `kept` are owners with the number of their keys.
+    pub(super) fn new(state: &State, changes: &Changes, managers: &ManagerChanges, kept: &BTreeMap<Id, usize>, dry_run: bool) -> Self {
+        let view = |(id, after): (&Id, &Option<_>)| ChangeView::new(id, state.newest().get(id).map(|stored| &stored.body), after.as_ref());
+        PlanView {
+            base_revision: state.revision(),
+            dry_run,
+            changes: changes.iter().map(view).collect(),
+            ownership_changes: managers
+                .iter()
+                .filter(|(id, new)| !changes.contains_key(id) && state.managers(id) != new.as_slice())
+                .count(),
+            kept: with_keys(kept),
+            needs: Vec::new(),
+        }
+    }
+}
+
+impl ChangeResponse {
+    fn of(state: &State, plan: &Plan, dry_run: bool) -> Self {
+        let conflict = |(id, Conflict { field, manager }): (Id, Conflict)| ConflictView { id: (&id).into(), field, manager };
+        ChangeResponse {
+            plan: PlanView::new(state, &plan.changes, &plan.managers, &plan.kept_for_keys, dry_run),
+            conflicts: plan.conflicts.iter().cloned().map(conflict).collect(),
+            not_pruned: plan.not_pruned.iter().map(|(id, reason)| NotPruned { id: id.into(), reason: reason.clone() }).collect(),
+            orphaned: with_keys(&state.keys_of_removed_owners(&plan.changes)),
+            secrets: Vec::new(),
+            not_staged: None,
+            rejecting_edges: Vec::new(),
+            written: None,
+        }
+    }
+}
+
+impl SecretInput {
+    fn name(&self) -> String {
+        format!("{}/{}", self.provider, self.credential)
+    }
+}
+
+fn conflict_error(conflicts: &[(Id, Conflict)], help: &str) -> AdminError {
+    let problem = |(id, Conflict { field, manager }): &(Id, Conflict)| Problem {
+        resource: Some(id.into()),
+        path: if field == ROOT { String::new() } else { field.clone() },
+        message: format!("it is managed by {manager}"),
+        help: vec![help.to_owned()],
+    };
+    AdminError { status: StatusCode::CONFLICT, code: "ownership_conflict", ..AdminError::invalid(conflicts.iter().map(problem).collect()) }
+}
+
+/// The secrets that are not stored with this value. Fails if one is neither given nor stored.
+fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<Vec<&'s SecretInput>> {
+    let (mut new, mut problems, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for input in secrets {
+        let name = input.name();
+        if !seen.insert(name.clone()) {
+            return Err(AdminError::bad_request(format!("secret `{name}` is given twice")));
+        }
+        let present = state.get(Kind::Credential, &name).and_then(|resource| SealedCredential::decode(resource.body.clone()).ok());
+        match (&input.secret, present) {
+            (Some(secret), Some(present)) if present.fingerprint == fingerprint(&present.cluster, &name, secret) => {}
+            (Some(_), _) => new.push(input),
+            (None, Some(_)) => {}
+            (None, None) => problems.push(Problem {
+                resource: Some((&Id::new(Kind::Provider, &input.provider)).into()),
+                path: "credentials".to_owned(),
+                message: format!("the secret `{}` is neither given nor in the agreed state", input.credential),
+                help: vec![match input.reference.as_deref() {
+                    Some("sealed") => "write `env:NAME` or `file:PATH` in place of `sealed`, and apply again".to_owned(),
+                    Some(reference) => format!("make `{reference}` available where this is applied, and apply again"),
+                    None => "give it with the change".to_owned(),
+                }],
+            }),
+        }
+    }
+    if problems.is_empty() { Ok(new) } else { Err(AdminError::invalid(problems)) }
+}
+
+fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<UsedOwner> {
+    owners.iter().map(|(id, keys)| UsedOwner { id: id.into(), keys: *keys }).collect()
+}
+
+/// How often a change is planned again because the state has changed meanwhile.
+const ATTEMPTS: usize = 5;

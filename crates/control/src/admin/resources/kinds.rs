@@ -1,0 +1,128 @@
+//! The kinds that have typed routes, and the schema of each one's spec.
+
+use std::borrow::Cow;
+use std::marker::PhantomData;
+
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidegate_admin::{Permission, Role, Routes};
+use tidegate_proto::Kind;
+use tidegate_spec::process::console::Binding;
+use tidegate_spec::{resource, schema};
+
+use super::{delete, get, list, put};
+use crate::admin::Admin;
+
+/// A kind of resource, as a type.
+pub(super) trait Typed: JsonSchema + Send + Sync + 'static {
+    const KIND: Kind;
+    /// What a file's entry is read into.
+    type Spec: JsonSchema;
+}
+
+macro_rules! kinds {
+    ($($kind:ident: $spec:ty, $one:literal, $many:literal;)*) => {
+        $(
+            #[derive(JsonSchema)]
+            struct $kind;
+
+            impl Typed for $kind {
+                const KIND: Kind = Kind::$kind;
+                type Spec = $spec;
+            }
+        )*
+
+        fn typed_routes() -> Routes<Admin> {
+            Routes::new()$(.merge(routes_of::<$kind>(Kind::$kind.as_str(), [
+                (concat!("list", stringify!($kind), "Resources"), concat!("List ", $many)),
+                (concat!("get", stringify!($kind), "Resource"), concat!("Read ", $one)),
+                (concat!("put", stringify!($kind), "Resource"), concat!("Create or replace ", $one)),
+                (concat!("delete", stringify!($kind), "Resource"), concat!("Delete ", $one)),
+            ])))*
+        }
+    };
+}
+
+kinds! {
+    Defaults: resource::Defaults, "the defaults of requests, named `mesh`", "the defaults of requests";
+    Routing: tidegate_routing::Settings, "the routing settings, named `mesh`", "the routing settings";
+    Provider: resource::ProviderConfig, "a provider, with its models and endpoints from the catalog", "providers";
+    Model: resource::ModelConfig, "a model", "models";
+    Endpoint: resource::EndpointConfig, "an endpoint", "endpoints";
+    Preset: resource::JsonObject, "a preset", "presets";
+    Class: resource::Class, "a class of models", "classes of models";
+    Guardrail: resource::GuardrailConfig, "a guardrail", "guardrails";
+    Issuer: resource::IssuerConfig, "an issuer of JWTs", "issuers of JWTs";
+    Organisation: resource::OrganisationConfig, "an organization", "organizations";
+    Workspace: resource::WorkspaceConfig, "a workspace", "workspaces";
+    RoleBinding: Binding, "a role binding of the console", "role bindings of the console";
+}
+
+/// The typed routes of all kinds.
+pub(in crate::admin) fn routes() -> Routes<Admin> {
+    let other_spelling = routes_of::<Organisation>("organization", ["list", "get", "put", "delete"].map(|id| (id, "")));
+    typed_routes().merge_undocumented(other_spelling)
+}
+
+/// `operations` has the id and the summary of each route.
+fn routes_of<T: Typed>(segment: &str, operations: [(&'static str, &'static str); 4]) -> Routes<Admin> {
+    let (all, one) = (format!("/resources/{segment}"), format!("/resources/{segment}/{{*name}}"));
+    let ([listing, reading, putting, deleting], operator) = (operations, Permission::Needs(Role::Operator));
+    Routes::new()
+        .get(&all, list::<T>, Permission::Read.to(listing.0, listing.1))
+        .get(&one, get::<T>, Permission::Read.to(reading.0, reading.1))
+        .put(&one, put::<T>, operator.to(putting.0, putting.1))
+        .delete(&one, delete::<T>, operator.to(deleting.0, deleting.1))
+}
+
+/// The JSON of a spec. It is not read into its type here, so that it is stored as it was written and validation reports every problem.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent, bound = "")]
+pub(super) struct Spec<T>(Value, #[serde(skip)] PhantomData<T>);
+
+impl<T> From<Value> for Spec<T> {
+    fn from(spec: Value) -> Self {
+        Spec(spec, PhantomData)
+    }
+}
+
+impl<T> From<Spec<T>> for Value {
+    fn from(spec: Spec<T>) -> Self {
+        spec.0
+    }
+}
+
+impl<T: Typed> JsonSchema for Spec<T> {
+    fn schema_name() -> Cow<'static, str> {
+        format!("{}Spec", T::schema_name()).into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        // Requests are described inline. They refer to the component that the responses bring.
+        if generator.settings().inline_subschemas {
+            return Schema::new_ref(format!("#/components/schemas/{}", Self::schema_name()));
+        }
+        // A stored spec has only the fields that were written, like a request.
+        let settings = SchemaSettings::draft2020_12().with(|settings| (settings.inline_subschemas, settings.meta_schema) = (true, None));
+        let mut schema = settings
+            .with_transform(schema::as_read)
+            .with_transform(RecursiveTransform(allow_text))
+            .into_generator()
+            .into_root_schema_for::<T::Spec>();
+        schema.remove("title");
+        schema
+    }
+}
+
+/// Fractions are stored as text.
+fn allow_text(schema: &mut Schema) {
+    let Some(types) = schema.get_mut("type") else { return };
+    let mut all = types.as_array().cloned().unwrap_or_else(|| vec![types.clone()]);
+    if all.contains(&"number".into()) && !all.contains(&"string".into()) {
+        all.push("string".into());
+        *types = all.into();
+    }
+}

@@ -1,0 +1,63 @@
+//! `tidegate export`: the applied configuration as a file.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::Context;
+use clap::{Args, ValueHint};
+use tidegate_config::export::{self, CatalogEntries, Specs};
+use tidegate_proto::Kind;
+
+use crate::admin_client::{AdminClient, ControlPlane};
+use crate::output::Output;
+
+/// `tidegate export`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Writes the whole configuration, whoever made it, as YAML that `tidegate apply` takes back without a change. It has no API keys and no
+secrets: a provider credential is written as `secret: sealed`, which means the one that is stored. To apply the file elsewhere, replace
+that with `env:NAME` or `file:PATH`.
+
+Examples:
+  tidegate export -o mesh.yaml
+  tidegate export --expand")]
+pub(crate) struct ExportArgs {
+    /// File to write. Default: standard output.
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    output: Option<PathBuf>,
+    /// List the catalog's models and endpoints, in place of `catalog: shipped`.
+    #[arg(long)]
+    expand: bool,
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let mut listed = AdminClient::new(&args.plane)?.get("/resources?configuration=true")?;
+    let mut specs = Specs::new();
+    for resource in listed["resources"].as_array_mut().into_iter().flatten() {
+        let text = |key: &str| resource[key].as_str().unwrap_or_default().to_owned();
+        let (kind, name) =
+            (text("kind").parse::<Kind>().context("this version cannot export the configuration: upgrade it")?, text("name"));
+        // A node before 0.3.0 lists all kinds.
+        if kind.is_configuration() {
+            specs.insert((kind, name), resource["spec"].take());
+        }
+    }
+    let entries = if args.expand { CatalogEntries::Expanded } else { CatalogEntries::Compact };
+    let document = export::document(&specs, entries);
+    let revision = &listed["revision"];
+    let text = if args.plane.json {
+        format!("{document:#}\n")
+    } else {
+        format!("# Exported at revision {revision}.\n{}", export::yaml(&document))
+    };
+    match &args.output {
+        Some(path) => {
+            std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
+            output.note(format_args!("wrote revision {revision} to {}", path.display()));
+        }
+        None => output.text(text),
+    }
+    Ok(ExitCode::SUCCESS)
+}
