@@ -9,6 +9,7 @@ mod emit;
 pub mod export;
 pub mod import;
 pub mod resources;
+pub mod server;
 
 use std::path::Path;
 

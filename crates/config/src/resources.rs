@@ -64,10 +64,14 @@ pub fn load(path: &Path, environment: &Environment, check: Check) -> (Option<Res
 
 /// Checks a text by the rules that hold for every file, and takes it apart.
 pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
-    let reading = match document::read(name, text.into(), environment) {
-        Ok(reading) => reading,
-        Err(report) => return (None, report),
-    };
+    match document::read(name, text.into(), environment) {
+        Ok(reading) => of_reading(reading, environment, check),
+        Err(report) => (None, report),
+    }
+}
+
+/// The same for a text that has been read.
+pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
     let (tree, supplied) = (reading.tree.clone(), Supplied::of(&reading));
     let (config, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {

@@ -190,11 +190,16 @@ impl<'a> Context<'a> {
     }
 
     /// Makes a change through the admin API, in the viewer's name and with `role`. The caller has checked that the viewer may make it.
-    pub(crate) async fn change(&self, role: AdminRole, method: Method, path: &str, mut body: Value) -> Result<Value> {
+    pub(crate) async fn change(&self, role: AdminRole, method: Method, path: &str, body: Value) -> Result<Value> {
+        self.change_with(&[role], method, path, body).await
+    }
+
+    /// The same for a change that needs several roles.
+    pub(crate) async fn change_with(&self, roles: &[AdminRole], method: Method, path: &str, mut body: Value) -> Result<Value> {
         body["reason"] = self.form.required("reason")?.into();
         let request =
             Request::builder().method(method).uri(format!("{PREFIX}{path}")).header("idempotency-key", self.form.required("nonce")?);
-        let response = self.call(role, request, body.to_string().into()).await?;
+        let response = self.call_with(roles, request, body.to_string().into()).await?;
         // A linearizable read, after which this node has the change. If it fails, the next page may be a moment behind.
         let _ = self.call::<Value>(AdminRole::Viewer, Request::get(format!("{PREFIX}/overrides")), Bytes::new()).await;
         self.data.forget_health();
@@ -202,10 +207,14 @@ impl<'a> Context<'a> {
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, role: AdminRole, request: http::request::Builder, body: Bytes) -> Result<T> {
+        self.call_with(&[role], request, body).await
+    }
+
+    async fn call_with<T: DeserializeOwned>(&self, roles: &[AdminRole], request: http::request::Builder, body: Bytes) -> Result<T> {
         let read_only = "This edge is configured by its file, so the console is read-only. Edit the file; the edge reloads it.";
         let admin = self.data.source.admin().ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "read_only", read_only))?;
         let request = request.body(body).map_err(|error| AdminError::bad_request(error.to_string()))?;
-        let response = admin.call(Principal { name: self.viewer.actor.clone(), roles: [role].into() }, request).await?;
+        let response = admin.call(Principal { name: self.viewer.actor.clone(), roles: roles.iter().copied().collect() }, request).await?;
         serde_json::from_slice(&response).map_err(|error| AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", error.to_string()))
     }
 

@@ -17,6 +17,7 @@ pub(crate) mod people;
 pub(crate) mod playground;
 pub(crate) mod rankings;
 pub(crate) mod requests;
+pub(crate) mod setup;
 mod shelf;
 pub(crate) mod sign_in;
 pub(crate) mod status;

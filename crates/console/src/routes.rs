@@ -14,7 +14,7 @@ use crate::access::Right;
 use crate::app::App;
 use crate::context::{Context, Format, Visit, forbidden};
 use crate::pages::{
-    budgets, changes, cluster, health, keys, models, overview, people, playground, rankings, requests, sign_in, status, teams, usage,
+    budgets, changes, cluster, health, keys, models, overview, people, playground, rankings, requests, setup, sign_in, status, teams, usage,
 };
 use crate::params::{Link, Params};
 use crate::ui::assets;
@@ -77,6 +77,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/team" ChangeTeams => teams::page;
     POST "/team/plan" ChangeTeams => teams::plan;
     POST "/team/apply" ChangeTeams => teams::apply;
+    GET "/setup" Operate => setup::page;
+    POST "/setup/provider" Operate => setup::add_provider;
+    POST "/setup/key" Operate => setup::create_key;
     GET "/cluster" ReadMesh => cluster::page;
     POST "/rollouts/{revision}/revert" Operate => cluster::revert;
     GET "/changes" ReadMesh => changes::page;

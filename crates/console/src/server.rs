@@ -1,5 +1,7 @@
 //! The console's listener and threads, and the headers of every response.
 
+mod tls;
+
 use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,9 +19,10 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use thiserror::Error;
 use tidegate_admin::{Limits, Token};
 use tidegate_runtime::listen::{self, BindError};
-use tidegate_runtime::mesh::PlainListener;
+use tidegate_runtime::mesh::{Accept, PlainListener};
 use tidegate_runtime::{Clock, Tasks};
 use tokio::runtime::Runtime;
+use tokio_rustls::rustls::ServerConfig;
 
 use crate::app::App;
 use crate::config::{ConsoleConfig, PublicUrl};
@@ -52,7 +55,17 @@ pub enum StartError {
 
 impl Console {
     /// Binds the address and serves. `tokens` are the admin tokens of the process, which also sign in.
-    pub fn start(mut config: ConsoleConfig, tokens: Vec<Token>, source: Arc<dyn Source>) -> Result<Self, StartError> {
+    pub fn start(config: ConsoleConfig, tokens: Vec<Token>, source: Arc<dyn Source>) -> Result<Self, StartError> {
+        Self::start_with_tls(config, tokens, source, None)
+    }
+
+    /// Like [`Self::start`], but the listener terminates TLS if `tls` is given.
+    pub fn start_with_tls(
+        mut config: ConsoleConfig,
+        tokens: Vec<Token>,
+        source: Arc<dyn Source>,
+        tls: Option<Arc<ServerConfig>>,
+    ) -> Result<Self, StartError> {
         let listener = listen::bind(config.listen).map_err(|error| error.with_setting("console.listen"))?;
         let address = listener.local_addr()?;
         config.url = config.url.with_bound_port(address.port());
@@ -63,7 +76,11 @@ impl Console {
         let handle = runtime.handle().clone();
         let console = Self { url, address, tasks: tasks.clone(), runtime: Some(runtime) };
         let _inside = handle.enter();
-        let listener = Arc::new(PlainListener::new(listen::into_tokio(listener)?));
+        let plain = PlainListener::new(listen::into_tokio(listener)?);
+        let listener: Arc<dyn Accept> = match tls {
+            Some(tls) => Arc::new(tls::TlsListener::new(plain, tls)),
+            None => Arc::new(plain),
+        };
         tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, Limits::CONSOLE, tasks.clone()));
         tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
         Ok(console)

@@ -8,11 +8,13 @@ mod cluster;
 mod credentials;
 mod declared;
 mod edge_queries;
+mod embedded;
 mod error;
 mod feature_level;
 mod history;
 mod keys;
 mod management;
+mod offers;
 mod overrides;
 mod people;
 mod planning;
@@ -45,7 +47,10 @@ use tidegate_runtime::sealing::PublicKeyring;
 use tidegate_runtime::{Clock, Tasks};
 use tokio::time::timeout;
 
+pub(crate) use embedded::Embedded;
+pub use embedded::KnownKey;
 pub use history::audit_entry;
+pub use offers::OfferedProvider;
 pub use privileges::{Inspect, Inspection};
 pub use routes::openapi_document;
 pub use tidegate_admin::{Access, Certificate, Role, Token};
@@ -110,6 +115,8 @@ pub struct AdminParts {
 pub struct Admin {
     parts: Arc<AdminParts>,
     sign_ins: Arc<sign_ins::Pending>,
+    /// Set if the only edge runs in this process.
+    embedded: Option<Arc<Embedded>>,
 }
 
 /// Serves until the admin's tasks are asked to stop or the listener is closed.
@@ -127,7 +134,7 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
-        Admin { parts: Arc::new(parts), sign_ins: Arc::default() }
+        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), embedded: None }
     }
 
     /// Whether this node's disk is nearly full.
@@ -148,7 +155,7 @@ impl Admin {
         Ok(())
     }
 
-    fn upgrades(&self) -> Upgrades {
+    pub(crate) fn upgrades(&self) -> Upgrades {
         Upgrades::new(self.parts.proposer.clone(), self.parts.published.clone(), self.parts.edges.clone())
     }
 
@@ -179,7 +186,9 @@ impl Admin {
 
     /// Gets a command agreed on in the caller's name.
     async fn write(&self, context: &WriteContext, body: command::Body) -> Result<Applied, SubmitError> {
-        self.parts.proposer.submit(self.command(context, body)).await
+        let applied = self.parts.proposer.submit(self.command(context, body)).await?;
+        self.wait_for_embedded_edge(applied.revision).await;
+        Ok(applied)
     }
 
     fn command(&self, context: &WriteContext, body: command::Body) -> Command {

@@ -132,6 +132,21 @@ impl Edges {
         self.followers.len().max(1) * self.agreement.status().members.len().max(1)
     }
 
+    /// Waits until the edges of this node are as `holds` wants them, for at most `limit`. Returns them as they are then.
+    pub(crate) async fn here_when(&self, limit: Duration, holds: impl Fn(&[EdgeStatus]) -> bool) -> Vec<EdgeStatus> {
+        let deadline = Instant::now() + limit;
+        let mut news = self.followers.watch();
+        loop {
+            news.mark_unchanged();
+            let edges = self.here();
+            if holds(&edges) || Instant::now() >= deadline {
+                return edges;
+            }
+            // Without news, the edges are read again too.
+            let _ = timeout(LOOK, news.changed()).await;
+        }
+    }
+
     /// Waits until every live edge (see [`Confirmed`]) has what was revoked at an index, or says which have not.
     pub async fn confirmed(&self, index: u64, limit: Duration) -> Confirmed {
         let deadline = Instant::now() + limit;

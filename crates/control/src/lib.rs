@@ -29,7 +29,9 @@ pub mod usage;
 pub use agreement::{Agreement, Alone};
 pub use edges::{Confirmed, Edges, Gathered};
 pub use machine::Machine;
-pub use node::{AutoJoin, BOOTSTRAP_DELAY, ControlConfig, LEAVE_AFTER, Node, NodeBound, NodeError, NodeServices};
+pub use node::{
+    AutoJoin, BOOTSTRAP_DELAY, ControlConfig, EmbeddedConfig, EmbeddedNode, LEAVE_AFTER, Node, NodeBound, NodeError, NodeServices,
+};
 pub use proposer::{Proposer, SubmitError};
 pub use published::Published;
 pub use relay::{Peers, RelayService};

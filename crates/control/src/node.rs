@@ -4,7 +4,9 @@ mod applied;
 mod archive;
 mod config;
 mod connections;
+mod embedded;
 mod health;
+mod in_memory;
 mod leave;
 mod membership;
 mod mount;
@@ -13,6 +15,7 @@ mod presence;
 mod views;
 
 pub use config::{ControlConfig, NodeBound, NodeError, NodeServices};
+pub use embedded::{EmbeddedConfig, EmbeddedNode};
 pub use health::take_report;
 pub use membership::{AutoJoin, BOOTSTRAP_DELAY};
 pub use tidegate_spec::process::control_node::LEAVE_AFTER;
@@ -25,13 +28,13 @@ use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_consensus::{Consensus, StartError};
 use tidegate_proto::v1::MemberMeta;
 use tidegate_proto::v1::sync_server::SyncServer;
-use tidegate_runtime::mesh::{Admit, Dial, Identity, MeshMetrics, Role};
+use tidegate_runtime::mesh::{Dial, Identity};
 use tidegate_runtime::ops::{Readiness, register_disk_metrics};
 use tidegate_runtime::tls::register_certificate_metrics;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
 use tokio::sync::watch;
 
-use crate::admin::{self, Admin, AdminParts};
+use crate::admin::{self, Admin, AdminParts, Embedded};
 use crate::agreement::Agreement;
 use crate::api::sync::{SyncLimits, SyncParts, SyncService};
 use crate::edges::Edges;
@@ -90,25 +93,20 @@ impl Node {
         services: NodeServices,
         wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
     ) -> Result<Node, NodeError> {
+        let connections = Connections::open(&mut config, &services.registry, wrap)?;
+        register_certificate_metrics(&services.registry, connections.identity.iter().cloned().collect(), connections.clock)?;
+        register_disk_metrics(&services.registry, vec![("state", config.consensus.directory.clone())])?;
+        Self::start_on(connections, config, services, None).await
+    }
+
+    async fn start_on(
+        connections: Connections,
+        config: ControlConfig,
+        services: NodeServices,
+        embedded: Option<Embedded>,
+    ) -> Result<Node, NodeError> {
         let NodeServices { registry, validate, validate_policy, inspect, read_limits, build } = services;
-        let (clock, tasks, admin_tasks) = (Clock::start(), Tasks::new(), Tasks::new());
-        let metrics = MeshMetrics::register(&registry)?;
-        let mut connections = Connections::open(config.identity.clone(), metrics, clock, &tasks)?;
-        connections.dial = wrap(Arc::clone(&connections.dial));
-        register_certificate_metrics(&registry, connections.identity.iter().cloned().collect(), clock)?;
-        let (raft_door, raft) = connections.listen(config.raft_listen, "raft", Admit::roles([Role::Control]), &tasks)?;
-        // Control nodes connect here too, to ask each other for their edges.
-        let (sync_door, sync) = connections.listen(config.sync_listen, "sync", Admit::roles([Role::Edge, Role::Control]), &tasks)?;
-        let (admin_door, admin_bound) =
-            connections.listen(config.admin_listen, "admin", Admit::roles([Role::Admin, Role::Control, Role::Edge]), &admin_tasks)?;
-        // A configured port 0 is replaced by the port that was bound.
-        for (address, bound) in
-            [(&mut config.consensus.address, raft), (&mut config.sync_address, sync), (&mut config.admin_address, admin_bound)]
-        {
-            if let Some(host) = address.strip_suffix(":0") {
-                *address = format!("{host}:{}", bound.port());
-            }
-        }
+        let Connections { clock, tasks, admin_tasks, raft, sync, admin: admin_listener, .. } = connections;
         let operations_server = config.operations.map(OpsServer::bind).transpose()?;
 
         let machine = Machine::new();
@@ -119,7 +117,6 @@ impl Node {
         // Reads the data directory.
         let started = tokio::task::spawn_blocking(move || Consensus::start(raft_config, application, dial, &for_consensus)).await;
         let consensus = started.map_err(|error| StartError::Core(error.to_string()))??;
-        register_disk_metrics(&registry, vec![("state", config.consensus.directory.clone())])?;
         let agreement = Agreement::Raft(consensus.clone());
         let peers = Arc::new(Peers::new(Arc::clone(&connections.dial)));
         let proposer = Proposer::new(agreement.clone(), published.clone(), Arc::clone(&peers), clock);
@@ -180,7 +177,8 @@ impl Node {
             build: build.clone(),
             clock,
             tasks: admin_tasks.clone(),
-        });
+        })
+        .with_embedded(embedded);
         let remembering = consensus.clone();
         let sync_service = Arc::new(SyncService::new(SyncParts {
             presence: presence(&agreement, &config, &build),
@@ -204,9 +202,9 @@ impl Node {
             fleet: Arc::clone(&fleet),
         };
         // On the runtime of consensus: what is served there is light, and heartbeats must not wait for edges or operators.
-        tasks.spawn_on(&consensus.handle(), "raft-listener", mount::serve(mounted, raft_door, tasks.shutdown().clone()));
+        tasks.spawn_on(&consensus.handle(), "raft-listener", mount::serve(mounted, raft.accept, tasks.shutdown().clone()));
         let for_edges = ForEdges { sync: SyncServer::from_arc(sync_service), usage: usage.grpc() };
-        tasks.spawn("sync-listener", mount::serve(for_edges, sync_door, tasks.shutdown().clone()));
+        tasks.spawn("sync-listener", mount::serve(for_edges, sync.accept, tasks.shutdown().clone()));
 
         let upgrades = Upgrades::new(proposer.clone(), published.clone(), edges.clone());
         let upgrade_config = UpgradeConfig { finalize: config.finalize_feature_level, auto_join: config.auto_join.is_some() };
@@ -234,7 +232,7 @@ impl Node {
         tasks.spawn("audit-archive", archive::run(config.audit_archive, published.clone(), tasks.shutdown().clone()));
 
         tasks.spawn("leave-edges", leave_edges(consensus.clone(), followers.clone(), tasks.shutdown().clone()));
-        admin_tasks.spawn("admin-listener", admin::serve(api.clone(), admin_door));
+        admin_tasks.spawn("admin-listener", admin::serve(api.clone(), admin_listener.accept));
 
         let operations = Tasks::with_shutdown(Shutdown::new());
         let operations_bound = operations_server.as_ref().map(OpsServer::local_addr);
@@ -244,7 +242,7 @@ impl Node {
             let region = Some(config.consensus.region.as_str().into());
             server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
         }
-        let bound = NodeBound { raft, sync, admin: admin_bound, operations: operations_bound };
+        let bound = NodeBound { raft: raft.address, sync: sync.address, admin: admin_listener.address, operations: operations_bound };
         Ok(Node {
             consensus,
             peers,

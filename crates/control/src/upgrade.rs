@@ -156,7 +156,7 @@ impl Upgrades {
         self.support().await.suggests_level_2(has_settings || bootstrapped_itself)
     }
 
-    async fn raise(&self, level: FeatureLevel, reason: &str) -> Result<(), SubmitError> {
+    pub(crate) async fn raise(&self, level: FeatureLevel, reason: &str) -> Result<(), SubmitError> {
         let command = Command {
             actor: "system/upgrade".to_owned(),
             reason: reason.to_owned(),

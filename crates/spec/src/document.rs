@@ -22,6 +22,6 @@ pub use escape::visible;
 pub(crate) use place::Place;
 pub use problem::{Finding, Problem, Report, Severity, Source};
 pub(crate) use read::read_structure;
-pub use read::{Environment, Reading, read, read_file};
+pub use read::{Environment, Reading, read, read_file, read_with};
 pub use spelling::SPELLINGS;
 pub use tree::{Entry, Node, SourceId, Span, Value};

@@ -32,7 +32,7 @@ pub struct File {
     pub operations: Operations,
     /// Who may read `/admin/v1` on the operations port. Changes require a restart.
     pub admin: EdgeAdmin,
-    /// The web console, read-only, for an edge without `control`. Off unless it is set. Changes require a restart.
+    /// The web console of `tidegate serve`. An edge without `control` serves it read-only, if it is set. Changes require a restart.
     pub console: Option<ConsoleConfig>,
     /// Worker threads. Changes require a restart.
     pub runtime: WorkerConfig,

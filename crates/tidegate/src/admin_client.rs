@@ -1,5 +1,6 @@
 //! How commands talk to the admin API of a control node.
 
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{Args, ValueHint};
-use http::{Method, Request, header};
+use http::{Method, Request, StatusCode, header};
 use prometheus::Registry;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
@@ -16,14 +17,19 @@ use tidegate_runtime::http_client::{Limits, Transport};
 use tidegate_runtime::mesh::{Dial, Expect, Identity, IdentityFiles, MeshMetrics, MtlsDialer, MtlsOptions, PlainDialer, Role};
 
 use crate::blocking_client::{BlockingClient, is_connect_error};
+use crate::data_dir::{DataDir, LocalServer, Secret, ServerState};
 
 /// Where the control node is, and who calls.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Control plane")]
 pub(crate) struct ControlPlane {
-    /// Admin API URL of any control node. `https` requires `--identity`.
-    #[arg(long = "control", value_name = "URL", default_value = DEFAULT_CONTROL, env = "TIDEGATE_CONTROL", value_hint = ValueHint::Url)]
-    pub(crate) url: String,
+    /// Admin API URL of any control node. `https` requires `--identity`. Default: the `tidegate serve` that runs on this machine, else
+    /// `http://127.0.0.1:7203`.
+    #[arg(long = "control", value_name = "URL", env = "TIDEGATE_CONTROL", value_hint = ValueHint::Url)]
+    pub(crate) url: Option<String>,
+    /// Data directory of `tidegate serve`, which has its address and admin token. Default: `~/.local/share/tidegate/serve` or `/var/lib/tidegate`.
+    #[arg(long, value_name = "DIR", env = "TIDEGATE_DATA_DIR", value_hint = ValueHint::DirPath)]
+    pub(crate) data_dir: Option<PathBuf>,
     /// Directory with an admin client certificate for mTLS: `tls.crt`, `tls.key` and `ca.crt`.
     #[arg(long, value_name = "DIR", env = "TIDEGATE_IDENTITY", value_hint = ValueHint::DirPath)]
     pub(crate) identity: Option<PathBuf>,
@@ -35,8 +41,50 @@ pub(crate) struct ControlPlane {
     pub(crate) json: bool,
     /// Seconds to retry while the control node is unreachable or there is no leader. The default covers a leader change and one connection timeout.
     /// Scripts that start together with the mesh need more.
-    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 10, env = timeout_variable())]
+    #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = DEFAULT_TIMEOUT, env = timeout_variable())]
     pub(crate) timeout: u64,
+}
+
+impl ControlPlane {
+    /// The control node at `url`, with the default timeout.
+    pub(crate) fn at(url: String, identity: Option<PathBuf>, token: Option<SecretString>) -> Self {
+        Self { url: Some(url), data_dir: None, identity, token, json: false, timeout: DEFAULT_TIMEOUT }
+    }
+
+    /// Whether it names no control node, or only the default one.
+    pub(crate) fn is_default(&self) -> bool {
+        self.data_dir.is_none() && self.url.as_deref().is_none_or(|url| url == DEFAULT_CONTROL)
+    }
+
+    /// The URL to call, with the admin token of a local `tidegate serve` if that is what it reaches. Waits for a server that is starting.
+    fn resolved(&self) -> anyhow::Result<(String, ControlPlane)> {
+        let (named, since) = (self.data_dir.as_deref(), Instant::now());
+        let of_server = |server: LocalServer| {
+            let token = self.token.clone().map_or_else(|| server.directory.secret(Secret::AdminToken), Ok)?;
+            Ok((server.addresses.admin, ControlPlane { token: Some(token), ..self.clone() }))
+        };
+        if let Some(url) = &self.url {
+            return match DataDir::find_server(named) {
+                Ok(ServerState::Running(server)) if server.addresses.admin == url.trim_end_matches('/') => of_server(server),
+                Ok(_) | Err(_) => Ok((url.clone(), self.clone())),
+            };
+        }
+        loop {
+            // Before the look at the directory, which a server locks before it listens.
+            let is_default_open = named.is_none() && TcpStream::connect(DEFAULT_CONTROL.trim_start_matches("http://")).is_ok();
+            let is_late = since.elapsed().as_secs() >= self.timeout;
+            match (DataDir::find_server(named)?, named) {
+                (ServerState::Running(server), _) => return of_server(server),
+                (ServerState::Starting, _) if is_late => bail!(NotYet("`tidegate serve` is starting or stopping; try again".to_owned())),
+                (ServerState::Stopped, Some(path)) if is_late => bail!(NotYet(format!("no `tidegate serve` runs on {}", path.display()))),
+                (ServerState::Stopped, None) if is_default_open => return Ok((DEFAULT_CONTROL.to_owned(), self.clone())),
+                (ServerState::Stopped, None) if is_late => {
+                    return Ok((DEFAULT_CONTROL.to_owned(), ControlPlane { timeout: 0, ..self.clone() }));
+                }
+                (ServerState::Starting | ServerState::Stopped, _) => std::thread::sleep(LOOK_FOR_SERVER),
+            }
+        }
+    }
 }
 
 /// The environment variable of `--timeout`. Its former name still works when the current one is not set.
@@ -61,11 +109,14 @@ impl Reason {
 }
 
 /// A control node on this machine.
-pub(crate) const DEFAULT_CONTROL: &str = "http://127.0.0.1:7203";
+const DEFAULT_CONTROL: &str = "http://127.0.0.1:7203";
 /// The operations port of an edge on this machine.
 pub(crate) const LOCAL_EDGE: &str = "http://127.0.0.1:9090";
 /// A joining node may have to catch up before it responds. The size allows for a backup of a million keys.
 const LIMITS: Limits = Limits { timeout: Duration::from_secs(90), max_response_bytes: 1 << 30 };
+/// In seconds.
+const DEFAULT_TIMEOUT: u64 = 10;
+const LOOK_FOR_SERVER: Duration = Duration::from_millis(50);
 /// Wait between two tries.
 const AGAIN: Duration = Duration::from_millis(500);
 /// Path that every route of the admin API begins with.
@@ -87,11 +138,11 @@ struct NotYet(String);
 
 impl AdminClient {
     pub(crate) fn new(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
-        let (scheme, rest) =
-            plane.url.split_once("://").with_context(|| format!("`{}` is no address: write `http://HOST:PORT`", plane.url))?;
+        let (url, plane) = plane.resolved()?;
+        let (scheme, rest) = url.split_once("://").with_context(|| format!("`{url}` is no address: write `http://HOST:PORT`"))?;
         let address = rest.trim_end_matches('/').to_owned();
         if address.is_empty() || address.contains('/') || address.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
-            bail!("`{}` is not the admin address of a control node: write `http://127.0.0.1:7203`", plane.url);
+            bail!("`{url}` is not the admin address of a control node: write `http://127.0.0.1:7203`");
         }
         let dial: Arc<dyn Dial> = match (scheme, &plane.identity) {
             ("https", Some(folder)) => {
@@ -107,20 +158,21 @@ impl AdminClient {
         let transport = Transport::Mesh(dial, Expect::role(Role::Control));
         Ok(AdminClient {
             client: BlockingClient::with_transport(&format!("{scheme}://{address}{PREFIX}"), transport, LIMITS)?,
-            url: plane.url.clone(),
-            token: plane.token.clone(),
+            url,
+            token: plane.token,
             retry_for: Duration::from_secs(plane.timeout),
         })
     }
 
     /// For the read routes, which a standalone edge serves too. If no control node is named and none runs on this machine, it calls the local edge.
     pub(crate) fn for_reads(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
-        let is_absent = |url: &str| {
-            let client = Self::new(&ControlPlane { url: url.to_owned(), timeout: 0, ..plane.clone() });
+        let at = |url: &str| ControlPlane { url: Some(url.to_owned()), ..plane.clone() };
+        let is_absent = |plane: ControlPlane| {
+            let client = Self::new(&ControlPlane { timeout: 0, ..plane });
             client.and_then(|client| client.get("/models")).is_err_and(|error| is_connect_error(&error))
         };
-        let is_standalone = plane.url == DEFAULT_CONTROL && is_absent(DEFAULT_CONTROL) && !is_absent(LOCAL_EDGE);
-        Self::new(&ControlPlane { url: if is_standalone { LOCAL_EDGE.to_owned() } else { plane.url.clone() }, ..plane.clone() })
+        let is_standalone = plane.is_default() && is_absent(plane.clone()) && !is_absent(at(LOCAL_EDGE));
+        Self::new(&if is_standalone { at(LOCAL_EDGE) } else { plane.clone() })
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -177,6 +229,9 @@ impl AdminClient {
             for problem in problems {
                 message.push_str(&format!("\n  {}", problem_line(problem)));
             }
+        }
+        if status == StatusCode::UNAUTHORIZED && self.token.is_none() {
+            message.push_str("\nFor `tidegate serve`, name its `--data-dir`, and run this as a user who can read that directory");
         }
         // These codes say that the control node did nothing.
         if matches!(error["code"].as_str(), Some("no_leader" | "not_running")) {

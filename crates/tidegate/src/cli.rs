@@ -24,7 +24,9 @@ use crate::commands::kubernetes::KubernetesCommand;
 use crate::commands::login::{LoginArgs, SessionArgs};
 use crate::commands::overrides::{DrainArgs, PinArgs};
 use crate::commands::people::PeopleCommand;
+use crate::commands::providers::ProvidersCommand;
 use crate::commands::rankings::RankingsArgs;
+use crate::commands::serve::ServeArgs;
 use crate::commands::top::TopArgs;
 use crate::commands::version;
 use crate::key::KeyEnvName;
@@ -34,9 +36,10 @@ use crate::key::KeyEnvName;
 #[command(name = "tidegate", version = version::with_commit(), propagate_version = true, arg_required_else_help = true)]
 #[command(after_help = "\
 Examples:
-  tidegate dev                            run a local gateway without configuration
+  tidegate dev                            try it with simulated providers
+  tidegate serve                          run it for real, on one machine
   tidegate check tidegate.yaml            validate a configuration file
-  tidegate edge --config tidegate.yaml    serve requests
+  tidegate apply -f tidegate.yaml         apply it
   tidegate explain gen-01JD…              explain a routing decision
 
 Run `tidegate help COMMAND` for the options of a command.")]
@@ -64,6 +67,8 @@ pub(crate) struct Global {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Run the gateway, its control plane and the console in one process.
+    Serve(ServeArgs),
     /// Run a local gateway with simulated providers, without configuration.
     Dev(DevArgs),
     /// Send a prompt to a model and show which provider responded.
@@ -82,6 +87,9 @@ pub(crate) enum Command {
     History(HistoryArgs),
     /// Roll the configuration back to an earlier revision.
     Rollback(RollbackArgs),
+    /// Add built-in providers and manage their credentials, without a file.
+    #[command(subcommand)]
+    Providers(ProvidersCommand),
     /// Manage API keys in the control plane.
     #[command(subcommand)]
     Keys(KeysCommand),

@@ -22,9 +22,11 @@ pub(crate) mod login;
 mod operations;
 pub(crate) mod overrides;
 pub(crate) mod people;
+pub(crate) mod providers;
 mod quota;
 pub(crate) mod rankings;
 mod schema;
+pub(crate) mod serve;
 mod status;
 pub(crate) mod top;
 mod usage;
@@ -43,6 +45,7 @@ const BAD_CONFIG: u8 = 2;
 pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
     let Cli { global, command } = cli;
     match command {
+        Command::Serve(args) => serve::run(&args, &global, output),
         Command::Dev(args) => dev::run(&args, &global, output),
         Command::Edge(args) => edge::run(&args, &global, output),
         Command::Control(args) => control::run(&args, &global, output),
@@ -51,6 +54,7 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Export(args) => export::run(&args, output),
         Command::History(args) => apply::history(&args, output),
         Command::Rollback(args) => apply::rollback(&args, output),
+        Command::Providers(command) => providers::run(&command, output),
         Command::Keys(command) => keys::run(&command, output),
         Command::People(command) => people::run(&command, output),
         Command::Drain(args) => overrides::drain(&args, output),
@@ -83,6 +87,11 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Completions { shell } => Ok(completions::run(shell, output)),
         Command::Version => Ok(version::run(output)),
     }
+}
+
+/// How this program was called, for commands that people copy: a program that was just built is not on the search path.
+fn program() -> String {
+    std::env::args().next().unwrap_or_else(|| "tidegate".to_owned())
 }
 
 /// Shows what is wrong with a configuration, and how much.

@@ -11,6 +11,7 @@ mod cli;
 mod commands;
 mod config_file;
 mod console;
+mod data_dir;
 mod key;
 mod open_files;
 mod output;

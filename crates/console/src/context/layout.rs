@@ -35,7 +35,14 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
             ("People", &["/people"], Right::ReadMesh),
         ],
     ),
-    ("Operate", &[("Cluster", &["/cluster"], Right::ReadMesh), ("Changes", &["/changes"], Right::ReadMesh)]),
+    (
+        "Operate",
+        &[
+            ("Cluster", &["/cluster"], Right::ReadMesh),
+            ("Changes", &["/changes"], Right::ReadMesh),
+            ("Set up", &["/setup"], Right::Operate),
+        ],
+    ),
 ];
 
 impl Visit {

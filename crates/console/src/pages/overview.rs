@@ -8,7 +8,7 @@ use tidegate_admin::read::CredentialRow;
 
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{self, Outage, Summary, Traffic};
-use super::{breakdown, cluster};
+use super::{breakdown, cluster, setup};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -63,6 +63,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         title: "Overview".into(),
         body: html! {
             div.stack #live data-live {
+                (setup::notice(cx))
                 (verdict(cx, &data))
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))

@@ -24,27 +24,42 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         chosen.push(next(&chosen));
     }
     let edge = cx.app.config.edge_url.as_ref();
-    let requests = if cx.rights.has(Right::Details) { cx.link("/requests/{id}").to_string() } else { String::new() };
     let one_more = chosen.iter().chain([&next(&chosen)]).fold(cx.link("/playground"), |link, model| link.and("model", model));
-    let mut response = cx.respond(&models, None, || Page {
+    let response = cx.respond(&models, None, || Page {
         title: "Playground".into(),
         controls: html! { @if edge.is_some() && chosen.len() < MOST_COLUMNS { a.button href=(one_more) { "Add a model" } } },
-        body: match edge {
-            Some(edge) => html! { form.stack data-edge=(edge) data-requests=(requests) { (prompt(&models)) div.columns { @for (at, model) in chosen.iter().enumerate() { (column(at + 1, model)) } } } },
-            None => html! { section.card { (ui::empty("The playground needs the address of an edge", "Set `console.edge_url` to where browsers reach your edges.")) } },
-        },
+        body: form(cx, &models, &chosen, None),
         ..Page::default()
     })?;
-    let policy = edge.and_then(|edge| HeaderValue::try_from(format!("{POLICY} {}", edge.origin())).ok());
-    response.headers_mut().extend(policy.map(|policy| (CONTENT_SECURITY_POLICY, policy)));
-    Ok(response)
+    Ok(allow_edge(cx, response))
 }
 
-fn prompt(models: &[&str]) -> Markup {
+/// `key` fills in the API key's field. The response of a page with this form must pass [`allow_edge`].
+pub(super) fn form(cx: &Context<'_>, models: &[&str], chosen: &[&str], key: Option<&str>) -> Markup {
+    let Some(edge) = &cx.app.config.edge_url else {
+        return html! { section.card { (ui::empty("The playground needs the address of an edge", "Set `console.edge_url` to where browsers reach your edges.")) } };
+    };
+    let requests = if cx.rights.has(Right::Details) { cx.link("/requests/{id}").to_string() } else { String::new() };
+    html! {
+        form.stack data-edge=(edge) data-requests=(requests) {
+            (prompt(models, key))
+            div.columns { @for (at, model) in chosen.iter().enumerate() { (column(at + 1, model)) } }
+        }
+    }
+}
+
+/// Lets the page's script call the edge.
+pub(super) fn allow_edge(cx: &Context<'_>, mut response: Response) -> Response {
+    let policy = cx.app.config.edge_url.as_ref().and_then(|edge| HeaderValue::try_from(format!("{POLICY} {}", edge.origin())).ok());
+    response.headers_mut().extend(policy.map(|policy| (CONTENT_SECURITY_POLICY, policy)));
+    response
+}
+
+fn prompt(models: &[&str], key: Option<&str>) -> Markup {
     html! {
         section.card {
             noscript { p.notice.warn { "The playground needs JavaScript." } }
-            (ui::field("API key. It goes from this page to the edge, and is not stored. Requests are charged to it.", html! { input #key type="password" required autocomplete="off"; }))
+            (ui::field("API key. It goes from this page to the edge, and is not stored. Requests are charged to it.", html! { input #key type="password" value=[key] required autocomplete="off"; }))
             (ui::field("Prompt", html! { textarea #prompt rows="3" required { "Explain in three sentences why there are two tides a day." } }))
             div.actions { button.primary { "Run" } button type="button" data-stop { "Stop" } }
             datalist #models { @for model in models { option value=(model) {} } }

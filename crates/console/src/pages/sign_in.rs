@@ -9,6 +9,7 @@ use http::header::{LOCATION, SET_COOKIE};
 use maud::html;
 use tidegate_admin::{AdminError, Result};
 
+use super::setup;
 use crate::access::Role;
 use crate::app::SIGN_OUT;
 use crate::context::{Visit, forbidden};
@@ -63,7 +64,7 @@ pub(crate) async fn with_link(visit: &Visit) -> Result<Response> {
             .ok_or_else(unusable);
     }
     visit.app.source.record("sign-in link", &action).await?;
-    Ok(start_session(visit, Identity::Link, None))
+    Ok(start_session(visit, Identity::Link, setup::is_needed(visit).then_some("/setup")))
 }
 
 pub(crate) async fn begin_oidc(visit: &Visit) -> Result<Response> {

@@ -147,6 +147,8 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));
     let routes = routes
         .get("/people", read, Read.to("", ""))
+        .get("/offers", read, Read.to("", ""))
+        .get("/resources/provider", read, Read.to("", ""))
         .post("/people/{id}/{action}", change, keys)
         .put("/resources/{kind}/{name}", change, operator)
         .put("/overrides", change, operator)

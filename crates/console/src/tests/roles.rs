@@ -74,6 +74,10 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/people", "/people", None, "voks"),
     ("/people/disable", "/people/disable", Some("person=jwt:a:1"), "k"),
     ("/people/enable", "/people/enable", Some("person=jwt:a:1"), "k"),
+    ("/setup", "/setup", None, "o"),
+    // These need a second role.
+    ("/setup/provider", "/setup/provider", Some("provider=openai&secret=s"), ""),
+    ("/setup/key", "/setup/key", Some("name=n"), ""),
     ("/cluster", "/cluster", None, "voks"),
     ("/rollouts/{revision}/revert", "/rollouts/1/revert", Some(""), "o"),
     ("/changes", "/changes", None, "voks"),

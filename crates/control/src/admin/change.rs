@@ -149,7 +149,7 @@ impl Admin {
             let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
             // model, and yet ready: an organisation in it, which is never staged, makes them so.
-            let is_at_once = options.immediate || state.settled().of_kind(Kind::Endpoint).next().is_none();
+            let is_at_once = options.immediate || self.is_embedded() || state.settled().of_kind(Kind::Endpoint).next().is_none();
             let moved = if is_at_once { None } else { review.moves_with_new_secret() };
             let immediate = is_at_once || moved.is_some();
             self.validate((&state, &edges), &plan.changes, &secrets, immediate).await?;

@@ -2,7 +2,9 @@
 
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
-use super::{Admin, cluster, credentials, declared, feature_level, history, keys, overrides, people, resources, rollouts, status, usage};
+use super::{
+    Admin, cluster, credentials, declared, feature_level, history, keys, offers, overrides, people, resources, rollouts, status, usage,
+};
 
 const READ: Permission = Permission::Read;
 const OPERATOR: Permission = Permission::Needs(Role::Operator);
@@ -63,6 +65,8 @@ pub(super) fn api() -> Routes<Admin> {
         .put("/credentials", credentials::put, SECRETS.to("putCredential", "Encrypt and store a provider's secret. It cannot be read back"))
         .get("/credentials/sealed", credentials::sealed, SECRETS.to("listSealedKeys", "Wrapped data keys, for `tidegate kek rewrap`"))
         .post("/credentials/rewrap", credentials::rewrap, SECRETS.to("rewrapCredentials", "Store data keys wrapped by another sealing key"))
+        .get("/offers", offers::list, READ.to("listOffers", "The built-in providers that `tidegate serve` offers"))
+        .post("/offers/{slug}", offers::accept, SECRETS.to("acceptOffer", "Add an offered provider. Also needs `operator`"))
         .get("/overrides", overrides::list, READ.to("listOverrides", "List overrides"))
         .put("/overrides", overrides::put, OPERATOR.to("putOverride", "Drain, pin or disable a provider or an endpoint"))
         .delete("/overrides", overrides::lift, OPERATOR.to("liftOverride", "Remove an override"))

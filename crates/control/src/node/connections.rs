@@ -1,55 +1,80 @@
-//! How a control node connects and is connected to.
+//! The listeners of a control node, and the dialer with which it reaches other nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use prometheus::Registry;
 use tidegate_runtime::mesh::{
-    Accept, Admit, Dial, Identity, IdentityFiles, MeshMetrics, MtlsDialer, MtlsListener, MtlsOptions, PlainDialer, PlainListener,
+    Accept, Admit, Dial, Identity, MeshMetrics, MtlsDialer, MtlsListener, MtlsOptions, PlainDialer, PlainListener, Role,
 };
 use tidegate_runtime::{Clock, Tasks, listen};
 
-use super::NodeError;
+use super::{ControlConfig, NodeError};
 
 /// How this node connects and is connected to.
 pub(super) struct Connections {
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) dial: Arc<dyn Dial>,
-    metrics: MeshMetrics,
+    pub(super) raft: Listener,
+    pub(super) sync: Listener,
+    pub(super) admin: Listener,
+    pub(super) clock: Clock,
+    /// Own the handshakes of `raft` and `sync`.
+    pub(super) tasks: Tasks,
+    /// Own the handshakes of `admin`.
+    pub(super) admin_tasks: Tasks,
+}
+
+pub(super) struct Listener {
+    pub(super) accept: Arc<dyn Accept>,
+    pub(super) address: SocketAddr,
 }
 
 /// How often certificates are looked at for a change.
 const RELOAD_IDENTITY: Duration = Duration::from_secs(30);
 
 impl Connections {
-    pub(super) fn open(files: Option<IdentityFiles>, metrics: MeshMetrics, clock: Clock, tasks: &Tasks) -> Result<Connections, NodeError> {
-        let Some(files) = files else {
-            tracing::warn!("no identity is configured: everything between nodes is plain, which is for one machine only");
-            return Ok(Connections { identity: None, dial: Arc::new(PlainDialer::default()), metrics });
-        };
-        let identity = Identity::load(files, Identity::DEFAULT_OVERLAP, clock.unix_seconds())?;
-        identity.start(RELOAD_IDENTITY, clock, tasks);
-        let dial = Arc::new(MtlsDialer::new(Arc::clone(&identity), metrics.clone(), MtlsOptions::default()));
-        Ok(Connections { identity: Some(identity), dial, metrics })
-    }
-
-    pub(super) fn listen(
-        &self,
-        address: SocketAddr,
-        what: &'static str,
-        admit: Admit,
-        tasks: &Tasks,
-    ) -> Result<(Arc<dyn Accept>, SocketAddr), NodeError> {
-        let listener = listen::bind_tokio(address).map_err(|error| error.with_setting(what))?;
-        let bound = listener.local_addr().map_err(|source| NodeError::Listener { what, source })?;
-        let door: Arc<dyn Accept> = match &self.identity {
+    /// Binds the addresses of `config`, and replaces port 0 in its advertised addresses with the port that was bound.
+    pub(super) fn open(
+        config: &mut ControlConfig,
+        registry: &Registry,
+        wrap: impl FnOnce(Arc<dyn Dial>) -> Arc<dyn Dial>,
+    ) -> Result<Connections, NodeError> {
+        let (clock, tasks, admin_tasks) = (Clock::start(), Tasks::new(), Tasks::new());
+        let metrics = MeshMetrics::register(registry)?;
+        let load = |files| Identity::load(files, Identity::DEFAULT_OVERLAP, clock.unix_seconds());
+        let identity = config.identity.clone().map(load).transpose()?;
+        let dial: Arc<dyn Dial> = match &identity {
             Some(identity) => {
-                let (identity, metrics) = (Arc::clone(identity), self.metrics.clone());
-                let started = MtlsListener::start(listener, identity, admit, metrics, MtlsOptions::default(), tasks);
-                Arc::new(started.map_err(|source| NodeError::Listener { what, source })?)
+                identity.start(RELOAD_IDENTITY, clock, &tasks);
+                Arc::new(MtlsDialer::new(Arc::clone(identity), metrics.clone(), MtlsOptions::default()))
             }
-            None => Arc::new(PlainListener::new(listener)),
+            None => {
+                tracing::warn!("no identity is configured: everything between nodes is plain, which is for one machine only");
+                Arc::new(PlainDialer::default())
+            }
         };
-        Ok((door, bound))
+        let listen = |address, advertised: &mut String, what, admit, tasks: &Tasks| -> Result<Listener, NodeError> {
+            let socket = listen::bind_tokio(address).map_err(|error| error.with_setting(what))?;
+            let address = socket.local_addr().map_err(|source| NodeError::Listener { what, source })?;
+            if let Some(host) = advertised.strip_suffix(":0") {
+                *advertised = format!("{host}:{}", address.port());
+            }
+            let accept: Arc<dyn Accept> = match &identity {
+                Some(identity) => {
+                    let started = MtlsListener::start(socket, Arc::clone(identity), admit, metrics.clone(), MtlsOptions::default(), tasks);
+                    Arc::new(started.map_err(|source| NodeError::Listener { what, source })?)
+                }
+                None => Arc::new(PlainListener::new(socket)),
+            };
+            Ok(Listener { accept, address })
+        };
+        let raft = listen(config.raft_listen, &mut config.consensus.address, "raft", Admit::roles([Role::Control]), &tasks)?;
+        // Control nodes connect here too, to ask each other for their edges.
+        let sync = listen(config.sync_listen, &mut config.sync_address, "sync", Admit::roles([Role::Edge, Role::Control]), &tasks)?;
+        let everyone = Admit::roles([Role::Admin, Role::Control, Role::Edge]);
+        let admin = listen(config.admin_listen, &mut config.admin_address, "admin", everyone, &admin_tasks)?;
+        Ok(Connections { dial: wrap(dial), identity, raft, sync, admin, clock, tasks, admin_tasks })
     }
 }

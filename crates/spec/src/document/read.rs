@@ -53,6 +53,16 @@ pub struct Reading<T> {
 /// Reads a configuration, or another kind of file. `name` is what messages call it. A text of which nothing can be read yields its report
 /// only.
 pub fn read<T: DeserializeOwned>(name: &str, text: String, environment: &Environment) -> Result<Reading<T>, Report> {
+    read_with(name, text, environment, |_, _| {})
+}
+
+/// Like [`read`]. `edit` may change the tree after the environment's overrides, and add the sources of its own values to the report.
+pub fn read_with<T: DeserializeOwned>(
+    name: &str,
+    text: String,
+    environment: &Environment,
+    edit: impl FnOnce(&mut Node, &mut Report),
+) -> Result<Reading<T>, Report> {
     let mut report = Report { sources: vec![Source { name: name.to_owned(), text }], problems: Vec::new(), files: Vec::new() };
     let Some(mut tree) = Node::read(&report.sources[0].text, 0, &mut report.problems) else {
         mask::unreadable(&mut report.sources);
@@ -60,8 +70,10 @@ pub fn read<T: DeserializeOwned>(name: &str, text: String, environment: &Environ
     };
     apply_environment(&mut tree, environment, &mut report);
     spelling::normalize(&mut tree, &mut report.problems);
-    tree.number_all();
+    // Before the edit: a secret in a section that it removes may be on a line that a message quotes.
     mask::secrets(&tree, &mut report.sources);
+    edit(&mut tree, &mut report);
+    tree.number_all();
 
     let mut whole = None;
     let Some(file) = read_structure(&mut tree, &mut whole, &mut report) else {

@@ -25,7 +25,8 @@ use crate::value::{Address, As, Convert, Named, SecretRef};
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Console")]
 pub struct ConsoleConfig {
-    /// The address and port of its listener. It speaks plain HTTP, so put an ingress or a proxy with TLS in front of it.
+    /// The address and port of its listener. It speaks plain HTTP, so put an ingress or a proxy with TLS in front of it. Only
+    /// `tidegate serve` uses the certificate of the API's listener here too.
     #[serde(default = "listen", with = "As::<Address>")]
     pub listen: SocketAddr,
     /// The address that browsers open, with a path prefix if it has one. It must be `https` unless its host is `localhost` or a loopback

@@ -26,6 +26,7 @@ export const PAGES = {
   team: "/team?organisation=acme&workspace=search",
   people: "/people",
   cluster: "/cluster",
+  setup: "/setup",
   changes: "/changes",
   "sign-in": "/sign-in",
 };

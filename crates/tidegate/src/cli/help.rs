@@ -8,9 +8,9 @@ use super::Cli;
 
 /// Headings and their commands, in the order shown.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Get started", &["dev", "ask", "console"]),
+    ("Get started", &["serve", "dev", "ask", "console"]),
     ("Run", &["edge", "control", "kubernetes"]),
-    ("Configure", &["check", "diff", "apply", "history", "rollback", "catalog", "import", "schema"]),
+    ("Configure", &["providers", "check", "diff", "apply", "history", "rollback", "catalog", "import", "schema"]),
     ("Sign in", &["login", "token", "logout"]),
     ("Keys and certificates", &["keys", "people", "key", "certs", "kek"]),
     ("Monitor and operate", &["status", "health", "edges", "top", "explain", "drain", "pin"]),

@@ -134,7 +134,7 @@ pub(crate) enum ControlCommand {
         #[command(flatten)]
         plane: ControlPlane,
     },
-    /// Back up the replicated state to a file. Secrets stay encrypted.
+    /// Back up configuration, API keys and usage totals to a file. It omits the sealing key, and provider credentials stay encrypted.
     Backup {
         /// Output file.
         #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -195,17 +195,9 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     register_process_metrics(&registry).context("register metrics")?;
     let build = BuildInfo { version: env!("CARGO_PKG_VERSION"), commit: "unknown", rustc: "unknown" };
     register_build_info(&registry, &build).context("register metrics")?;
-    let services = NodeServices {
-        registry,
-        validate: Arc::new(check_resources),
-        inspect: Arc::new(inspect),
-        validate_policy: Arc::new(|policy| key_policy(policy).map(drop)),
-        read_limits: Arc::new(shared_limits),
-        build: env!("CARGO_PKG_VERSION").to_owned(),
-    };
     let address = control.node.consensus.address.clone();
     let (tokens, pepper) = (control.node.access.tokens.clone(), control.node.pepper.clone());
-    let started = Node::start_with_dialer(control.node, services, |dial| PodDialer::wrap(dial, &address));
+    let started = Node::start_with_dialer(control.node, services(registry), |dial| PodDialer::wrap(dial, &address));
     let node = started.await.context("start the control node")?;
     let bound = node.bound();
     for (listener, address) in [("raft", bound.raft), ("sync", bound.sync), ("admin", bound.admin)] {
@@ -251,6 +243,18 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     }
     tracing::info!("stopped");
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// The rules of resources, which the control node does not know itself.
+pub(super) fn services(registry: Registry) -> NodeServices {
+    NodeServices {
+        registry,
+        validate: Arc::new(check_resources),
+        inspect: Arc::new(inspect),
+        validate_policy: Arc::new(|policy| key_policy(policy).map(drop)),
+        read_limits: Arc::new(shared_limits),
+        build: env!("CARGO_PKG_VERSION").to_owned(),
+    }
 }
 
 /// Reloads `raft.peers`, which changes whenever a region is resized. Every other setting needs a restart.

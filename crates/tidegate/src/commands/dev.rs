@@ -38,7 +38,9 @@ use tidegate_runtime::dev_ca::{DevCa, DevCertificates};
 use tidegate_runtime::logging::{self, LogConfig};
 use tidegate_runtime::signals::StopSignals;
 
+use super::program;
 use crate::cli::Global;
+use crate::data_dir::DataDir;
 use crate::key;
 use crate::output::Output;
 use events::EventLog;
@@ -132,7 +134,7 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
     let mut stops = StopSignals::install().context("listen for stop signals")?;
     let data = match &args.data_dir {
         Some(directory) => directory.clone(),
-        None => user_data("dev")?,
+        None => DataDir::of_user("dev")?,
     };
     let certificates =
         DevCa::ensure(&data).context("no place for the development certificates; name a writable directory with --data-dir")?;
@@ -306,23 +308,6 @@ fn with_advice(error: tidegate_edge::StartError) -> anyhow::Error {
             program()
         ),
         error => error.into(),
-    }
-}
-
-/// How this program was called, for commands that people copy: a program that was just built is not on the search path.
-fn program() -> String {
-    std::env::args().next().unwrap_or_else(|| "tidegate".to_owned())
-}
-
-/// `$XDG_DATA_HOME/tidegate/NAME`, else `~/.local/share/tidegate/NAME`.
-fn user_data(name: &str) -> anyhow::Result<PathBuf> {
-    let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let base = set("XDG_DATA_HOME").or_else(|| set("HOME").map(|home| home.join(".local/share")));
-    match base {
-        Some(base) => Ok(base.join("tidegate").join(name)),
-        None => {
-            bail!("neither XDG_DATA_HOME nor HOME is set, so there is no place for the development CA; give one with --data-dir FOLDER")
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! `tidegate edge`: loads a configuration, serves it, and takes over changes while serving.
 
 mod changes;
-mod follow;
+pub(super) mod follow;
 mod loss;
 mod needs;
 mod outline;
@@ -104,6 +104,11 @@ async fn serve(config: Config, environment: Environment, watch: Watch, log: Opti
     let signal = reloader.run_until(&edge, &mut stops).await?;
     tracing::info!(signal, "stopping: new connections are refused, running requests may end");
     drop(console);
+    Ok(drain(edge, &mut stops, &exports).await)
+}
+
+/// Lets running requests end, unless a second signal comes, and exports the last traces.
+pub(super) async fn drain(edge: Edge, stops: &mut StopSignals, exports: &Tasks) -> ExitCode {
     // Losing a branch is safe: a shutdown that is dropped ends with the process, which a second signal asks for.
     let code = tokio::select! {
         Stopped { cut, unsaved } = edge.shutdown() => {
@@ -124,7 +129,7 @@ async fn serve(config: Config, environment: Environment, watch: Watch, log: Opti
     if let Err(unfinished) = exports.close(LAST_EXPORT).await {
         tracing::warn!(%unfinished, "some traces were not exported");
     }
-    Ok(code)
+    code
 }
 
 /// Takes changes of the files over while an edge serves.
@@ -214,19 +219,11 @@ impl Reloader {
 
     fn refuse(&self, edge: &Edge, reason: String) {
         tracing::error!(%reason, "the new configuration is rejected; the previous one stays in use");
-        self.reloads.count("refused");
-        self.tell(edge, FileDifference { refused: Some(reason), restart: Vec::new() });
+        self.reloads.record("refused", FileDifference { refused: Some(reason), restart: Vec::new() }, edge);
     }
 
     fn done(&self, edge: &Edge, result: &str, restart: Vec<&'static str>) {
-        self.reloads.count(result);
-        self.tell(edge, FileDifference { refused: None, restart });
-    }
-
-    fn tell(&self, edge: &Edge, difference: FileDifference) {
-        self.reloads.differs("refused", difference.refused.is_some());
-        self.reloads.differs("restart", !difference.restart.is_empty());
-        edge.differs_from_file(difference);
+        self.reloads.record(result, FileDifference { refused: None, restart }, edge);
     }
 
     fn set_level(&mut self, filter: String) {
@@ -243,7 +240,7 @@ impl Reloader {
     }
 }
 
-fn log_problems(report: &Report) {
+pub(super) fn log_problems(report: &Report) {
     for (problem, line) in report.problems.iter().zip(report.lines()) {
         match problem.severity {
             tidegate_spec::document::Severity::Error => tracing::error!(problem = %line, "configuration"),
@@ -258,13 +255,13 @@ pub(super) fn log_config(file: &LogConfig, global: &Global) -> LogConfig {
 }
 
 /// Metrics about reloads of the file.
-struct Reloads {
+pub(super) struct Reloads {
     results: IntCounterVec,
     differs: IntGaugeVec,
 }
 
 impl Reloads {
-    fn register(registry: &Registry) -> prometheus::Result<Self> {
+    pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let help = "Readings of a changed configuration by result: applied, unchanged, or refused because something in it is wrong.";
         let results = IntCounterVec::new(Opts::new("tidegate_config_reloads_total", help), &["result"])?;
         for result in ["applied", "unchanged", "refused"] {
@@ -280,11 +277,11 @@ impl Reloads {
         Ok(Self { results, differs })
     }
 
-    fn count(&self, result: &str) {
+    /// Counts a reload, and shows in metrics and in the edge's status how the file differs from what runs.
+    pub(super) fn record(&self, result: &str, difference: FileDifference, edge: &Edge) {
         self.results.with_label_values(&[result]).inc();
-    }
-
-    fn differs(&self, reason: &str, differs: bool) {
-        self.differs.with_label_values(&[reason]).set(differs.into());
+        self.differs.with_label_values(&["refused"]).set(difference.refused.is_some().into());
+        self.differs.with_label_values(&["restart"]).set((!difference.restart.is_empty()).into());
+        edge.differs_from_file(difference);
     }
 }

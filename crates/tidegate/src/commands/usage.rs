@@ -12,7 +12,7 @@ use tidegate_ledger::Money;
 use tidegate_spec::value::unix_seconds;
 
 use super::operations;
-use crate::admin_client::{AdminClient, DEFAULT_CONTROL, LOCAL_EDGE, encode};
+use crate::admin_client::{AdminClient, LOCAL_EDGE, encode};
 use crate::blocking_client::is_connect_error;
 use crate::cli::{UsageArgs, UsageFacet, UsagePeriod};
 use crate::output::Output;
@@ -25,7 +25,7 @@ pub(super) fn run(args: &UsageArgs, output: &mut Output) -> anyhow::Result<ExitC
         [] => of_mesh(&path, args, output).or_else(|error| {
             let Ok(rows) = of_edges(&[LOCAL_EDGE.to_owned()], &path, args) else { return Err(error) };
             // A standalone edge has no control node, and that needs no remark.
-            if args.plane.url != DEFAULT_CONTROL || !is_connect_error(&error) {
+            if !args.plane.is_default() || !is_connect_error(&error) {
                 output.note(format!("warning: {error:#}\nThese are the totals that the edge at {LOCAL_EDGE} has, not those of the mesh."));
             }
             Ok(rows)
@@ -261,7 +261,7 @@ mod tests {
             csv: false,
             edge: false,
             url: Vec::new(),
-            plane: ControlPlane { url: String::new(), identity: None, token: None, json: false, timeout: 0 },
+            plane: ControlPlane::at(String::new(), None, None),
         }
     }
 

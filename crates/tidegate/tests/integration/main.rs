@@ -15,5 +15,6 @@ mod mesh;
 mod mesh_processes;
 mod monitoring;
 mod restarts;
+mod serve;
 mod tutorials;
 mod upgrade;

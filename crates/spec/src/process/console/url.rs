@@ -55,6 +55,11 @@ impl PublicUrl {
         self.https
     }
 
+    /// Its host name or IP address, without the port.
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
     pub fn with_bound_port(self, bound: u16) -> Self {
         Self { port: self.port.map(|port| if port == 0 { bound } else { port }), ..self }
     }

@@ -53,6 +53,7 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
             let deleted = keep.map(|most| backup::keep(path, most)).transpose()?.unwrap_or(0);
             let answer = json!({ "file": path, "bytes": backup.len(), "deleted": deleted });
             done(output, plane, &answer, |_| format!("{} bytes in {}", backup.len(), path.display()));
+            output.note(SEALING_KEY_OMITTED);
         }
         ControlCommand::Restore { file, cluster_id, reason, plane } => {
             let backup = std::fs::read(file).with_context(|| format!("read {}", file.display()))?;
@@ -154,6 +155,9 @@ fn print_status(node: &Value, cluster: &Value, output: &mut Output) {
         output.line(reminder);
     }
 }
+
+const SEALING_KEY_OMITTED: &str = "The backup omits the sealing key, without which its provider credentials cannot be decrypted. Keep a copy of \
+                                   that elsewhere: `secrets/sealing-key` in the data directory of `tidegate serve`, or the edges' `kek`.";
 
 #[cfg(test)]
 mod tests {

@@ -26,10 +26,11 @@ use self::files::{MOST_EDGES, PORTS, Plan, PlannedEdge, REGIONS, SESSION_KEY};
 use self::processes::{Processes, last_words, log_of};
 use self::watch::{Timeline, Watch};
 use super::traffic::Traffic;
-use super::{DEFAULT_MODEL, MOST_TRAFFIC, control, fleet, log_config, tenants, user_data, write_private};
+use super::{DEFAULT_MODEL, MOST_TRAFFIC, control, fleet, log_config, tenants, write_private};
 use crate::admin_client::ControlPlane;
 use crate::cli::Global;
 use crate::commands::operations;
+use crate::data_dir::DataDir;
 use crate::output::Output;
 
 /// `tidegate dev mesh`.
@@ -72,7 +73,7 @@ pub(super) fn run(args: &MeshArgs, global: &Global, output: &mut Output) -> anyh
     logging::init(&log_config(global)).context("start logging")?;
     let folder = match &args.data_dir {
         Some(folder) => folder.clone(),
-        None => user_data("mesh")?,
+        None => DataDir::of_user("mesh")?,
     };
     std::fs::create_dir_all(&folder).with_context(|| format!("create the directory {}", folder.display()))?;
     // The files of the processes hold paths, which must be valid wherever a process is started.
@@ -280,7 +281,7 @@ impl Mesh<'_> {
         let one_of = |wanted: &'static str| self.plan.nodes().find(|(_, region)| *region == wanted).map(|(node, _)| node);
         let planes = REGIONS.into_iter().filter_map(|region| {
             let identity = Some(self.plan.path("certs/admin"));
-            Some((region, ControlPlane { url: self.plan.admin(one_of(region)?), identity, token: None, json: true, timeout: 0 }))
+            Some((region, ControlPlane { timeout: 0, ..ControlPlane::at(self.plan.admin(one_of(region)?), identity, None) }))
         });
         let mut watch = Watch::new(planes)?;
         loop {

@@ -24,14 +24,14 @@ use tidegate_spec::replicated::{CompileOptions, EdgeOptions, key_policy};
 use super::needs::Needs;
 
 /// What an edge needs to follow the control plane.
-pub(super) struct ControlLinkSetup {
-    pub(super) services: ControlServices,
+pub(in crate::commands) struct ControlLinkSetup {
+    pub(in crate::commands) services: ControlServices,
     /// Reloaded at once when SIGHUP asks for it.
     pub(super) identity: Option<Arc<Identity>>,
 }
 
 /// Reads the files. The identity is looked at again now and then by a task that ends with `tasks`.
-pub(super) fn services(
+pub(in crate::commands) fn services(
     files: &ControlFiles,
     edge: &EdgeConfig,
     pepper: Option<SecretString>,

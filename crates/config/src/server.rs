@@ -1,0 +1,194 @@
+//! The file of `tidegate serve`, which has both the settings of a process and the resources of `tidegate apply`.
+//!
+//! The two parts are checked separately and by their usual rules. The settings are layered: the server's defaults, then the file, then
+//! `TIDEGATE__` variables, then the command line.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value as Json;
+use tidegate_spec::document::json::canonical;
+use tidegate_spec::document::{self, Node, Problem, Reading, Source, Value, read_file};
+use tidegate_spec::{Check, Config, Environment, File, Report, Scope, Secrets};
+
+use crate::resources::{self, ResourceFile};
+
+/// Settings below and above those of the file, in the file's format.
+#[derive(Debug, Clone)]
+pub struct Layers {
+    pub defaults: Json,
+    pub flags: Json,
+}
+
+/// The settings of the process.
+#[derive(Debug)]
+pub struct Settings {
+    /// It has no resources.
+    pub config: Config,
+    /// The sections as they are written, to find those that a reload changes.
+    pub sections: BTreeMap<&'static str, Json>,
+}
+
+/// Reads the settings of the process. Without a file, they are those of the layers.
+pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment) -> (Option<Settings>, Report) {
+    let reading = read_part(path, environment, |tree, report| {
+        keep_sections(tree, |section| SETTINGS.contains(&section));
+        if let Some(mut all) = layer("the defaults of `tidegate serve`", &layers.defaults, report) {
+            all.span = tree.span;
+            merge(&mut all, tree.clone());
+            *tree = all;
+        }
+        layer("the command line", &layers.flags, report).into_iter().for_each(|flags| merge(tree, flags));
+    });
+    let mut reading = match reading {
+        Ok(reading) => reading,
+        Err(report) => return (None, *report),
+    };
+    if let Some(control) = reading.tree.get("control") {
+        let problem = Problem::at(&reading.tree, control, "`tidegate serve` has its own control node");
+        reading.report.problems.push(problem.help("remove `control`, or run this file with `tidegate edge`"));
+        return (None, reading.report);
+    }
+    let session_key = reading.tree.get("console").and_then(|console| console.get("session_key"));
+    if let Some(own) = session_key.filter(|own| own.text() != layers.defaults["console"]["session_key"].as_str()) {
+        let problem = Problem::at(&reading.tree, own, "`tidegate serve` has its session key in its data directory");
+        reading.report.problems.push(problem.help("remove `session_key`; to use yours, put it into `secrets/session-key` there"));
+    }
+    let sections = SETTINGS.into_iter().filter_map(|name| Some((name, canonical(reading.tree.get(name)?)))).collect();
+    let (config, report) = tidegate_spec::validate(reading, environment, Secrets::Required, Scope::Part, |_| Ok(()));
+    (config.map(|config| Settings { config, sections }), report)
+}
+
+/// Reads the resources, as `tidegate apply` does.
+pub fn resources(path: &Path, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
+    let mut is_empty = false;
+    let reading = read_part(Some(path), environment, |tree, _| {
+        is_empty = tree.is_null();
+        keep_sections(tree, |section| !SETTINGS.contains(&section));
+    });
+    match reading {
+        // An editor or an unfinished copy may have emptied it.
+        Ok(Reading { mut report, tree, .. }) if is_empty => {
+            let problem = Problem::at(&tree, &tree, "the file is empty: everything that it declared would be deleted");
+            report.problems.push(problem.help("write `{}` if that is what you want"));
+            (None, report)
+        }
+        Ok(reading) => resources::of_reading(reading, environment, check),
+        Err(report) => (None, *report),
+    }
+}
+
+fn read_part(
+    path: Option<&Path>,
+    environment: &Environment,
+    edit: impl FnOnce(&mut Node, &mut Report),
+) -> Result<Reading<File>, Box<Report>> {
+    let (name, text) = match path {
+        Some(path) => (path.display().to_string(), read_file(path)?),
+        None => ("the configuration".to_owned(), "{}".to_owned()),
+    };
+    document::read_with(&name, text, environment, edit).map_err(Box::new)
+}
+
+fn keep_sections(tree: &mut Node, is_kept: impl Fn(&str) -> bool) {
+    if let Value::Mapping(sections) = &mut tree.value {
+        sections.edit(|sections| sections.retain(|section| is_kept(&section.key)));
+    }
+}
+
+fn layer(name: &str, values: &Json, report: &mut Report) -> Option<Node> {
+    let text = format!("{values:#}");
+    let node = Node::read(&text, report.sources.len(), &mut report.problems);
+    report.sources.push(Source { name: name.to_owned(), text });
+    node
+}
+
+/// Mappings are merged key by key. Any other value of `above` replaces the one below it, except null.
+fn merge(below: &mut Node, above: Node) {
+    let (Value::Mapping(entries), Value::Mapping(new)) = (&mut below.value, &above.value) else {
+        if !above.is_null() {
+            *below = above;
+        }
+        return;
+    };
+    entries.edit(|entries| {
+        for entry in new.iter().cloned() {
+            match entries.iter_mut().find(|known| known.key == entry.key) {
+                Some(known) => merge(&mut known.node, entry.node),
+                None => entries.push(entry),
+            }
+        }
+    });
+}
+
+/// The sections that configure the process. All others are resources.
+const SETTINGS: [&str; 16] = [
+    "region",
+    "listeners",
+    "operations",
+    "admin",
+    "console",
+    "runtime",
+    "limits",
+    "access_log",
+    "log",
+    "telemetry",
+    "generations",
+    "control",
+    "quota",
+    "ledger",
+    "storage",
+    "keys_pepper",
+];
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn file(text: &str) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
+
+    fn resources(path: &Path, environment: &Environment) -> (Option<ResourceFile>, Report) {
+        super::resources(path, environment, |_| Ok(()))
+    }
+
+    fn layers() -> Layers {
+        Layers {
+            defaults: json!({ "region": "default", "ledger": { "directory": "d", "required": true } }),
+            flags: json!({ "region": "flag" }),
+        }
+    }
+
+    #[test]
+    fn flags_win_over_the_file_and_the_file_over_defaults_key_by_key() {
+        let file = file("region: file\nledger: { required: false }\norganisations: { acme: {} }\n");
+        let (settings, report) = settings(Some(file.path()), &layers(), &Environment::default());
+        assert_eq!(report.render(false), "");
+        let sections = settings.unwrap().sections;
+        assert_eq!(json!(sections), json!({ "region": "flag", "ledger": { "directory": "d", "required": false } }));
+        let (resources, report) = resources(file.path(), &Environment::default());
+        assert_eq!(report.render(false), "");
+        assert_eq!(resources.unwrap().resources.iter().map(|resource| &*resource.name).collect::<Vec<_>>(), ["acme"]);
+    }
+
+    #[test]
+    fn each_problem_is_reported_by_one_part_with_its_line() {
+        let file = file("organisatons: {}\nledger:\n  requird: true\n");
+        let lines = |report: Report| report.findings().map(|finding| (finding.line, finding.message.to_owned())).collect::<Vec<_>>();
+        assert_eq!(lines(settings(Some(file.path()), &layers(), &Environment::default()).1), [(3, "unknown key `requird`".to_owned())]);
+        assert_eq!(lines(resources(file.path(), &Environment::default()).1), [(1, "unknown key `organisatons`".to_owned())]);
+    }
+
+    #[test]
+    fn an_emptied_file_and_the_file_of_a_following_edge_are_rejected() {
+        assert!(resources(file("# nothing\n").path(), &Environment::default()).1.first_error().unwrap().contains("is empty"));
+        assert!(resources(file("{}").path(), &Environment::default()).0.is_some());
+        let edge = file("control: { endpoints: ['http://127.0.0.1:7202'] }");
+        assert!(settings(Some(edge.path()), &layers(), &Environment::default()).1.first_error().unwrap().contains("own control node"));
+    }
+}

@@ -1,0 +1,206 @@
+//! The first run: add a provider, create an API key, and send a request.
+//!
+//! The page stays useful later, as the place to add another provider. Only `tidegate serve` offers any.
+
+use std::ops::ControlFlow;
+
+use axum::response::Response;
+use http::Method;
+use maud::{Markup, html};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidegate_admin::{Result, Role as AdminRole};
+
+use super::fields::items;
+use super::playground;
+use crate::access::{Right, Role};
+use crate::context::{Context, Page, Visit, forbidden};
+use crate::market::Market;
+use crate::params::{Link, encode};
+use crate::session::random_id;
+use crate::ui;
+
+#[derive(Serialize)]
+struct Setup {
+    /// The slugs of the configured providers.
+    providers: Vec<String>,
+    offers: Vec<Offer>,
+    has_key: bool,
+    /// For the first request.
+    model: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Offer {
+    slug: String,
+    name: String,
+    variable: String,
+    variable_is_set: bool,
+    configured: bool,
+    example_model: Option<String>,
+}
+
+/// Whether no request can be served yet, and the console can change that.
+pub(super) fn is_needed(visit: &Visit) -> bool {
+    let source = &visit.app.source;
+    source.admin().is_some() && source.catalog().is_ok_and(|catalog| catalog.models.is_empty())
+}
+
+/// For other pages.
+pub(super) fn notice(cx: &Context<'_>) -> Markup {
+    html! {
+        @if cx.may(Right::Operate) && is_needed(cx) {
+            p.notice.warn { "There are no models yet. " a href=(cx.link("/setup")) { "Add a provider" } }
+        }
+    }
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let data = load(cx).await?;
+    let response = cx.respond(&data, None, || Page { command: "tidegate providers list".into(), ..steps(cx, &data, None) })?;
+    Ok(playground::allow_edge(cx, response))
+}
+
+pub(crate) async fn add_provider(cx: &Context<'_>) -> Result<Response> {
+    if !may_add(cx) {
+        return Err(forbidden("Adding a provider needs `operator` and `secret-admin`. Ask an operator for the role."));
+    }
+    let path = format!("/offers/{}?manager=console", encode(cx.form.required("provider")?));
+    let body = json!({ "secret": cx.form.get("secret"), "base_url": cx.form.get("base_url") });
+    cx.change_with(&[AdminRole::Operator, AdminRole::SecretAdmin], Method::POST, &path, body).await?;
+    Ok(cx.redirect(&cx.link("/setup")))
+}
+
+/// The response is the page, with the new key in its last step.
+pub(crate) async fn create_key(cx: &Context<'_>) -> Result<Response> {
+    if !may_create_key(cx) {
+        return Err(forbidden("Creating an API key without a team needs `key-admin`. Ask an operator for the role."));
+    }
+    // Loaded first: once the key exists, nothing may keep its secret from being shown.
+    let data = load(cx).await?;
+    let created = cx.change(AdminRole::KeyAdmin, Method::POST, "/keys", json!({ "name": cx.form.required("name")? })).await?;
+    let Some(key) = created["key"].as_str() else {
+        return Ok(cx.redirect(&cx.link_to("/keys", created["id"].as_str().unwrap_or_default())));
+    };
+    Ok(playground::allow_edge(cx, cx.show(&steps(cx, &data, Some(key)))))
+}
+
+async fn load(cx: &Context<'_>) -> Result<Setup> {
+    let (offers, providers): (Value, Value) =
+        (cx.read(Link::new("/offers".to_owned())).await?, cx.read(Link::new("/resources/provider".to_owned())).await?);
+    let offers: Vec<Offer> = items(&offers["offers"]).iter().filter_map(|offer| Offer::deserialize(offer).ok()).collect();
+    let providers = items(&providers["resources"]).iter().filter_map(|provider| provider["name"].as_str()).map(str::to_owned).collect();
+    let catalog = cx.catalog()?;
+    let examples = offers.iter().filter(|offer| offer.configured).filter_map(|offer| offer.example_model.as_ref());
+    let chat = catalog.models.values().filter(|model| model.market == Market::Chat).map(|model| &model.slug);
+    let model = examples.chain(chat).find(|slug| catalog.snapshot.model(slug).is_some()).cloned();
+    let mut has_key = false;
+    cx.data.source.keys(None, &mut |key| {
+        has_key = !key.management;
+        if has_key { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    Ok(Setup { providers, offers, has_key, model })
+}
+
+fn may_add(cx: &Context<'_>) -> bool {
+    cx.rights.has_role(Role::Admin(AdminRole::SecretAdmin))
+}
+
+fn may_create_key(cx: &Context<'_>) -> bool {
+    cx.rights.has_role(Role::Admin(AdminRole::KeyAdmin))
+}
+
+fn steps(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Page {
+    let body = html! {
+        (ui::card("1. Add a provider", "", provider_step(cx, data)))
+        (ui::card("2. Create an API key", "", key_step(cx, data, key)))
+        (request_step(cx, data, key))
+    };
+    Page { title: "Set up".into(), body, ..Page::default() }
+}
+
+fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
+    let open: Vec<&Offer> = data.offers.iter().filter(|offer| !offer.configured).collect();
+    let is_first = data.providers.is_empty();
+    let is_any_set = open.iter().any(|offer| offer.variable_is_set);
+    html! {
+        @if !is_first { p { (ui::state("ok", "Added")) " " (data.providers.join(", ")) ". " a href=(cx.link("/models")) { "Models and prices" } } }
+        @if open.is_empty() {
+            p.note { (ui::message("Add providers with `tidegate providers add`, or declare them in a file for `tidegate apply`.")) }
+        } @else if !may_add(cx) {
+            p.note { (ui::message("Adding a provider also needs the role `secret-admin`.")) }
+        } @else {
+            @for offer in open.iter().filter(|offer| offer.variable_is_set) {
+                (form(cx, "/setup/provider", "Added a provider in the console", html! {
+                    input type="hidden" name="provider" value=(offer.slug);
+                    div.submit { button.primary[is_first] { "Add " (offer.name) } " with the server's " code { (offer.variable) } }
+                }))
+            }
+            @if is_first && !is_any_set {
+                (credential_form(cx, &open, is_first))
+            } @else {
+                details { summary { "Add another provider" } (credential_form(cx, &open, false)) }
+            }
+        }
+    }
+}
+
+fn credential_form(cx: &Context<'_>, offers: &[&Offer], is_next: bool) -> Markup {
+    let fields = html! {
+        (ui::field("Provider", html! { select name="provider" { @for offer in offers { option value=(offer.slug) { (offer.name) } } } }))
+        (ui::field("Provider credential", html! { input type="password" name="secret" required autocomplete="off"; }))
+        (ui::field("Base URL, optional", html! { input type="url" name="base_url" placeholder="The provider's own"; }))
+        div.submit { button.primary[is_next] { "Add provider" } }
+    };
+    html! {
+        (form(cx, "/setup/provider", "Added a provider in the console", fields))
+        p.note { (ui::message("The credential is stored encrypted. Declare clouds and your own model servers in a file for `tidegate apply`.")) }
+    }
+}
+
+fn key_step(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Markup {
+    let fields = html! {
+        (ui::field("Name", html! { input name="name" value="first" required maxlength="100"; }))
+        div.submit { button.primary[!data.providers.is_empty()] { "Create key" } }
+    };
+    let keys = html! { a href=(cx.link("/keys")) { "Keys and teams" } };
+    html! {
+        @if let Some(key) = key {
+            p { (ui::state("ok", "Created")) " Copy the API key now. It is not stored, and cannot be shown again." }
+            div #secret { (ui::snippet("The API key", key)) }
+        } @else if data.has_key {
+            p { (ui::state("ok", "Created")) " Create more, with teams and budgets, in " (keys) "." }
+        } @else if may_create_key(cx) {
+            (form(cx, "/setup/key", "Created the first API key in the console", fields))
+            p.note { "Clients use it in place of the provider credential. It has no limits and does not expire; " (keys) " sets those." }
+        } @else {
+            p.note { (ui::message("Creating an API key needs the role `key-admin`.")) }
+        }
+    }
+}
+
+fn request_step(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Markup {
+    const TITLE: &str = "3. Send a request";
+    let (Some(model), Some(edge), true) = (&data.model, &cx.app.config.edge_url, data.has_key || key.is_some()) else {
+        let missing = if cx.app.config.edge_url.is_some() { "a provider and an API key" } else { "the setting `console.edge_url`" };
+        return ui::card(TITLE, &format!("This needs {missing}."), Markup::default());
+    };
+    let body = json!({ "model": model, "messages": [{ "role": "user", "content": "Hello" }] }).to_string().replace('\'', r"'\''");
+    let curl =
+        format!("curl {edge}/v1/chat/completions \\\n  -H \"Authorization: Bearer {}\" \\\n  -d '{body}'", key.unwrap_or("$TIDEGATE_KEY"));
+    html! {
+        (ui::card(TITLE, &format!("The base URL for OpenAI's SDKs is `{edge}/v1`. Use a terminal, or the form below."), ui::snippet("Command", &curl)))
+        (playground::form(cx, &[], &[model], key))
+    }
+}
+
+/// Like [`ui::change_form`], with a reason that need not be typed.
+fn form(cx: &Context<'_>, path: &str, reason: &str, fields: Markup) -> Markup {
+    html! {
+        form.change method="post" action=(cx.link(path)) {
+            input type="hidden" name="nonce" value=(random_id());
+            input type="hidden" name="reason" value=(reason);
+            (fields)
+        }
+    }
+}

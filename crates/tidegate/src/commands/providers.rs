@@ -1,0 +1,233 @@
+//! `tidegate providers …`: adds built-in providers to a running server or mesh, without a file.
+
+mod credential;
+mod offers;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+use clap::{Args, Subcommand, ValueHint};
+use http::Method;
+use secrecy::ExposeSecret;
+use serde_json::{Value, json};
+use tidegate_config::{Environment, visible};
+use tidegate_control::admin::OfferedProvider;
+use tidegate_spec::document::suggest;
+
+use self::credential::CredentialFile;
+pub(super) use self::offers::offered;
+use super::apply::rejections;
+use super::program;
+use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
+use crate::output::{Output, table};
+
+/// `tidegate providers …`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ProvidersCommand {
+    /// List the configured providers, and those whose credential variable is set.
+    List {
+        /// Also list the other providers that `add` takes.
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        plane: ControlPlane,
+    },
+    /// Add a built-in provider with the catalog's models and prices.
+    #[command(after_help = "\
+The provider credential is the first of: `--credential-file`; the provider's usual variable, such as OPENAI_API_KEY, here or in the
+environment of `tidegate serve`; what you type at the prompt. It is stored encrypted, so the variable is not needed again.
+
+Clouds and your own model servers need more settings. Declare those in a file, and use `tidegate apply`.
+
+Examples:
+  tidegate providers add openai
+  tidegate providers add anthropic --credential-file anthropic.txt
+  tidegate providers add openai --base-url https://eu.api.openai.com/v1")]
+    Add {
+        /// Provider slug, from `tidegate providers list --all`.
+        #[arg(value_name = "PROVIDER")]
+        slug: String,
+        /// Address of the provider's API, in place of its usual one.
+        #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
+        base_url: Option<String>,
+        #[command(flatten)]
+        credential: CredentialFile,
+        #[command(flatten)]
+        change: Change,
+    },
+    /// Replace the secret of a provider credential.
+    #[command(after_help = "Example:\n  tidegate providers set-credential openai --credential-file new.txt")]
+    SetCredential {
+        /// Provider slug.
+        #[arg(value_name = "PROVIDER")]
+        slug: String,
+        /// Name of the credential, if the provider has several.
+        #[arg(long)]
+        name: Option<String>,
+        #[command(flatten)]
+        credential: CredentialFile,
+        #[command(flatten)]
+        change: Change,
+    },
+    /// Delete a provider with its credentials and the catalog's endpoints.
+    Remove {
+        /// Provider slug.
+        #[arg(value_name = "PROVIDER")]
+        slug: String,
+        #[command(flatten)]
+        change: Change,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Change {
+    #[command(flatten)]
+    reason: Reason,
+    #[command(flatten)]
+    plane: ControlPlane,
+}
+
+pub(super) fn run(command: &ProvidersCommand, output: &mut Output) -> anyhow::Result<ExitCode> {
+    match command {
+        ProvidersCommand::List { all, plane } => list(*all, plane, output)?,
+        ProvidersCommand::Add { slug, base_url, credential, change } => add(slug, base_url.as_deref(), credential, change, output)?,
+        ProvidersCommand::SetCredential { slug, name, credential, change } => {
+            set_credential(slug, name.as_deref(), credential, change, output)?;
+        }
+        ProvidersCommand::Remove { slug, change } => {
+            let client = AdminClient::new(&change.plane)?;
+            let body = json!({ "reason": change.reason.or(format!("tidegate providers remove {slug}")) });
+            let done = client.send_json(Method::DELETE, &path_of(slug), &body)?;
+            change.report(&done, &format!("removed {slug} with {}", endpoints(&done)), &client, output)?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn list(all: bool, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<()> {
+    let client = AdminClient::new(plane)?;
+    let (configured, at_server) = (client.get("/resources/provider")?, set_at_server(&client)?);
+    let configured = items(&configured["resources"]);
+    let row = |slug: &str, state: &str, credentials: Vec<&str>| json!({ "provider": slug, "state": state, "credentials": credentials });
+    let mut rows: Vec<Value> =
+        configured.iter().map(|provider| row(text(&provider["name"]), "configured", credential_names(provider))).collect();
+    let mut others = offered(&Environment::of_process());
+    others.retain(|other| configured.iter().all(|provider| provider["name"] != *other.slug));
+    let (ready, rest): (Vec<_>, Vec<_>) = others.iter().partition(|other| other.secret.is_some() || at_server.contains(&other.slug));
+    rows.extend(ready.iter().map(|provider| row(&provider.slug, "offered", vec![&provider.variable])));
+    rows.extend(rest.iter().filter(|_| all).map(|provider| row(&provider.slug, "available", vec![&provider.variable])));
+    if plane.json {
+        output.line(json!({ "providers": rows }));
+        return Ok(());
+    }
+    if !rows.is_empty() {
+        let cells = |row: &Value| {
+            let credentials = items(&row["credentials"]).iter().map(text).collect::<Vec<_>>().join(", ");
+            [text(&row["provider"]), text(&row["state"]), &credentials].map(|cell| visible(cell).to_string()).into()
+        };
+        output.text(table(&["PROVIDER", "STATE", "CREDENTIALS"], rows.iter().map(cells)));
+    }
+    if let Some(OfferedProvider { slug, variable, .. }) = ready.first() {
+        output.note(format_args!("{variable} is set; to use it: {} providers add {slug}", program()));
+    } else if rows.is_empty() {
+        output.note(format_args!("no provider is configured; `{} providers list --all` lists those that can be added", program()));
+    }
+    Ok(())
+}
+
+fn add(slug: &str, base_url: Option<&str>, credential: &CredentialFile, change: &Change, output: &mut Output) -> anyhow::Result<()> {
+    let offers = offered(&Environment::of_process());
+    let provider = offers.iter().find(|provider| provider.slug == slug).with_context(|| not_offered(slug, &offers))?;
+    let client = AdminClient::new(&change.plane)?;
+    if items(&client.get("/resources/provider")?["resources"]).iter().any(|provider| provider["name"] == slug) {
+        bail!("{slug} is configured already; `{} providers set-credential {slug}` replaces its credential", program());
+    }
+    let reason = change.reason.or(format!("tidegate providers add {slug}"));
+    let given = credential.read()?.or_else(|| provider.secret.clone());
+    let done = if given.is_none() && set_at_server(&client)?.contains(&provider.slug) {
+        client.send_json(Method::POST, &format!("/offers/{slug}"), &json!({ "base_url": base_url, "reason": reason }))?
+    } else {
+        let secret = given.map_or_else(|| credential::ask(&provider.name, Some(&provider.variable), output), Ok)?;
+        let spec = base_url.map_or_else(|| json!({}), |url| json!({ "base_url": url }));
+        let body = json!({ "spec": spec, "revision": 0, "secrets": { &provider.variable: secret.expose_secret() }, "reason": reason });
+        client.send_json(Method::PUT, &path_of(slug), &body)?
+    };
+    change.report(&done, &format!("added {slug} with {}", endpoints(&done)), &client, output)?;
+    if let Some(model) = provider.example_model.as_ref().filter(|_| !change.plane.json) {
+        let tidegate = program();
+        output.note(format_args!("Try it:\n  export TIDEGATE_KEY=$({tidegate} keys create --name first)"));
+        output.note(format_args!("  {tidegate} ask --model {model} 'Say hello.'"));
+    }
+    Ok(())
+}
+
+fn set_credential(slug: &str, name: Option<&str>, credential: &CredentialFile, change: &Change, output: &mut Output) -> anyhow::Result<()> {
+    let client = AdminClient::new(&change.plane)?;
+    let provider = client.get(&path_of(slug))?;
+    let names = credential_names(&provider);
+    let name = match (name, names.as_slice()) {
+        (_, []) => bail!("{slug} has no stored credential"),
+        (None, [only]) => *only,
+        (Some(name), _) if names.contains(&name) => name,
+        _ => bail!("choose one of the credentials of {slug} with --name: {}", names.join(", ")),
+    };
+    // Not the usual variable, which may still have the secret that is being replaced.
+    let secret = credential.read()?.map_or_else(|| credential::ask(slug, None, output), Ok)?;
+    let reason = change.reason.or(format!("tidegate providers set-credential {slug}"));
+    let body = json!({ "provider": slug, "credential": name, "secret": secret.expose_secret(), "reason": reason });
+    let done = client.send_json(Method::PUT, "/credentials", &body)?;
+    change.report(&done, &format!("replaced {slug}/{}", visible(name)), &client, output)
+}
+
+impl Change {
+    fn report(&self, done: &Value, summary: &str, client: &AdminClient, output: &mut Output) -> anyhow::Result<()> {
+        if self.plane.json {
+            output.line(done);
+        } else {
+            output.line(format_args!("{summary}; revision {}", done["revision"]));
+        }
+        rejections::check(done, client, output)
+    }
+}
+
+/// The slugs of the providers whose variable the server has.
+fn set_at_server(client: &AdminClient) -> anyhow::Result<Vec<String>> {
+    let offers = client.get("/offers")?;
+    Ok(items(&offers["offers"])
+        .iter()
+        .filter(|offer| offer["variable_is_set"] == true)
+        .map(|offer| text(&offer["slug"]).to_owned())
+        .collect())
+}
+
+fn not_offered(slug: &str, offers: &[OfferedProvider]) -> String {
+    if tidegate_wire::ProviderCatalog::shipped().get(slug).is_some() {
+        return format!(
+            "{slug} needs more than a credential, such as its address or its models: declare it in a file, and use `tidegate apply`"
+        );
+    }
+    let help = suggest::nearest(slug, offers.iter().map(|provider| provider.slug.as_str())).map(|near| format!("did you mean `{near}`? "));
+    format!("`{slug}` is not a built-in provider; {}`{} providers list --all` lists them", help.unwrap_or_default(), program())
+}
+
+fn credential_names(provider: &Value) -> Vec<&str> {
+    let stored = items(&provider["spec"]["credentials"]).iter().filter(|credential| credential["secret"] == "sealed");
+    stored.map(|credential| text(&credential["name"])).collect()
+}
+
+fn endpoints(done: &Value) -> String {
+    let count = items(&done["changes"]).iter().filter(|change| change["kind"] == "endpoint").count();
+    format!("{count} endpoint{}", if count == 1 { "" } else { "s" })
+}
+
+fn path_of(slug: &str) -> String {
+    format!("/resources/provider/{}", encode(slug))
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

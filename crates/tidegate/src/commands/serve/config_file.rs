@@ -1,0 +1,90 @@
+//! Applies the resources of `--config`, at the start and whenever the file or one of its secrets changes.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, bail};
+use http::Method;
+use serde_json::Value;
+use tidegate_config::Environment;
+use tidegate_config::resources::ResourceFile;
+use tidegate_config::server::{self, Layers};
+
+use crate::admin_client::{AdminClient, ControlPlane, encode};
+use crate::commands::apply::{self, ownership};
+use crate::commands::{edge, show_problems};
+use crate::output::{Colour, Output};
+use crate::watch::Watch;
+
+pub(super) struct ConfigFile {
+    pub(super) watch: Watch,
+    layers: Layers,
+    environment: Environment,
+    /// The settings that the process runs with.
+    sections: BTreeMap<&'static str, Value>,
+    /// Read, and not applied yet.
+    resources: Option<ResourceFile>,
+}
+
+impl ConfigFile {
+    /// Reads the resources. `None` if there are errors, which have been shown.
+    pub(super) fn load(
+        mut watch: Watch,
+        layers: Layers,
+        sections: BTreeMap<&'static str, Value>,
+        environment: Environment,
+        output: &mut Output,
+    ) -> Option<Self> {
+        let (resources, report) = server::resources(watch.config(), &environment, tidegate_edge::check);
+        show_problems(&report, output);
+        watch.follow(&report.files);
+        Some(Self { watch, layers, environment, sections, resources: Some(resources?) })
+    }
+
+    /// Reads the file again. Returns the sections whose changes need a restart.
+    pub(super) fn reload(&mut self) -> anyhow::Result<Vec<&'static str>> {
+        let (settings, of_settings) = server::settings(Some(self.watch.config()), &self.layers, &self.environment);
+        let (resources, of_resources) = server::resources(self.watch.config(), &self.environment, tidegate_edge::check);
+        // Also the files of a rejected configuration: a secret that is missing now may appear.
+        self.watch.follow(&of_resources.files);
+        edge::log_problems(&of_settings);
+        edge::log_problems(&of_resources);
+        let (Some(settings), Some(resources)) = (settings, resources) else {
+            bail!("{}", of_settings.first_error().or_else(|| of_resources.first_error()).unwrap_or_default());
+        };
+        self.resources = Some(resources);
+        let added = settings.sections.keys().filter(|name| !self.sections.contains_key(*name));
+        let changed = self.sections.keys().filter(|name| self.sections.get(*name) != settings.sections.get(*name));
+        Ok(changed.chain(added).copied().collect())
+    }
+
+    /// Applies what was read last, and deletes what the file no longer declares. Returns whether anything changed.
+    pub(super) async fn apply(&mut self, plane: &ControlPlane, force_conflicts: bool) -> anyhow::Result<bool> {
+        let Some(mut resources) = self.resources.take() else { return Ok(false) };
+        let (plane, path) = (plane.clone(), self.watch.config().display().to_string());
+        let applying = tokio::task::spawn_blocking(move || {
+            let client = AdminClient::new(&plane)?;
+            let mut body = apply::change_request(&mut resources, &client, &mut Output::of_process(Colour::Never, true))?;
+            body["reason"] = format!("tidegate serve --config {path}").into();
+            body["manager"] = MANAGER.into();
+            body["prune"] = true.into();
+            body["force_conflicts"] = force_conflicts.into();
+            let route = |name: &str| format!("/{name}?source={}", encode(&path));
+            let plan = client.send_json(Method::POST, &route("plan"), &body)?;
+            if ownership::has_conflicts(&plan) && !force_conflicts {
+                return Err(ownership::rejection(&plan, "`tidegate serve --force-conflicts`"));
+            }
+            // A file that changes nothing leaves no entry in the audit log.
+            if apply::nothing(&plan) && !ownership::changes(&plan) {
+                return Ok(false);
+            }
+            let done = client.send_json(Method::POST, &route("apply"), &body)?;
+            let count = |field: &str| done[field].as_array().map_or(0, Vec::len);
+            tracing::info!(path, revision = done["revision"].as_u64(), changes = count("changes"), secrets = count("secrets"), "applied");
+            anyhow::Ok(true)
+        });
+        applying.await?.with_context(|| format!("apply {}", self.watch.config().display()))
+    }
+}
+
+/// The field manager of the file. It is not that of `tidegate apply`, whose resources a prune would then delete.
+const MANAGER: &str = "serve";

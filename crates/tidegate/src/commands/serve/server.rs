@@ -1,0 +1,251 @@
+//! Starts and stops the parts of a server: the control node, the edge that follows it, and the console.
+
+use std::fs::File;
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use prometheus::Registry;
+use secrecy::SecretString;
+use tidegate_admin::Routes;
+use tidegate_config::Environment;
+use tidegate_console::Console;
+use tidegate_control::admin::Admin;
+use tidegate_control::{EmbeddedNode, Node};
+use tidegate_edge::config::{ControlEndpoint, ControlLinkConfig, MeshConfig};
+use tidegate_edge::control_link::{ControlServices, nothing};
+use tidegate_edge::{Edge, FileDifference, Services};
+use tidegate_runtime::sealing::KekSource;
+use tidegate_runtime::signals::{StopSignals, reload_signals};
+use tidegate_runtime::telemetry::Telemetry;
+use tidegate_runtime::tls::Reloader;
+use tidegate_runtime::{Clock, Tasks};
+use tidegate_spec::process::ControlFiles;
+use tokio::runtime::Runtime;
+
+use super::config_file::ConfigFile;
+use super::console::{ConsolePlan, host_of};
+use super::control_plane::{self, Restore, STOP_TIMEOUT, SetupProgress};
+use super::settings::Setup;
+use crate::admin_client::ControlPlane;
+use crate::commands::edge::{self, Reloads, follow};
+use crate::console::ControlSource;
+use crate::data_dir::{Addresses, DataDir, LockedDataDir, Secret};
+use crate::watch::POLL;
+
+/// What the settings of a file cannot say.
+#[derive(Default)]
+pub(in crate::commands) struct Options {
+    /// The address of the admin API, unless it is the default.
+    pub(in crate::commands) admin: Option<SocketAddr>,
+    /// Whether the console's address was given, so that no other will do.
+    pub(in crate::commands) is_console_fixed: bool,
+    /// Whether the file takes fields from other managers at the start.
+    pub(in crate::commands) force_conflicts: bool,
+    pub(in crate::commands) restore: Option<Restore>,
+    /// More routes for the operations port.
+    pub(in crate::commands) routes: Routes,
+    /// Whether the reports on the operations port need no token.
+    pub(in crate::commands) is_dev: bool,
+}
+
+/// A running server.
+pub(in crate::commands) struct Server {
+    node: Node,
+    edge: Edge,
+    console: Console,
+    console_certificate: Option<Reloader>,
+    session_key: SecretString,
+    addresses: Addresses,
+    /// For applying the file.
+    plane: ControlPlane,
+    file: Option<ConfigFile>,
+    reloads: Reloads,
+    environment: Environment,
+    /// Trace export and the reload of the console's certificate. They outlive the edge.
+    background: Tasks,
+    /// Commands find the server while this is open.
+    published: Option<File>,
+    directory: LockedDataDir,
+}
+
+/// The runtime of everything but requests, consensus and the console, which have their own threads.
+pub(in crate::commands) fn runtime() -> anyhow::Result<Runtime> {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_name("tidegate").enable_all().build().context("start the runtime")
+}
+
+impl Server {
+    /// Starts the control node and applies the file, so that the edge never serves the configuration of the last run.
+    pub(in crate::commands) async fn start(mut setup: Setup, options: Options) -> anyhow::Result<Self> {
+        let (registry, background) = (Registry::new(), Tasks::new());
+        let api = setup.config.edge.listeners.first().context("the API has no listener")?;
+        let console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api)?;
+        let is_restored = options.restore.is_some();
+        let EmbeddedNode { node, dial } = Box::pin(control_plane::start(&setup, options.admin, options.restore, &registry)).await?;
+        let tokens = control_plane::tokens(&setup)?;
+        let Setup { directory, mut config, environment, mut file } = setup;
+        let admin_url = format!("http://{}", node.bound().admin);
+        let plane = ControlPlane::at(admin_url.clone(), None, Some(directory.secret(Secret::AdminToken)?));
+        let mut rejected = None;
+        if let Some(file) = &mut file
+            && let Err(error) = file.apply(&plane, options.force_conflicts).await
+        {
+            // A server that has a configuration must come back after a crash, whatever was changed through the API since the file was applied.
+            if !directory.has_served() && !is_restored {
+                node.shutdown(STOP_TIMEOUT).await;
+                return Err(error);
+            }
+            rejected = Some(error);
+        }
+
+        let reloads = Reloads::register(&registry).context("register metrics")?;
+        let telemetry = match &config.process.telemetry {
+            Some(telemetry) => Telemetry::start(telemetry, &registry, &background).context("start trace export")?,
+            None => Telemetry::off(),
+        };
+        let mut services = Services { registry, telemetry, routes: options.routes, ..Services::default() };
+        // No `state_dir`: the control node is always there, and the boot guard would take a `kill -9` for the fault of the last change.
+        let endpoint = ControlEndpoint { address: EmbeddedNode::SYNC_ADDRESS.to_owned(), region: None };
+        config.edge.control = Some(ControlLinkConfig::new("serve", vec![endpoint]));
+        if !options.is_dev {
+            config.edge.admin_tokens.clone_from(&tokens);
+        }
+        let files = ControlFiles { identity: None, kek: Some(KekSource::File(directory.secret_path(Secret::SealingKey))), allowed: None };
+        let pepper = config.mesh.keys_pepper;
+        let link = follow::services(&files, &config.edge, pepper.clone(), &services, &background)?;
+        services.control = Some(ControlServices { dial, ..link.services });
+        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &console.config));
+        let edge = Box::pin(Edge::start(config.edge, MeshConfig { keys_pepper: pepper, ..nothing() }, services))
+            .await
+            .context("start the edge")?;
+        if let Some(error) = rejected {
+            reloads.record("refused", rejection(&error), &edge);
+        }
+
+        let api = console.api_url(edge.bound().listeners.first().map_or(0, |(_, address)| address.port()))?;
+        let session_key = console.config.session_key.clone();
+        let (console, console_certificate) = console.start(api.clone(), options.is_console_fixed, (tokens, source), &background)?;
+        let addresses = Addresses {
+            api: api.to_string(),
+            console: console.url().to_string(),
+            admin: admin_url,
+            operations: edge.bound().operations.map(|address| format!("http://{}:{}", host_of(address.ip()), address.port())),
+        };
+        Ok(Self {
+            node,
+            edge,
+            console,
+            console_certificate,
+            session_key,
+            addresses,
+            plane,
+            file,
+            reloads,
+            environment,
+            background,
+            published: None,
+            directory,
+        })
+    }
+
+    /// Waits until the edge uses the current configuration, and lets commands find the server.
+    pub(in crate::commands) async fn serve(&mut self) -> anyhow::Result<()> {
+        // The server goes on, because its admin API and console are the way to repair this.
+        if let Err(reason) = self.node.admin().edge_is_current().await {
+            tracing::error!(reason, "the edge serves no requests");
+        }
+        self.published = Some(self.directory.publish(&self.addresses)?);
+        for (name, address) in &self.edge.bound().listeners {
+            tracing::info!(listener = %name, %address, "listening");
+        }
+        let Addresses { api, console, admin, operations } = &self.addresses;
+        tracing::info!(api, console, admin, operations, "serving");
+        Ok(())
+    }
+
+    pub(in crate::commands) fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    pub(in crate::commands) fn directory(&self) -> &DataDir {
+        &self.directory
+    }
+
+    pub(in crate::commands) fn edge(&self) -> &Edge {
+        &self.edge
+    }
+
+    pub(in crate::commands) fn admin(&self) -> &Admin {
+        self.node.admin()
+    }
+
+    pub(in crate::commands) fn sign_in_link(&self, valid_for: Duration) -> String {
+        tidegate_console::sign_in_link(self.console.url(), &self.session_key, Clock::start().unix_millis(), valid_for)
+    }
+
+    pub(super) fn setup_progress(&self) -> SetupProgress {
+        SetupProgress::of(&self.node, &self.environment)
+    }
+
+    /// Reloads files until a stop signal. Fails if the control node does.
+    pub(in crate::commands) async fn run_until(&mut self, stops: &mut StopSignals) -> anyhow::Result<()> {
+        let mut hangups = reload_signals().context("listen for SIGHUP")?;
+        let mut ticks = tokio::time::interval(POLL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        loop {
+            // Losing a branch is safe: signals stay pending, a lost tick comes again, and a node that failed stays failed.
+            tokio::select! {
+                signal = stops.next() => {
+                    tracing::info!(signal, "stopping: new connections are refused, running requests may end");
+                    return Ok(());
+                }
+                reason = self.node.failed() => bail!("the control node has stopped: {reason}"),
+                Some(()) = hangups.next() => {
+                    self.edge.refresh_files();
+                    // The reloader logs what happened.
+                    self.console_certificate.iter().for_each(|certificate| drop(certificate.reload_now()));
+                    self.file.iter_mut().for_each(|file| file.watch.mark_read());
+                    self.reload().await;
+                }
+                _ = ticks.tick() => {
+                    if self.file.as_mut().is_some_and(|file| file.watch.look()) {
+                        self.reload().await;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn reload(&mut self) {
+        let Some(file) = &mut self.file else { return };
+        let reloaded = async { anyhow::Ok((file.reload()?, file.apply(&self.plane, false).await?)) }.await;
+        let (result, difference) = match reloaded {
+            Ok((restart, has_changed)) => {
+                if !restart.is_empty() {
+                    tracing::warn!(sections = restart.join(", "), "changed in the file; these settings need a restart");
+                }
+                (if has_changed { "applied" } else { "unchanged" }, FileDifference { refused: None, restart })
+            }
+            Err(error) => ("refused", rejection(&error)),
+        };
+        self.reloads.record(result, difference, &self.edge);
+    }
+
+    /// The edge stops first, so that its last usage reaches the control node.
+    pub(in crate::commands) async fn stop(self, stops: &mut StopSignals) -> ExitCode {
+        let code = edge::drain(self.edge, stops, &self.background).await;
+        drop(self.published);
+        self.node.shutdown(STOP_TIMEOUT).await;
+        self.console.shutdown().await;
+        code
+    }
+}
+
+/// Logs why the file is not applied.
+fn rejection(error: &anyhow::Error) -> FileDifference {
+    let reason = format!("{error:#}");
+    tracing::error!(reason, "the new configuration is rejected; the previous one stays in use");
+    FileDifference { refused: Some(reason), restart: Vec::new() }
+}

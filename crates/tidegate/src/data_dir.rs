@@ -1,0 +1,251 @@
+//! The data directory of `tidegate serve`: its secrets, and how commands on the same machine find the running server.
+//!
+//! | path | content |
+//! |---|---|
+//! | `secrets/` | generated at the first start, mode 0600 |
+//! | `control/` | the Raft log, usage totals and the audit archive |
+//! | `ledger/` | the edge's journal |
+//! | `lock` | locked while a server has the directory |
+//! | `server.json` | the addresses of the last start; locked while they are served |
+
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::io::{self, Read, Write};
+use std::ops::Deref;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use secrecy::{ExposeSecret, SecretString};
+use serde::{Deserialize, Serialize};
+
+/// A data directory, which need not exist.
+#[derive(Debug, Clone)]
+pub(crate) struct DataDir(PathBuf);
+
+/// A data directory that no other server uses until this is dropped.
+pub(crate) struct LockedDataDir {
+    directory: DataDir,
+    _lock: File,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Secret {
+    /// Has all roles of the admin API.
+    AdminToken,
+    /// Encrypts the console's cookies and sign-in links.
+    SessionKey,
+    /// Decrypts provider credentials. It is a file as `tidegate kek new` writes it.
+    SealingKey,
+    /// Encrypts stored responses, and keys the placeholders of guardrails.
+    StorageSecret,
+}
+
+/// The URLs of a server.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Addresses {
+    /// Without `/v1`.
+    pub(crate) api: String,
+    pub(crate) console: String,
+    pub(crate) admin: String,
+    pub(crate) operations: Option<String>,
+}
+
+/// What a command finds in a data directory.
+pub(crate) enum ServerState {
+    Stopped,
+    /// It has the directory, but does not serve yet or any more.
+    Starting,
+    Running(LocalServer),
+}
+
+/// A server that runs on this machine.
+pub(crate) struct LocalServer {
+    pub(crate) directory: DataDir,
+    pub(crate) addresses: Addresses,
+}
+
+impl DataDir {
+    /// `$XDG_DATA_HOME/tidegate/NAME`, else `~/.local/share/tidegate/NAME`.
+    pub(crate) fn of_user(name: &str) -> anyhow::Result<PathBuf> {
+        let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+        let base = set("XDG_DATA_HOME").or_else(|| set("HOME").map(|home| home.join(".local/share")));
+        let base =
+            base.context("neither XDG_DATA_HOME nor HOME is set, so there is no default data directory; give one with --data-dir")?;
+        Ok(base.join("tidegate").join(name))
+    }
+
+    /// The server of the `named` directory, or else of one of the usual directories that this user can read.
+    pub(crate) fn find_server(named: Option<&Path>) -> anyhow::Result<ServerState> {
+        if let Some(path) = named {
+            let state = DataDir(path.to_owned()).state();
+            return state.with_context(|| format!("read {}; run this as the user that runs `tidegate serve`", path.display()));
+        }
+        let usual = Self::of_user("serve").into_iter().chain([PathBuf::from(SYSTEM_DIRECTORY)]);
+        let mut states = usual.filter_map(|path| DataDir(path).state().ok());
+        Ok(states.find(|state| !matches!(state, ServerState::Stopped)).unwrap_or(ServerState::Stopped))
+    }
+
+    /// Like [`Self::find_server`], but waits for a server that is starting. In a `named` directory, one may be about to start.
+    pub(crate) fn wait_for_server(named: Option<&Path>, timeout: Duration) -> anyhow::Result<Option<LocalServer>> {
+        let since = Instant::now();
+        loop {
+            match Self::find_server(named)? {
+                ServerState::Running(server) => return Ok(Some(server)),
+                ServerState::Stopped if named.is_none() => return Ok(None),
+                ServerState::Stopped | ServerState::Starting if since.elapsed() >= timeout => return Ok(None),
+                ServerState::Stopped | ServerState::Starting => std::thread::sleep(Duration::from_millis(50)),
+            }
+        }
+    }
+
+    fn state(self) -> io::Result<ServerState> {
+        if let Some(mut file) = self.locked_file(ADDRESSES)? {
+            let mut text = String::new();
+            file.read_to_string(&mut text)?;
+            return Ok(ServerState::Running(LocalServer { addresses: serde_json::from_str(&text)?, directory: self }));
+        }
+        Ok(if self.locked_file(LOCK)?.is_some() { ServerState::Starting } else { ServerState::Stopped })
+    }
+
+    /// The file, if it exists and a server holds its lock.
+    fn locked_file(&self, name: &str) -> io::Result<Option<File>> {
+        let file = match File::open(self.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        match file.try_lock_shared() {
+            Ok(()) => Ok(None),
+            Err(TryLockError::WouldBlock) => Ok(Some(file)),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    pub(crate) fn join(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    pub(crate) fn secret_path(&self, secret: Secret) -> PathBuf {
+        self.join("secrets").join(match secret {
+            Secret::AdminToken => "admin-token",
+            Secret::SessionKey => "session-key",
+            Secret::SealingKey => "sealing-key",
+            Secret::StorageSecret => "storage-secret",
+        })
+    }
+
+    pub(crate) fn secret(&self, secret: Secret) -> anyhow::Result<SecretString> {
+        let path = self.secret_path(secret);
+        let text = tidegate_runtime::text_file::read(&path).with_context(|| format!("read {}", path.display()))?;
+        if text.trim().is_empty() {
+            bail!("{} is empty; restore it, or delete it so that `tidegate serve` generates a new one", path.display());
+        }
+        Ok(text.trim().into())
+    }
+}
+
+impl LockedDataDir {
+    /// Creates the directory if it is missing. `None` if another server has it after `timeout`.
+    pub(crate) fn open(path: &Path, timeout: Duration) -> anyhow::Result<Option<Self>> {
+        let open = || {
+            create_private_directory(path)?;
+            let directory = DataDir(fs::canonicalize(path)?);
+            let lock = OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(LOCK))?;
+            io::Result::Ok((directory, lock))
+        };
+        let (directory, lock) = open().with_context(|| format!("write to {}; choose another directory with --data-dir", path.display()))?;
+        if directory.0.to_str().is_none() {
+            bail!("the path {} is not UTF-8; choose another directory with --data-dir", directory.0.display());
+        }
+        let since = Instant::now();
+        loop {
+            match lock.try_lock() {
+                Ok(()) => return Ok(Some(Self { directory, _lock: lock })),
+                // A command holds it for a moment when it looks for the server, and so does a process that was just killed.
+                Err(TryLockError::WouldBlock) if since.elapsed() < timeout => std::thread::sleep(Duration::from_millis(10)),
+                Err(TryLockError::WouldBlock) => return Ok(None),
+                Err(TryLockError::Error(error)) => return Err(error).with_context(|| format!("lock {}", path.display())),
+            }
+        }
+    }
+
+    /// A subdirectory that only this user can read, even if others can read the data directory.
+    pub(crate) fn subdirectory(&self, name: &str) -> anyhow::Result<PathBuf> {
+        let path = self.join(name);
+        create_private_directory(&path).with_context(|| format!("create {}", path.display()))?;
+        Ok(path)
+    }
+
+    /// Writes a secret, whole or not at all.
+    pub(crate) fn write_secret(&self, secret: Secret, text: &SecretString) -> anyhow::Result<()> {
+        let (folder, path) = (self.subdirectory("secrets")?, self.secret_path(secret));
+        let write = || {
+            let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+            writeln!(file, "{}", text.expose_secret().trim_end())?;
+            file.as_file().sync_all()?;
+            file.persist(&path)?;
+            File::open(&folder)?.sync_all()
+        };
+        write().with_context(|| format!("write {}", path.display()))
+    }
+
+    /// Whether a server has served from here before.
+    pub(crate) fn has_served(&self) -> bool {
+        self.join(ADDRESSES).exists()
+    }
+
+    /// Tells commands where the server is, until the returned file is dropped.
+    pub(crate) fn publish(&self, addresses: &Addresses) -> anyhow::Result<File> {
+        let write = || {
+            let mut file = tempfile::NamedTempFile::new_in(self.path())?;
+            writeln!(file, "{:#}", serde_json::json!(addresses))?;
+            file.as_file().lock()?;
+            io::Result::Ok(file.persist(self.join(ADDRESSES))?)
+        };
+        write().with_context(|| format!("write {}", self.join(ADDRESSES).display()))
+    }
+}
+
+impl Deref for LockedDataDir {
+    type Target = DataDir;
+
+    fn deref(&self) -> &DataDir {
+        &self.directory
+    }
+}
+
+fn create_private_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+const LOCK: &str = "lock";
+const ADDRESSES: &str = "server.json";
+/// The data directory of the systemd unit.
+const SYSTEM_DIRECTORY: &str = "/var/lib/tidegate";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_found_only_while_it_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("data");
+        let state = || DataDir::find_server(Some(&path)).unwrap();
+        assert!(matches!(state(), ServerState::Stopped));
+        let directory = LockedDataDir::open(&path, Duration::from_secs(10)).unwrap().unwrap();
+        assert!(matches!(state(), ServerState::Starting));
+        assert!(LockedDataDir::open(&path, Duration::ZERO).unwrap().is_none());
+        let addresses = Addresses { api: String::new(), console: String::new(), admin: "http://127.0.0.1:1".into(), operations: None };
+        let published = directory.publish(&addresses).unwrap();
+        assert!(matches!(state(), ServerState::Running(server) if server.addresses.admin == addresses.admin));
+        // A process that another test forks at this moment would keep the locks of files that are only closed.
+        published.unlock().unwrap();
+        directory._lock.unlock().unwrap();
+        assert!(matches!(state(), ServerState::Stopped) && directory.has_served());
+    }
+}
