@@ -5,7 +5,8 @@
 
 mod region_label;
 
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use aide::OperationOutput;
@@ -47,6 +48,28 @@ pub struct Operations {
     pub access: Access,
 }
 
+/// Where the operations port listens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OpsAddress {
+    /// [`OpsAddress::DEFAULT`], or the next free port: every role has this default, and they may share a machine.
+    Default,
+    /// Exactly this address.
+    Set(SocketAddr),
+}
+
+impl OpsAddress {
+    /// The address that is tried first if none is set.
+    pub const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9090);
+
+    /// Panics outside of a tokio runtime.
+    pub fn bind(self) -> Result<OpsServer, BindError> {
+        match self {
+            Self::Default => OpsServer::bind_or_next(Self::DEFAULT),
+            Self::Set(address) => OpsServer::bind(address),
+        }
+    }
+}
+
 /// An operations port that is bound but not yet served.
 #[derive(Debug)]
 pub struct OpsServer {
@@ -60,6 +83,21 @@ impl OpsServer {
         let listener = PlainListener::new(listen::bind_tokio(address)?);
         let local_address = listener.local_addr().unwrap_or(address);
         Ok(Self { listener, local_address })
+    }
+
+    /// Takes the next free port, with a warning, if `wanted` is in use.
+    fn bind_or_next(wanted: SocketAddr) -> Result<Self, BindError> {
+        let taken = match Self::bind(wanted) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => error,
+            other => return other,
+        };
+        let mut next = (wanted.port()..=u16::MAX).skip(1).take(FURTHER_PORTS);
+        let server = next.find_map(|port| Self::bind(SocketAddr::new(wanted.ip(), port)).ok()).ok_or(taken)?;
+        tracing::warn!(
+            address = %server.local_address,
+            "the default operations port {wanted} is in use, so the next free one is taken; set `operations.address` for a fixed port"
+        );
+        Ok(server)
     }
 
     /// The address that was bound.
@@ -163,6 +201,9 @@ impl OperationOutput for OpsError {
 
 /// The result of a JSON route outside `/admin/v1`.
 pub type OpsResult<T> = Result<Json<T>, OpsError>;
+
+/// How many ports after the default are tried.
+const FURTHER_PORTS: usize = 100;
 
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,7 @@
 //! a control node for the mesh. For what only edges have, a control node sends them an [`EdgeQuery`].
 
 mod budgets;
+mod edges;
 mod health;
 mod models;
 mod requests;
@@ -13,6 +14,7 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 
 pub use budgets::{Budget, BudgetList, Owner};
+pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use requests::{Explanation, Outcome, RequestId, RequestList, RequestQuery, RequestSummary};
@@ -50,22 +52,10 @@ pub enum EdgeQuery {
     Explain(String),
     /// See [`ReadSource::budgets`].
     Budgets(Vec<Owner>),
-}
-
-impl EdgeQuery {
-    /// Runs the query in `json` and returns its result as JSON.
-    pub async fn run(json: &[u8], source: &impl ReadSource) -> Vec<u8> {
-        fn encode(result: Result<impl Serialize>) -> Vec<u8> {
-            serde_json::to_vec(&result.map_err(|error| error.message)).unwrap_or_default()
-        }
-        match serde_json::from_slice(json) {
-            Ok(EdgeQuery::Requests(query)) => encode(source.requests(*query).await),
-            Ok(EdgeQuery::Explain(id)) => encode(source.explain(&id).await),
-            Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
-            // A query of a newer version. An empty result counts as no response.
-            Err(_) => Vec::new(),
-        }
-    }
+    /// The result is [`EdgeSettings`].
+    Settings,
+    /// The result is a list of [`DiscoveredEndpoint`].
+    Discovered,
 }
 
 /// The routes, with their prefix. Any role may call them.

@@ -12,6 +12,7 @@ use tidegate_runtime::Clock;
 use tokio::time::{Instant, timeout};
 
 use crate::agreement::Agreement;
+use crate::discovered::Discovered;
 use crate::publisher::Followers;
 use crate::relay::Peers;
 
@@ -33,6 +34,7 @@ pub struct Edges {
     clock: Clock,
     /// What each other node said last about its disk. A node whose disk is full may have exited since.
     disks_full: Arc<Mutex<BTreeMap<u64, bool>>>,
+    discovered: Discovered,
 }
 
 /// Edges of all nodes that answered.
@@ -67,7 +69,12 @@ pub struct Confirmed {
 impl Edges {
     /// Edges of this node and of those it shares a cluster with.
     pub fn new(followers: Followers, peers: Arc<Peers>, agreement: Agreement, clock: Clock) -> Edges {
-        Edges { followers, peers, agreement, clock, disks_full: Arc::default() }
+        Edges { followers, peers, agreement, clock, disks_full: Arc::default(), discovered: Discovered::default() }
+    }
+
+    /// The models that the edges have discovered.
+    pub fn discovered(&self) -> &Discovered {
+        &self.discovered
     }
 
     /// Edges of this node.

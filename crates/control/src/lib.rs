@@ -9,6 +9,7 @@
 pub mod admin;
 pub mod agreement;
 pub mod api;
+pub mod discovered;
 mod edges;
 pub mod fleet;
 pub mod health_batch;

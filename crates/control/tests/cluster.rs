@@ -15,6 +15,7 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use tidegate_admin::operations::OpsAddress;
 use tidegate_consensus::{ConsensusConfig, Timing};
 use tidegate_control::admin::{Access, Role, openapi_document};
 use tidegate_control::shares::Declared;
@@ -297,7 +298,7 @@ async fn a_node_tells_when_its_certificate_ends() {
     let name = MeshName::new("mesh.example", "eu", mesh::Role::Control, "a").unwrap();
     let day = LeafOptions { dns: Vec::new(), ips: Vec::new(), life: Duration::from_secs(86_400) };
     let issued = authority.issue(&directory.path().join("identity"), &name, &day, now).unwrap();
-    let operations = Some(([127, 0, 0, 1], 0).into());
+    let operations = Some(OpsAddress::Set(([127, 0, 0, 1], 0).into()));
     let node = start(ControlConfig { identity: Some(issued.files), operations, ..config(directory.path(), "a", &[]) }).await;
     let metrics = String::from_utf8(get(node.bound().operations.unwrap(), "/metrics").await.1.to_vec()).unwrap();
     let line = metrics.lines().find(|line| line.starts_with("tidegate_cert_expiry_seconds{")).unwrap_or_else(|| panic!("{metrics}"));
@@ -586,7 +587,7 @@ async fn a_cluster_that_an_edge_remembers_is_not_founded_anew() {
     assert!(refused.unwrap_err().message().contains("no cluster"));
     let c = start(by_itself(directory.path(), 2, &raft, Duration::ZERO)).await;
     let founder = by_itself(directory.path(), 0, &raft, Duration::ZERO);
-    let a = start(ControlConfig { operations: Some(([127, 0, 0, 1], 0).into()), ..founder }).await;
+    let a = start(ControlConfig { operations: Some(OpsAddress::Set(([127, 0, 0, 1], 0).into())), ..founder }).await;
     // It has asked them all, and an operator's word is what it waits for.
     let mut probe = String::new();
     let waits = async {

@@ -150,6 +150,7 @@ impl Edge {
             threads.join();
             shared.access_log.close();
             shared.content.close();
+            shared.storage.close();
             shared.ledger.close();
         });
         if let Err(error) = joined.await {

@@ -18,7 +18,7 @@
 //! | `providers` | tokens, discovery, probes and webhooks, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its answer |
 //! | `records` | what is kept of requests that have ended |
-//! | `storage` | cached and stored responses, in memory or in Redis |
+//! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
 //! | `health` | what is known of providers |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
@@ -54,7 +54,7 @@ pub use active_config::auth::{self, limits_of};
 pub use active_config::problems::FileDifference;
 pub use active_config::state::{StateProblem, check, routing_snapshot};
 pub use api::openapi::document as openapi_document;
-pub use api::operations::EdgeSource;
+pub use api::operations::{EdgeSource, settings_of};
 pub use api::routes;
 pub use edge::{Bound, Edge, Services, StartError, Stopped};
 pub use mesh::control_link;

@@ -1,8 +1,9 @@
-//! Values with an expiry: cached responses, and those that the Responses API stores. They are in Redis if there is one, else in memory.
+//! Values with an expiry: cached responses, and those that the Responses API stores. They are in Redis, on disk or in memory.
 //!
-//! Redis gets keyed hashes as names, and values that are compressed, encrypted and bound to their name. Format 1 of a value is the byte 1, a
-//! 24-byte nonce, and XChaCha20-Poly1305 of a zstd frame. A counter is a plain integer.
+//! Names are keyed hashes. Values in Redis and on disk are encrypted, except for counters in Redis, which are plain integers.
 
+mod cipher;
+mod disk;
 mod memory;
 mod shares;
 
@@ -11,8 +12,6 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use secrecy::ExposeSecret;
@@ -21,6 +20,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::StorageConfig;
+use cipher::{Cipher, random};
+use disk::{Disk, Operation, Write};
 use memory::Memory;
 
 /// The name of a value.
@@ -47,6 +48,11 @@ impl Owner {
 }
 
 impl Kind {
+    /// Redis and the disk have the position of a kind in its enum, so new kinds go to the end.
+    fn of_code(code: u8) -> Option<Self> {
+        [Self::Cache, Self::Response, Self::McpSession, Self::McpTools].into_iter().find(|kind| *kind as u8 == code)
+    }
+
     /// The label in metrics.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -75,24 +81,37 @@ pub(crate) struct Storage {
 
 enum Place {
     Memory(Box<Mutex<Memory>>),
-    Redis(Box<(RedisLink, XChaCha20Poly1305)>),
+    Disk(Disk),
+    Redis(Box<(RedisLink, Cipher)>),
 }
 
 impl Storage {
-    /// Connects lazily.
+    /// Connects to Redis lazily.
     pub(crate) fn open(config: &StorageConfig) -> io::Result<Self> {
         let secret = match &config.secret {
             Some(secret) => blake3::derive_key("tidegate 2026 storage secret", secret.expose_secret().as_bytes()),
             None => random().map_err(io::Error::other)?,
         };
-        let place = match &config.redis {
-            Some(options) => {
-                let cipher = XChaCha20Poly1305::new(&blake3::derive_key("tidegate 2026 storage encryption", &secret).into());
-                Place::Redis(Box::new((RedisLink::new((**options).clone(), TIMEOUT).map_err(io::Error::other)?, cipher)))
+        let place = match (&config.redis, &config.directory) {
+            (Some(options), _) => {
+                Place::Redis(Box::new((RedisLink::new((**options).clone(), TIMEOUT).map_err(io::Error::other)?, Cipher::new(&secret))))
             }
-            None => Place::Memory(Box::new(Mutex::new(Memory::new(config.memory_bytes)))),
+            (None, Some(directory)) => Place::Disk(Disk::open(directory, config.disk_bytes, Cipher::new(&secret))?),
+            (None, None) => Place::Memory(Box::new(Mutex::new(Memory::new(config.memory_bytes)))),
         };
         Ok(Self { secret, place, filling: Mutex::default() })
+    }
+
+    /// Whether the values end with this process.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        matches!(self.place, Place::Memory(_))
+    }
+
+    /// Releases the file of a store on disk. Blocks.
+    pub(crate) fn close(&self) {
+        if let Place::Disk(disk) = &self.place {
+            disk.close();
+        }
     }
 
     /// A keyed hash of these parts: a name, or a key for another purpose. The first part says which.
@@ -113,13 +132,11 @@ impl Storage {
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<Bytes>, String> {
         let (link, cipher) = match &self.place {
             Place::Memory(values) => return Ok(values.lock().get(name, Instant::now(), None)),
+            Place::Disk(disk) => return Ok(disk.run(name, Operation::Get).await?.value),
             Place::Redis(redis) => &**redis,
         };
         let redis::Value::BulkString(stored) = run(link, redis::cmd("GET").arg(key(name))).await? else { return Ok(None) };
-        let parts = stored.strip_prefix(&[FORMAT]).and_then(|rest| rest.split_first_chunk::<24>());
-        let compressed = parts.and_then(|(nonce, msg)| cipher.decrypt(&XNonce::from(*nonce), Payload { msg, aad: name }).ok());
-        let value = compressed.and_then(|compressed| zstd::decode_all(&*compressed).ok());
-        value.map(|value| Some(value.into())).ok_or_else(|| "a value in Redis is damaged, or of a newer format".to_owned())
+        Ok(Some(cipher.open(name, &stored)?.into()))
     }
 
     /// Gives a value a new expiry. False if there is no such value.
@@ -127,6 +144,7 @@ impl Storage {
         let now = Instant::now();
         match &self.place {
             Place::Memory(values) => Ok(values.lock().get(name, now, Some(now + ttl)).is_some()),
+            Place::Disk(disk) => Ok(disk.run(name, Operation::Write(Write::Renew { ttl })).await?.is_done),
             Place::Redis(redis) => tokio::join!(expire(&redis.0, name, ttl), shares::renew(&redis.0, name, ttl)).0,
         }
     }
@@ -145,11 +163,14 @@ impl Storage {
                 values.put(*name, owner, value, now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return if values.contains(name) { Ok(()) } else { Err("its share of `storage.memory_bytes` is full".to_owned()) };
             }
+            Place::Disk(disk) => {
+                let outcome = disk.run(name, Operation::Write(Write::Put { owner, value, ttl })).await?;
+                outcome.evicted.into_iter().for_each(evictions.count);
+                return if outcome.is_done { Ok(()) } else { Err("its share of `storage.disk_bytes` is full".to_owned()) };
+            }
             Place::Redis(redis) => &**redis,
         };
-        let (nonce, compressed) = (random::<24>()?, zstd::encode_all(&*value, 1).map_err(|error| error.to_string())?);
-        let sealed = cipher.encrypt(&XNonce::from(nonce), Payload { msg: &compressed, aad: name }).map_err(|error| error.to_string())?;
-        let stored = [&[FORMAT][..], &nonce, &sealed].concat();
+        let stored = cipher.seal(name, &value)?;
         make_room(link, shares::Entry { name, owner, bytes: stored.len(), ttl }, evictions).await?;
         run(link, redis::cmd("SET").arg(key(name)).arg(stored).arg("EX").arg(ttl.as_secs())).await.map(drop)
     }
@@ -170,6 +191,11 @@ impl Storage {
                 values.put(*name, owner, sum.to_le_bytes().to_vec().into(), now, now + ttl).into_iter().flatten().for_each(evictions.count);
                 return Ok(sum);
             }
+            Place::Disk(disk) => {
+                let outcome = disk.run(name, Operation::Write(Write::Add { owner, amount, ttl })).await?;
+                outcome.evicted.into_iter().for_each(evictions.count);
+                return Ok(outcome.sum);
+            }
             Place::Redis(redis) => &redis.0,
         };
         make_room(link, shares::Entry { name, owner, bytes: 0, ttl }, evictions).await?;
@@ -183,6 +209,7 @@ impl Storage {
     pub(crate) async fn delete(&self, name: &Name) -> Result<bool, String> {
         match &self.place {
             Place::Memory(values) => Ok(values.lock().delete(name)),
+            Place::Disk(disk) => Ok(disk.run(name, Operation::Write(Write::Delete)).await?.is_done),
             Place::Redis(redis) => tokio::join!(delete(&redis.0, name), shares::forget(&redis.0, name)).0,
         }
     }
@@ -216,10 +243,4 @@ fn key(name: &Name) -> String {
     format!("tidegate:stored:{}", blake3::Hash::from(*name).to_hex())
 }
 
-fn random<const N: usize>() -> Result<[u8; N], String> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map(|()| bytes).map_err(|error| error.to_string())
-}
-
-const FORMAT: u8 = 1;
 const TIMEOUT: Duration = Duration::from_secs(1);

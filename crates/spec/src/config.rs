@@ -134,7 +134,7 @@ impl Validator<'_> {
         }
         let edge = EdgeConfig {
             listeners,
-            operations,
+            operations: file.operations.resolve(root.get("operations")),
             admin_tokens: self.admin_tokens(&file.admin.tokens, root.get("admin")),
             workers: file.runtime,
             limits: file.limits.clone(),

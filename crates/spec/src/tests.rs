@@ -1,5 +1,6 @@
 use super::document::{Severity, read_file};
 use super::{Config, Environment, Report, Secrets};
+use crate::process::OpsAddress;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -82,7 +83,7 @@ fn a_file_that_says_nothing_is_refused_and_one_that_says_little_gets_defaults() 
     let (config, report) = checked("region: eu\n", &Environment::default());
     let config = config.unwrap();
     assert_eq!(config.edge.listeners[0].address.to_string(), "127.0.0.1:8080");
-    assert_eq!(config.edge.operations.unwrap().to_string(), "127.0.0.1:9090");
+    assert_eq!(config.edge.operations, Some(OpsAddress::Default));
     assert_eq!(config.mesh.defaults.max_attempts, 3);
     assert_eq!(report.errors(), 0);
     for warning in ["every request will be rejected", "every model will return 404"] {
@@ -119,7 +120,7 @@ fn the_environment_overrides_keys() {
         ("KEY", "k"),
     ];
     let config = good(SMALL, &environment(&variables));
-    assert_eq!(config.edge.operations.unwrap().port(), 9999);
+    assert_eq!(config.edge.operations, Some(OpsAddress::Set(([127, 0, 0, 1], 9999).into())));
     assert_eq!(config.edge.listeners[0].address.port(), 8081);
     assert_eq!(config.edge.limits.http2_streams, 7);
     assert!(config.mesh.defaults.preferences.zdr);

@@ -55,6 +55,7 @@ impl Shared {
         let (agreement, guests) = (Agreement::Alone(log.clone()), followers.clone());
         let peers = FleetPeers {
             published: published.clone(),
+            discovered: Default::default(),
             nodes_of: Arc::new(move |region| {
                 let nodes = near.lock();
                 let others = nodes.iter().filter(|other| other.region == region && other.address != place.address);

@@ -244,7 +244,7 @@ impl Topology {
         }
         let edge = EdgeConfig {
             listeners,
-            operations: Some(FREE),
+            operations: Some(tidegate_spec::process::OpsAddress::Set(FREE)),
             admin_tokens: self.admin_tokens,
             workers: WorkerConfig { threads: 2, model: self.model },
             limits: self.limits,

@@ -479,6 +479,9 @@ pub(crate) struct StatusArgs {
     /// Print one JSON array.
     #[arg(long)]
     pub(crate) json: bool,
+    /// Check every address of the host in `--url`, such as the pods of a headless Service, and require at least this many.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) replicas: Option<usize>,
     /// Seconds to wait for every edge to be healthy.
     #[arg(long, alias = "patience", value_name = "SECONDS", default_value_t = 0)]
     pub(crate) timeout: u64,

@@ -10,6 +10,7 @@ pub(crate) mod console;
 pub(crate) mod control;
 pub(crate) mod dev;
 mod edge;
+mod edges_wait;
 mod explain;
 pub(crate) mod export;
 pub(crate) mod health;

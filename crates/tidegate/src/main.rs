@@ -13,6 +13,7 @@ mod config_file;
 mod console;
 mod data_dir;
 mod key;
+mod needs;
 mod open_files;
 mod output;
 mod price_jump;

@@ -108,3 +108,11 @@ async fn a_kept_alive_connection_does_not_hold_up_the_stop() {
     idle.read_exact(&mut first).await.unwrap();
     served.close().await;
 }
+
+#[tokio::test]
+async fn a_taken_default_port_moves_on_and_a_set_one_fails() {
+    let first = OpsServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
+    let taken = first.local_addr();
+    assert!(OpsServer::bind_or_next(taken).unwrap().local_addr().port() > taken.port());
+    assert_eq!(OpsAddress::Set(taken).bind().unwrap_err().kind(), ErrorKind::AddrInUse);
+}

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidegate_admin::read::{BudgetList, EdgeQuery, Explanation, Owner, RequestList, RequestQuery};
-use tidegate_admin::{AdminError, Result};
+use tidegate_admin::read::{BudgetList, EdgeQuery, EdgeSettings, Explanation, Owner, RequestList, RequestQuery};
+use tidegate_admin::{AdminError, Json, Result};
 use tidegate_proto::v1::QueryEdgesRequest;
 
 use super::Admin;
@@ -37,6 +39,20 @@ pub(super) async fn budgets(admin: &Admin, owners: Vec<Owner>) -> BudgetList {
     // Several edges report the same counter, each a moment apart.
     budgets.dedup_by(|a, b| *b == tidegate_admin::read::Budget { used_micro_usd: b.used_micro_usd, ..a.clone() });
     BudgetList { budgets, missing: results.missing.into_iter().chain(results.failed).collect() }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct EdgeSettingsList {
+    /// Sorted by name.
+    edges: Vec<EdgeSettings>,
+    /// Who did not respond. Edges before 0.3.0 do not.
+    missing: Vec<String>,
+}
+
+pub(super) async fn settings(admin: Admin) -> Json<EdgeSettingsList> {
+    let Results::<EdgeSettings> { values: mut edges, missing, .. } = send(&admin, &EdgeQuery::Settings, Reach::AllEdges).await;
+    edges.sort_unstable_by(|a, b| a.edge.cmp(&b.edge));
+    Json(EdgeSettingsList { edges, missing })
 }
 
 #[derive(PartialEq)]

@@ -10,7 +10,15 @@ use tidegate_ledger::Rate;
 use tidegate_proto::Kind;
 
 use super::{Admin, edge_queries, usage};
+use crate::discovered::Discovered;
 use crate::state::overrides;
+
+impl Admin {
+    /// The models that edges have discovered.
+    pub fn discovered(&self) -> &Discovered {
+        self.parts.edges.discovered()
+    }
+}
 
 impl ReadSource for Admin {
     fn health(&self) -> Result<Health> {
@@ -29,9 +37,12 @@ impl ReadSource for Admin {
 
     fn models(&self) -> Result<ModelList> {
         let state = self.parts.published.load();
-        let specs = |kind| {
-            let resources = state.newest().of_kind(kind);
-            resources.map(|(id, resource)| (id.name(), serde_json::from_slice::<Value>(&resource.body).unwrap_or_default()))
+        let discovered = self.discovered().resources(&state);
+        let specs = |kind: Kind| {
+            let configured = state.newest().of_kind(kind).map(|(id, resource)| (id.name(), &resource.body));
+            let discovered = discovered.iter().filter_map(|resource| Some((resource.id.as_ref()?, &resource.body)));
+            let discovered = discovered.filter(move |(id, _)| id.kind == kind.as_str()).map(|(id, body)| (id.name.as_str(), body));
+            configured.chain(discovered).map(|(name, body)| (name, serde_json::from_slice::<Value>(body).unwrap_or_default()))
         };
         let models = specs(Kind::Model).map(|(slug, spec)| {
             let list = |field: &str| spec[field].as_array().into_iter().flatten().filter_map(scalar).collect();

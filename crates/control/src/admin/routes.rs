@@ -3,7 +3,7 @@
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
 use super::{
-    Admin, cluster, credentials, declared, feature_level, history, keys, offers, overrides, people, resources, rollouts, status, usage,
+    Admin, cluster, credentials, declared, edge_queries, feature_level, history, keys, offers, overrides, people, resources, rollouts, status, usage,
 };
 
 const READ: Permission = Permission::Read;
@@ -72,6 +72,7 @@ pub(super) fn api() -> Routes<Admin> {
         .delete("/overrides", overrides::lift, OPERATOR.to("liftOverride", "Remove an override"))
         .delete("/usage/users", usage::erase, OPERATOR.to("eraseEndUser", "Delete the usage totals of an end user"))
         .get("/edges", status::edges, READ.to("listEdges", "The edges of all control nodes and the revisions that they have"))
+        .get("/edges/settings", edge_queries::settings, READ.to("listEdgeSettings", "The settings of each edge that features depend on"))
         .under(PREFIX)
         .merge(read::routes())
 }

@@ -7,9 +7,10 @@ use parking_lot::Mutex;
 use prost::Message;
 use serde::Deserialize;
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Override, OverrideAction};
+use tidegate_proto::v1::{Override, OverrideAction, Resource};
 use tidegate_routing::{EndpointId, pool_id};
 
+use crate::discovered::Discovered;
 use crate::state::State;
 
 /// An endpoint as it is declared.
@@ -38,25 +39,28 @@ impl FromIterator<DeclaredEndpoint> for Declared {
 }
 
 impl Declared {
-    /// What is declared, and what operators force in a region.
+    /// The configured and the `discovered` endpoints, with the overrides of a region.
     #[must_use]
-    pub fn of(state: &State, region: &str) -> Declared {
+    pub fn of(state: &State, discovered: &[Resource], region: &str) -> Declared {
         let forced: Vec<Override> =
             state.newest().of_kind(Kind::Override).filter_map(|(_, resource)| Override::decode(resource.body.clone()).ok()).collect();
         let here = || forced.iter().filter(|forced| forced.region.is_empty() || forced.region == region);
-        let endpoints = state.newest().of_kind(Kind::Endpoint).filter_map(|(id, resource)| {
+        let configured = state.newest().of_kind(Kind::Endpoint).map(|(id, resource)| (id.name(), &resource.body));
+        let discovered = discovered.iter().filter_map(|resource| Some((resource.id.as_ref()?, &resource.body)));
+        let discovered = discovered.filter(|(id, _)| id.kind == Kind::Endpoint.as_str()).map(|(id, body)| (id.name.as_str(), body));
+        let endpoints = configured.chain(discovered).filter_map(|(name, body)| {
             // An endpoint whose body cannot be read is shown by its name only: edges refuse it.
-            let body: Body = serde_json::from_slice(&resource.body).unwrap_or_default();
+            let body: Body = serde_json::from_slice(body).unwrap_or_default();
             let is_forced = |action| {
                 here().filter(|forced| forced.action() == action).filter_map(|forced| forced.target.as_ref()).any(|target| {
                     (target.kind == Kind::Provider.as_str() && target.name == body.provider)
-                        || (target.kind == Kind::Endpoint.as_str() && target.name == id.name())
+                        || (target.kind == Kind::Endpoint.as_str() && target.name == name)
                 })
             };
             let drained = body.drained || is_forced(OverrideAction::Drain);
             let pool = pool_id(&body.provider, body.region.as_deref());
             (!is_forced(OverrideAction::Disable)).then(|| DeclaredEndpoint {
-                name: id.name().to_owned(),
+                name: name.to_owned(),
                 provider: body.provider,
                 pool,
                 drained,
@@ -87,17 +91,26 @@ struct Body {
 }
 
 /// What is declared, read anew when it has changed.
-#[derive(Default)]
-pub(super) struct Known(Mutex<Option<(u64, Arc<Declared>)>>);
+pub(super) struct Known {
+    discovered: Discovered,
+    last: Mutex<Option<(Version, Arc<Declared>)>>,
+}
+
+/// The revision of the state, and the version of what was discovered.
+type Version = (u64, u64);
 
 impl Known {
+    pub(super) fn new(discovered: Discovered) -> Self {
+        Self { discovered, last: Mutex::default() }
+    }
+
     pub(super) fn get(&self, state: &State, region: &str) -> Arc<Declared> {
-        let mut known = self.0.lock();
-        match &*known {
-            Some((revision, declared)) if *revision == state.revision() => Arc::clone(declared),
+        let (mut last, version) = (self.last.lock(), (state.revision(), self.discovered.version()));
+        match &*last {
+            Some((known, declared)) if *known == version => Arc::clone(declared),
             Some(_) | None => {
-                let declared = Arc::new(Declared::of(state, region));
-                *known = Some((state.revision(), Arc::clone(&declared)));
+                let declared = Arc::new(Declared::of(state, &self.discovered.resources(state), region));
+                *last = Some((version, Arc::clone(&declared)));
                 declared
             }
         }
@@ -132,7 +145,7 @@ mod tests {
             let reply = state.apply(index, 1, &Command { actor: "ann".into(), body: Some(body), ..Command::default() });
             assert!(matches!(reply.outcome, Some(tidegate_proto::v1::reply::Outcome::Applied(_))), "{reply:?}");
             ["eu", "us"].map(|region| {
-                let declared = Declared::of(&state, region);
+                let declared = Declared::of(&state, &[], region);
                 ["a", "b", "c"].map(|name| declared.get(EndpointId::of(name)).map(|endpoint| endpoint.drained))
             })
         };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use prometheus::Registry;
 use secrecy::SecretString;
 use thiserror::Error;
+use tidegate_admin::operations::OpsAddress;
 use tidegate_consensus::{ConsensusConfig, StartError, Timing};
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::IdentityFiles;
@@ -38,7 +39,7 @@ pub struct ControlConfig {
     /// Where operators connect.
     pub admin_listen: SocketAddr,
     /// The operations port; `None` switches it off.
-    pub operations: Option<SocketAddr>,
+    pub operations: Option<OpsAddress>,
     /// Address of the admin API for other machines, `host:port`; empty when there is none.
     pub admin_address: String,
     /// Address of the sync listener for other machines, `host:port`.
@@ -84,7 +85,7 @@ impl From<ControlNode> for ControlConfig {
             raft_listen: file.raft.listen,
             sync_listen: file.sync.listen,
             admin_listen: file.admin.listen,
-            operations: file.operations.bound(),
+            operations: resolved.operations,
             admin_address: resolved.admin_address,
             sync_address: resolved.sync_address,
             access: access(resolved.tokens, file.admin.certificates, resolved.identity.is_some()),

@@ -9,6 +9,7 @@ use tidegate_runtime::{Clock, Tasks};
 
 use super::views;
 use crate::agreement::Agreement;
+use crate::discovered::Discovered;
 use crate::fleet::{FleetConfig, FleetPeers, FleetService, Leader, Taken};
 use crate::proposer::Proposer;
 use crate::published::Published;
@@ -19,6 +20,7 @@ pub(super) struct FleetParts {
     pub(super) region: String,
     pub(super) proposer: Proposer,
     pub(super) published: Published,
+    pub(super) discovered: Discovered,
     pub(super) dial: Arc<dyn Dial>,
     pub(super) registry: Registry,
     pub(super) clock: Clock,
@@ -39,6 +41,7 @@ impl FleetParts {
         let (log, guests) = (self.proposer.agreement().clone(), followers.clone());
         let peers = FleetPeers {
             published: self.published.clone(),
+            discovered: self.discovered,
             nodes_of: Arc::new(move |region| {
                 let status = near.status();
                 let others = status.members.into_iter().filter(|member| member.id != status.node_id && member.region == region);

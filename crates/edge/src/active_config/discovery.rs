@@ -4,6 +4,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use tidegate_proto::Kind;
+use tidegate_proto::v1::{OverrideAction, ResourceId};
 use tidegate_routing::{DataPolicy, ModalitySet};
 
 use crate::config::{EndpointConfig, MeshConfig, ModelConfig, ServerConfig};
@@ -44,7 +46,11 @@ impl Server {
     }
 
     /// Adds its models and endpoints. A model that has an endpoint here in the configuration, or whose name is taken, is left as it is.
+    /// The endpoints follow a drain or pin of their provider.
     pub(super) fn add_to(&self, mesh: &mut MeshConfig, provider: &str) {
+        let is_provider = |target: &ResourceId| target.kind == Kind::Provider.as_str() && target.name == provider;
+        let has = |action| mesh.overrides.iter().any(|one| one.action() == action && one.target.as_ref().is_some_and(is_provider));
+        let (drained, pinned) = (has(OverrideAction::Drain), has(OverrideAction::Pin));
         let declared = mesh.endpoints.iter().filter(|endpoint| endpoint.provider == provider);
         let declared: HashSet<String> = declared.map(|endpoint| endpoint.upstream_model.clone()).collect();
         let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
@@ -58,7 +64,7 @@ impl Server {
             if !mesh.models.iter().any(|model| model.slug == slug) {
                 mesh.models.push(self.model(&slug, served));
             }
-            mesh.endpoints.push(self.endpoint(name, provider, slug, served));
+            mesh.endpoints.push(EndpointConfig { drained, pinned, ..self.endpoint(name, provider, slug, served) });
         }
     }
 

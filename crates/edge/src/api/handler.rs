@@ -1,6 +1,5 @@
-//! Which path does what.
+//! Dispatches a client's request by the route table in `handler/table.rs`.
 //!
-//! One table holds every route; `GET /openapi.json` is generated from the same table, so a route cannot exist without being described.
 //! Unknown query parameters and headers are ignored, as real clients send many.
 
 mod account;
@@ -12,6 +11,8 @@ mod login;
 mod models;
 mod providers;
 mod responses;
+mod service;
+mod table;
 mod unsupported;
 
 use std::sync::Arc;
@@ -24,22 +25,19 @@ use http::header::{
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::Value;
 use tidegate_http::{Fields, Head};
-use tidegate_proto::v1::ManageOperation;
 use tidegate_routing::Timestamp;
 use tidegate_runtime::paths::{self, decoded, matched};
 use tidegate_wire::Api;
 
-use account::Account;
-pub(crate) use detect_api::GOOGLES_VERSION;
-use responses::Stored;
+pub use table::routes;
+use table::{Action, COHERE, PREFIXES, ROOT_ROUTES, ROUTES};
+pub(crate) use table::{Served, served};
 
 use crate::active_config::auth::{AuthFailure, Caller, Restrictions};
 use crate::active_config::state::RoutingState;
-use crate::api::openapi;
-use crate::api::openapi::Operation;
 use crate::config::Limits;
 use crate::context::Arrived;
-use crate::error::{ERRORS_PATH, EdgeError};
+use crate::error::EdgeError;
 use crate::mcp;
 use crate::net::draining::Draining;
 use crate::net::reply::{Content, Reply};
@@ -52,32 +50,6 @@ use crate::pipeline::model_name::ModelName;
 use crate::pipeline::{self, access_line, count_tokens};
 use crate::shared::Shared;
 use crate::worker::Worker;
-
-/// One row of the table.
-pub(crate) struct Route {
-    pub(crate) method: Method,
-    /// Below `/api/v1` and `/v1`, except for the two root routes; `{…}` matches one segment up to what follows it, percent-encoding kept.
-    pub(crate) path: &'static str,
-    action: Action,
-    pub(crate) operation: &'static Operation,
-}
-
-#[derive(Clone, Copy)]
-enum Action {
-    /// Calls a model.
-    Call,
-    /// Calls a model that the path names.
-    Generate {
-        stream: bool,
-    },
-    CountTokens,
-    Account(Account),
-    Stored(Stored),
-    /// For management keys; the control plane answers.
-    Keys(ManageOperation),
-    Preflight(&'static str),
-    Read(fn(&Reading<'_>) -> Result<Reply, EdgeError>),
-}
 
 /// What the handler of a reading request may look at.
 pub(crate) struct Reading<'a> {
@@ -105,111 +77,6 @@ impl Reading<'_> {
         ModelName::parse(&name).slug.to_owned()
     }
 }
-
-/// The table. To add a data-plane endpoint, write its handler and add its row. The first row that fits a path answers it.
-pub(crate) static ROUTES: &[Route] = &[
-    Route { method: Method::POST, path: "/chat/completions", action: Action::Call, operation: &openapi::CHAT },
-    Route { method: Method::POST, path: "/responses", action: Action::Call, operation: &openapi::RESPONSES },
-    Route { method: Method::GET, path: "/responses/{response_id}", action: Action::Stored(Stored::Get), operation: &openapi::GET_RESPONSE },
-    Route {
-        method: Method::DELETE,
-        path: "/responses/{response_id}",
-        action: Action::Stored(Stored::Delete),
-        operation: &openapi::DELETE_RESPONSE,
-    },
-    Route {
-        method: Method::GET,
-        path: "/responses/{response_id}/input_items",
-        action: Action::Stored(Stored::InputItems),
-        operation: &openapi::INPUT_ITEMS,
-    },
-    Route { method: Method::POST, path: "/messages", action: Action::Call, operation: &openapi::MESSAGES },
-    Route { method: Method::POST, path: "/messages/count_tokens", action: Action::CountTokens, operation: &openapi::COUNT_TOKENS },
-    Route { method: Method::POST, path: "/completions", action: Action::Call, operation: &openapi::COMPLETIONS },
-    Route { method: Method::POST, path: "/embeddings", action: Action::Call, operation: &openapi::EMBEDDINGS },
-    Route {
-        method: Method::GET,
-        path: "/embeddings/models",
-        action: Action::Read(catalog::embedding_models),
-        operation: &openapi::EMBEDDING_MODELS,
-    },
-    Route { method: Method::POST, path: "/rerank", action: Action::Call, operation: &openapi::RERANK },
-    Route { method: Method::POST, path: "/images/generations", action: Action::Call, operation: &openapi::IMAGE_GENERATIONS },
-    Route { method: Method::POST, path: "/images/edits", action: Action::Call, operation: &openapi::IMAGE_EDITS },
-    Route { method: Method::POST, path: "/audio/speech", action: Action::Call, operation: &openapi::SPEECH },
-    Route { method: Method::POST, path: "/audio/transcriptions", action: Action::Call, operation: &openapi::TRANSCRIPTIONS },
-    Route { method: Method::POST, path: "/audio/translations", action: Action::Call, operation: &openapi::TRANSLATIONS },
-    Route { method: Method::POST, path: "/moderations", action: Action::Call, operation: &openapi::MODERATIONS },
-    Route {
-        method: Method::POST,
-        path: "/models/{model}:generateContent",
-        action: Action::Generate { stream: false },
-        operation: &openapi::GENERATE_CONTENT,
-    },
-    Route {
-        method: Method::POST,
-        path: "/models/{author}/{slug}:generateContent",
-        action: Action::Generate { stream: false },
-        operation: &openapi::GENERATE_CONTENT_OF_AUTHOR,
-    },
-    Route {
-        method: Method::POST,
-        path: "/models/{model}:streamGenerateContent",
-        action: Action::Generate { stream: true },
-        operation: &openapi::STREAM_CONTENT,
-    },
-    Route {
-        method: Method::POST,
-        path: "/models/{author}/{slug}:streamGenerateContent",
-        action: Action::Generate { stream: true },
-        operation: &openapi::STREAM_CONTENT_OF_AUTHOR,
-    },
-    Route { method: Method::POST, path: "/models/{model}:countTokens", action: Action::CountTokens, operation: &openapi::COUNT_CONTENT },
-    Route {
-        method: Method::POST,
-        path: "/models/{author}/{slug}:countTokens",
-        action: Action::CountTokens,
-        operation: &openapi::COUNT_CONTENT_OF_AUTHOR,
-    },
-    Route { method: Method::GET, path: "/models", action: Action::Read(models::list), operation: &openapi::MODELS },
-    Route { method: Method::GET, path: "/models/count", action: Action::Read(catalog::count), operation: &openapi::COUNT_MODELS },
-    Route { method: Method::GET, path: "/models/user", action: Action::Read(catalog::of_caller), operation: &openapi::CALLERS_MODELS },
-    Route { method: Method::GET, path: "/models/{model}", action: Action::Read(models::one), operation: &openapi::MODEL },
-    Route { method: Method::GET, path: "/models/{author}/{slug}", action: Action::Read(models::one), operation: &openapi::MODEL_OF_AUTHOR },
-    Route {
-        method: Method::GET,
-        path: "/model/{author}/{slug}",
-        action: Action::Read(catalog::model_data),
-        operation: &openapi::MODEL_DATA,
-    },
-    Route {
-        method: Method::GET,
-        path: "/models/{author}/{slug}/endpoints",
-        action: Action::Read(endpoints::of_model),
-        operation: &openapi::ENDPOINTS,
-    },
-    Route { method: Method::GET, path: "/endpoints/zdr", action: Action::Read(endpoints::zdr), operation: &openapi::ZDR_ENDPOINTS },
-    Route { method: Method::GET, path: "/providers", action: Action::Read(providers::list), operation: &openapi::PROVIDERS },
-    Route { method: Method::GET, path: "/generation", action: Action::Account(Account::Generation), operation: &openapi::GENERATION },
-    Route { method: Method::GET, path: "/key", action: Action::Account(Account::Key), operation: &openapi::KEY },
-    Route { method: Method::GET, path: "/keys", action: Action::Keys(ManageOperation::List), operation: &openapi::LIST_KEYS },
-    Route { method: Method::POST, path: "/keys", action: Action::Keys(ManageOperation::Create), operation: &openapi::CREATE_KEY },
-    Route { method: Method::GET, path: "/keys/{hash}", action: Action::Keys(ManageOperation::Get), operation: &openapi::GET_KEY },
-    Route { method: Method::PATCH, path: "/keys/{hash}", action: Action::Keys(ManageOperation::Edit), operation: &openapi::EDIT_KEY },
-    Route { method: Method::DELETE, path: "/keys/{hash}", action: Action::Keys(ManageOperation::Delete), operation: &openapi::DELETE_KEY },
-    Route { method: Method::GET, path: "/credits", action: Action::Account(Account::Credits), operation: &openapi::CREDITS },
-    Route { method: Method::GET, path: "/activity", action: Action::Account(Account::Activity), operation: &openapi::ACTIVITY },
-];
-
-/// The method and path of each route that serves clients: the table, and the MCP gateway. Tests that must cover every route iterate over this.
-pub fn routes() -> impl Iterator<Item = (Method, String)> {
-    let table = ROUTES.iter().map(|route| (route.method.clone(), format!("/v1{}", route.path)));
-    let of_mcp = |path| mcp::SERVED.map(|method| (method, format!("{}{path}", Api::Mcp.path())));
-    table.chain(["", "/{server}"].into_iter().flat_map(of_mcp))
-}
-
-/// Prefixes under which every route of the table answers.
-pub(crate) const PREFIXES: [&str; 2] = ["/api/v1", "/v1"];
 
 impl Service for Worker {
     fn limits(&self) -> &Limits {
@@ -349,10 +216,10 @@ fn wants_websocket(head: &Head) -> bool {
 
 /// A path without its versioned prefix, if it has one. Anthropic's and Google's SDKs add the version to a base address that may have it already.
 fn below(path: &str) -> Option<&str> {
-    let below = PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix).filter(|rest| rest.starts_with('/')));
+    let below = PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix.path).filter(|rest| rest.starts_with('/')));
     let googles = below.unwrap_or(path).strip_prefix(detect_api::GOOGLES_VERSION).filter(|rest| rest.starts_with("/models"));
     // Cohere's SDK adds its version to the base URL.
-    let coheres = below.unwrap_or(path).strip_prefix("/v2").filter(|rest| *rest == Api::Rerank.path());
+    let coheres = below.unwrap_or(path).strip_prefix(COHERE.path).filter(|rest| *rest == Api::Rerank.path());
     let below = googles.or(coheres).or(below)?;
     Some(below.strip_prefix("/v1").filter(|rest| rest.starts_with(Api::Messages.path())).unwrap_or(below))
 }
@@ -368,18 +235,14 @@ fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16,
     shared.access_log.line(|line| access_line::plain(line, created_ms, id, api, end, nowhere));
 }
 
-/// Paths outside the versioned prefixes: a sign of life without a key, the OpenAPI document, and the page about errors.
+/// Serves a path outside the versioned prefixes.
 fn root(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
-    let (method, path) = (&head.method, head.path());
-    let reading = matches!(*method, Method::GET | Method::HEAD);
-    match path {
-        "/" if reading => Ok(Reply::json(r#"{"service":"tidegate","openapi":"/openapi.json"}"#)),
-        "/openapi.json" if reading => Ok(Reply::json(openapi::text()).public()),
-        login::PATH if reading => login::metadata(&shared.state.load(), head).ok_or_else(|| no_route(method, path)),
-        ERRORS_PATH if reading => Ok(Reply::whole(StatusCode::OK, Content::Markdown, ERRORS).public()),
-        "/" | "/openapi.json" if *method == Method::OPTIONS => Ok(preflight("GET, HEAD, OPTIONS", &head.fields)),
-        "/" | "/openapi.json" => Err(EdgeError::MethodNotAllowed { allowed: "GET, HEAD, OPTIONS" }),
-        _ => Err(no_route(method, path)),
+    let (method, path, allowed) = (&head.method, head.path(), "GET, HEAD, OPTIONS");
+    let route = ROOT_ROUTES.iter().find(|route| route.path == path).ok_or_else(|| no_route(method, path))?;
+    match *method {
+        Method::GET | Method::HEAD => (route.serve)(shared, head),
+        Method::OPTIONS => Ok(preflight(allowed, &head.fields)),
+        _ => Err(EdgeError::MethodNotAllowed { allowed }),
     }
 }
 
@@ -487,7 +350,6 @@ const EXPOSED: &str = "x-generation-id, retry-after, retry-after-ms, x-should-re
     x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, \
     x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, \
     mcp-session-id, www-authenticate, x-request-id, request-id";
-const ERRORS: &str = include_str!("../../../../docs/errors.md");
 /// Characters of a path that an error repeats.
 const PATH_SHOWN: usize = 100;
 

@@ -4,6 +4,7 @@
 
 mod budgets;
 mod health;
+mod queries;
 mod requests;
 mod shares;
 mod status;
@@ -14,8 +15,8 @@ use std::sync::Arc;
 use tidegate_admin::Permission::Public;
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, BudgetList, EdgeQuery, Explanation, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList,
-    RequestQuery, UsageQuery, UsageReport,
+    self, BudgetList, Explanation, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery,
+    UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
@@ -25,6 +26,7 @@ use tidegate_runtime::ops::Readiness;
 use crate::config::MeshConfig;
 use crate::mesh::control_link::RunQuery;
 use crate::shared::Shared;
+pub use queries::settings_of;
 
 pub(crate) fn routes(source: EdgeSource) -> Routes {
     Routes::new()
@@ -70,7 +72,7 @@ impl EdgeSource {
     pub(crate) fn for_control_nodes(self) -> RunQuery {
         Arc::new(move |json| {
             let source = self.clone();
-            Box::pin(async move { EdgeQuery::run(&json, &source).await.into() })
+            Box::pin(async move { queries::run(&json, &source).await.into() })
         })
     }
 }

@@ -6,6 +6,7 @@
 
 mod report;
 mod self_test;
+mod unshared;
 
 use std::time::Duration;
 
@@ -17,11 +18,13 @@ use tidegate_runtime::ops::Condition;
 use crate::shared::Shared;
 use report::Reports;
 use self_test::SelfCheck;
+use unshared::Unshared;
 
 /// The state of one edge's reporting; lives as long as the process, over all connections.
 pub(crate) struct HealthLink {
     reports: Reports,
     check: SelfCheck,
+    unshared: Unshared,
     /// Holds while this edge does not take itself for sick.
     condition: Condition,
     started: Timestamp,
@@ -38,6 +41,7 @@ impl HealthLink {
         Self {
             reports: Reports::new(incarnation, now),
             check: SelfCheck::default(),
+            unshared: Unshared::default(),
             condition,
             started: now,
             known_build: false,
@@ -86,6 +90,7 @@ impl HealthLink {
     pub(crate) fn heard(&mut self, view: HealthView, shared: &Shared) {
         let now = Timestamp(shared.clock.micros());
         self.reports.acknowledged(view.acknowledged);
+        self.unshared.warn(shared, view.active_edges);
         shared.quotas.gate().set_live_edges(view.active_edges);
         shared.affinity.set_edges(view.active_edges);
         shared.region_health.apply_view(view, &shared.state.load(), &mut self.rng, now);

@@ -66,6 +66,8 @@ pub(crate) struct Pending {
     input: Option<Input>,
     /// The request says `store: true`.
     is_demanded: bool,
+    /// The rules ask for storage, and this edge has none.
+    is_failed: bool,
     previous: Option<Raw>,
 }
 
@@ -110,6 +112,10 @@ impl<'a> Conversations<'a> {
         let sent = body.clone();
         let Some(request) = offload_if_large(sent.len(), move || Request::read(&sent)).await? else { return Ok((body, None)) };
         let Request { store, previous, input: listed, others } = request;
+        if self.is_off() && (previous.is_some() || listed.as_ref().is_some_and(|listed| !listed.references.is_empty())) {
+            let message = format!("responses are not stored, because {NO_STORE}. Send the whole conversation in `input`");
+            return Err(RequestError::invalid(if previous.is_some() { "previous_response_id" } else { "input" }, message).into());
+        }
         let added = match listed {
             Some(listed) => self.resolve(listed).await?,
             None if previous.is_none() => return Ok((body, None)),
@@ -135,11 +141,18 @@ impl<'a> Conversations<'a> {
             true => Input { added, bytes, ..input },
             false => Input { added: whole, bytes, ..Input::default() },
         });
-        let mut pending = Pending { tenant: self.tenant, owner: self.owner, input, is_demanded: store == Some(true), previous };
-        if self.shared.config.control.is_some() && self.shared.config.storage.redis.is_none() {
-            pending.forbid("this edge has no `storage.redis`")?;
+        let mut pending =
+            Pending { tenant: self.tenant, owner: self.owner, input, is_demanded: store == Some(true), is_failed: false, previous };
+        if self.is_off() {
+            pending.forbid(NO_STORE)?;
+            pending.is_failed = store != Some(false);
         }
         Ok((expanded.into(), Some(pending)))
+    }
+
+    /// In a mesh, the next turn may reach another edge, so memory is no place for a conversation.
+    fn is_off(&self) -> bool {
+        self.shared.config.control.is_some() && self.shared.storage.is_in_memory()
     }
 
     /// The whole conversation before a response, as a JSON list. `None` if a part of it was evicted.
@@ -295,7 +308,7 @@ impl Pending {
         fields.extend(self.previous.as_deref().map(|previous| ("previous_response_id".to_owned(), previous)));
         let written = object(&fields);
         let has_ended = matches!(head(&written).status.as_deref(), Some("completed" | "incomplete"));
-        let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (written.into(), true) };
+        let Some(input) = self.input.as_ref().filter(|_| has_ended) else { return (written.into(), !(has_ended && self.is_failed)) };
         let stored = Conversations { shared, tenant: self.tenant, owner: self.owner }.store(input, &written).await;
         shared.metrics.policy("stored_response", "", if stored.is_ok() { "stored" } else { "failed" });
         let Err(problem) = stored else { return (written.into(), true) };
@@ -359,6 +372,7 @@ fn object(fields: &Fields<'_>) -> String {
     serde_json::to_writer(&mut json, fields).ok().and_then(|()| String::from_utf8(json).ok()).unwrap_or_default()
 }
 
+const NO_STORE: &str = "this edge has neither `storage.redis` nor `storage.directory`";
 /// Other references expand only to what the caller has stored before.
 const MAX_REPEATED_BYTES: usize = 1 << 20;
 /// So many turns are read together: 200 turns take 7 round trips to Redis.

@@ -37,7 +37,7 @@ pub(super) async fn add(link: &RedisLink, Entry { name, owner, bytes, ttl }: &En
     let parse = |value: &Value| {
         let Value::BulkString(bytes) = value else { return None };
         let (kind, name) = bytes.split_first()?;
-        Some((Name::try_from(name).ok()?, KINDS.into_iter().find(|known| *known as u8 == *kind)?))
+        Some((Name::try_from(name).ok()?, Kind::of_code(*kind)?))
     };
     Ok(evicted.iter().filter_map(parse).collect())
 }
@@ -65,7 +65,5 @@ const KEYS: [&str; 4] = [
     "tidegate:stored:{shares}:order",
     "tidegate:stored:{shares}:expiry",
 ];
-/// The index has the position of a kind in its enum, so new kinds go to the end.
-const KINDS: [Kind; 4] = [Kind::Cache, Kind::Response, Kind::McpSession, Kind::McpTools];
 /// What Redis needs for a key and its entries in the index.
 const ENTRY_BYTES: usize = 768;

@@ -13,7 +13,7 @@ pub(super) const MESH: Section = Section {
             "Time until the certificate in this file expires; negative once it has expired.",
         ),
         counter("tidegate_cert_reloads_total", &["result"], "Certificates that changed while running: `replaced`, `refused`."),
-        gauge("tidegate_disk_free_bytes", &["folder"], "Free space on the disk with the `state`, or with an edge's `ledger`."),
+        gauge("tidegate_disk_free_bytes", &["folder"], "Free space on the disk with the `state`, or with an edge's `ledger` or `storage`."),
         gauge("tidegate_disk_size_bytes", &["folder"], "Total size of the disk."),
         counter("tidegate_mesh_connections_total", &["side"], "Connections between members of the mesh."),
         counter(

@@ -95,6 +95,13 @@ impl KekStore {
         keyring.open(place, sealed)
     }
 
+    /// A secret for another `purpose`, the same wherever the current key is the same. It reveals nothing about the key.
+    pub fn derive_secret(&self, purpose: &str) -> Option<SecretString> {
+        let keyring = Arc::clone(&self.held.lock().keyring);
+        let derived = blake3::derive_key(purpose, keyring.current()?.key().secret_bytes());
+        Some(blake3::Hash::from(derived).to_hex().as_str().into())
+    }
+
     fn ask_again(&self) -> Arc<Keyring> {
         // Others wait for the same answer.
         let mut held = self.held.lock();

@@ -10,6 +10,7 @@ pub use file::{
 };
 use secrecy::SecretString;
 use tidegate_admin::Token;
+use tidegate_admin::operations::OpsAddress;
 use tidegate_proto::FeatureLevel;
 use tidegate_runtime::mesh::IdentityFiles;
 use tidegate_runtime::sealing::PublicKeyring;
@@ -36,6 +37,8 @@ pub struct Resolved {
     pub sync_address: String,
     /// The same for operators.
     pub admin_address: String,
+    /// `None` if the operations port is off.
+    pub operations: Option<OpsAddress>,
     pub finalize_feature_level: Option<FeatureLevel>,
     pub identity: Option<IdentityFiles>,
     pub tokens: Vec<Token>,
@@ -123,6 +126,7 @@ impl Validator<'_> {
             raft_address,
             sync_address,
             admin_address,
+            operations: file.operations.resolve(root.get("operations")),
             finalize_feature_level,
             identity,
             tokens: self.admin_tokens(&file.admin.tokens, root.get("admin")),

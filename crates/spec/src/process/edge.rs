@@ -1,13 +1,13 @@
 //! The settings of an edge's process.
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use smart_default::SmartDefault;
+use tidegate_admin::operations::OpsAddress;
 
 use super::control_link::ControlLinkConfig;
 use super::ledger::LedgerConfig;
@@ -23,7 +23,7 @@ pub struct EdgeConfig {
     /// Where clients connect; at least one.
     pub listeners: Vec<ListenerConfig>,
     /// Address of the operations port (`/metrics`, `/livez`, `/readyz`); `None` switches it off.
-    pub operations: Option<SocketAddr>,
+    pub operations: Option<OpsAddress>,
     /// Who may call `/admin/v1` on the operations port.
     pub admin_tokens: Vec<tidegate_admin::Token>,
     /// How many threads serve requests, and how they share the work.
@@ -53,7 +53,7 @@ impl EdgeConfig {
     #[must_use]
     pub fn folders(&self) -> Vec<(&'static str, PathBuf)> {
         let state = self.control.as_ref().and_then(|control| control.state_dir.clone());
-        let folders = [("state", state), ("ledger", self.ledger.directory.clone())];
+        let folders = [("state", state), ("ledger", self.ledger.directory.clone()), ("storage", self.storage.directory.clone())];
         folders.into_iter().filter_map(|(holds, folder)| Some((holds, folder?))).collect()
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
+use tidegate_admin::operations::OpsAddress;
 
 use crate::document::Place;
 use crate::validator::Validator;
@@ -62,17 +63,22 @@ pub struct Operations {
     /// Enable the operations port.
     #[default(true)]
     pub enabled: bool,
-    /// Address and port. Do not expose it to clients: it has no authentication.
+    /// Address and port. Do not expose it to clients: it has no authentication. If it is not set and the default is in use, the next free port is
+    /// taken, with a warning.
     #[serde(with = "As::<Address>")]
-    #[default(SocketAddr::from(([127, 0, 0, 1], 9090)))]
+    #[default(OpsAddress::DEFAULT)]
     pub address: SocketAddr,
 }
 
 impl Operations {
     /// The address to bind, unless the port is off.
-    #[must_use]
-    pub fn bound(&self) -> Option<SocketAddr> {
+    pub(crate) fn bound(&self) -> Option<SocketAddr> {
         self.enabled.then_some(self.address)
+    }
+
+    /// The same, and whether the section at `place` sets it.
+    pub(crate) fn resolve(&self, place: Place<'_>) -> Option<OpsAddress> {
+        self.bound().map(|address| if place.is_set("address") { OpsAddress::Set(address) } else { OpsAddress::Default })
     }
 }
 

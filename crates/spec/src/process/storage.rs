@@ -1,5 +1,6 @@
 //! Where cached and stored responses are kept.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -19,13 +20,20 @@ use crate::value::{As, SecretRef, Size};
 #[schemars(rename = "Storage")]
 pub struct StorageConfig {
     /// A Redis for the edges of one region, other than `quota.redis`. Its `connections` and `call_timeout` are not used. If unset, each edge
-    /// uses its memory.
+    /// uses `directory`, or else its memory.
     #[serde(rename = "redis")]
     pub redis_spec: Option<Redis>,
-    /// Encrypts what is stored in Redis, and keys the placeholders of guardrails. It must be the same on all edges. Default: `keys_pepper`.
+    /// A directory of this edge alone, instead of `redis`. Responses there survive a restart.
+    pub directory: Option<PathBuf>,
+    /// Size of the store in `directory`. Its file can be twice as large.
+    #[serde(with = "As::<Size>")]
+    #[default(1 << 30)]
+    pub disk_bytes: u64,
+    /// Encrypts what is stored in Redis or on disk, and keys the placeholders of guardrails. It must be the same on all edges.
+    /// Default: `keys_pepper`. Without either, the edges of a mesh derive the key for placeholders from the sealing key.
     #[serde(rename = "secret")]
     pub secret_ref: Option<SecretRef>,
-    /// Size of the store in memory, without Redis.
+    /// Size of the store in memory, without `redis` and `directory`.
     #[serde(with = "As::<Size>")]
     #[default(64 << 20)]
     pub memory_bytes: u64,
@@ -61,8 +69,18 @@ impl Validator<'_> {
             (None, Some(pepper)) => self.pepper(pepper, root.get("keys_pepper")),
             (None, None) => None,
         };
-        if secret.is_none() && raw.redis_spec.is_some() {
-            self.error(place.get("redis"), "there is no secret to encrypt responses with", SAME_SECRET_HELP);
+        let store = [("redis", raw.redis_spec.is_some()), ("directory", raw.directory.is_some())];
+        match store {
+            [(_, true), (key, true)] => {
+                self.error(place.get(key), "responses cannot be both in Redis and on disk", "remove `directory` or `redis`");
+            }
+            [(key, true), _] | [_, (key, true)] if secret.is_none() => {
+                self.error(place.get(key), "there is no secret to encrypt responses with", SAME_SECRET_HELP);
+            }
+            _ => {}
+        }
+        if raw.directory.is_none() && place.is_set("disk_bytes") {
+            self.warning(place.get("disk_bytes"), "`disk_bytes` has no effect", "set `storage.directory`");
         }
         if let (Some(own), Some(quota)) = (&raw.redis_spec, &quota.redis)
             && (&own.address, &own.sentinels, &own.primary, &own.cluster)

@@ -22,6 +22,7 @@ use tidegate_runtime::Clock;
 
 use super::{BAD_CONFIG, show_problems};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
+use crate::needs::Needs;
 use crate::output::{Output, moment, table};
 
 /// `tidegate apply`.
@@ -183,6 +184,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
     if !args.plane.json {
         show(&plan, LONGEST, output);
     }
+    Needs::of_file(&declared).warn(&client, output);
     let is_rejected = ownership::has_conflicts(&plan) && !args.force_conflicts;
     if args.dry_run || is_rejected || (nothing(&plan) && !ownership::changes(&plan)) {
         if args.plane.json {
@@ -430,15 +432,26 @@ pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {
 /// `tidegate edges`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Example:
-  tidegate edges")]
+Examples:
+  tidegate edges
+  tidegate edges --wait 300")]
 pub(crate) struct EdgesArgs {
+    /// Wait up to this long for a running rollout to finish, and for every connected edge to use the newest configuration. Exits with 1 otherwise.
+    #[arg(long, value_name = "SECONDS")]
+    wait: Option<u64>,
+    /// With `--wait`: also exit with 1 if the rollout of this revision was reverted.
+    #[arg(long, value_name = "REVISION", requires = "wait")]
+    revision: Option<u64>,
     #[command(flatten)]
     plane: ControlPlane,
 }
 
 pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let answer = AdminClient::new(&args.plane)?.get("/edges")?;
+    let client = AdminClient::new(&args.plane)?;
+    if let Some(seconds) = args.wait {
+        super::edges_wait::wait(&client, args.revision, std::time::Duration::from_secs(seconds), output)?;
+    }
+    let answer = client.get("/edges")?;
     if args.plane.json {
         output.line(&answer);
         return Ok(ExitCode::SUCCESS);

@@ -277,7 +277,7 @@ fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
             ListenerConfig { name: "http".to_owned(), address: args.http, tls: None },
             ListenerConfig { name: "https".to_owned(), address: args.https, tls: Some(tls) },
         ],
-        operations: Some(args.ops),
+        operations: Some(tidegate_admin::operations::OpsAddress::Set(args.ops)),
         admin_tokens: Vec::new(),
         workers: WorkerConfig { threads: 0, model: RuntimeModel::PerCore },
         limits: Limits { drain: Duration::from_secs(15), ..Limits::default() },

@@ -3,7 +3,6 @@
 mod changes;
 pub(super) mod follow;
 mod loss;
-mod needs;
 mod outline;
 
 use std::process::ExitCode;
@@ -62,7 +61,7 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
     runtime.block_on(serve(config, environment, watch, log))
 }
 
-async fn serve(config: Config, environment: Environment, watch: Watch, log: Option<LogGuard>) -> anyhow::Result<ExitCode> {
+async fn serve(mut config: Config, environment: Environment, watch: Watch, log: Option<LogGuard>) -> anyhow::Result<ExitCode> {
     let mut stops = StopSignals::install().context("listen for stop signals")?;
     let registry = Registry::new();
     let reloads = Reloads::register(&registry).context("register metrics")?;
@@ -78,7 +77,7 @@ async fn serve(config: Config, environment: Environment, watch: Watch, log: Opti
     let mut identity = None;
     let mut mesh = config.mesh;
     if let Some(files) = &config.process.control {
-        let followed = follow::services(files, &config.edge, mesh.keys_pepper.clone(), &services, &exports)?;
+        let followed = follow::services(files, &mut config.edge, mesh.keys_pepper.clone(), &services, &exports)?;
         (services.control, identity) = (Some(followed.services), followed.identity);
         services.identity.clone_from(&identity);
         mesh = MeshConfig { keys_pepper: mesh.keys_pepper, ..nothing() };

@@ -12,6 +12,7 @@ use tidegate_runtime::text_file;
 
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
 use crate::key::KeyEnvName;
+use crate::needs::Needs;
 use crate::output::{Output, moment, table};
 
 /// `tidegate keys …`. For keys of a file see `tidegate key`.
@@ -184,6 +185,7 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
         body["person"] = person.as_str().into();
     }
     let answer = post(&args.plane, "/keys", &body)?;
+    Needs::of_policy(&body["policy"]).warn(&AdminClient::new(&args.plane)?, output);
     warn(&answer, output);
     let id = answer["id"].as_str().unwrap_or_default();
     shown_once(&answer, &args.plane, output, &format!("Its id is {id}."))

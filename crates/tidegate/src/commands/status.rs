@@ -1,5 +1,7 @@
 //! `tidegate status`: whether edges serve, and whether what they depend on answers.
 
+use std::collections::BTreeSet;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -91,26 +93,23 @@ struct ControlPlane {
 
 /// Success when every edge answers and nothing is wrong with any.
 pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (mut good, mut all) = (true, Vec::new());
     let began = Instant::now();
-    for url in &args.url {
-        let mut asked = ask(url);
-        while !asked.as_ref().is_ok_and(|(_, edge)| edge.problems().is_empty()) && began.elapsed().as_secs() < args.timeout {
-            std::thread::sleep(Duration::from_secs(1));
-            asked = ask(url);
+    let (found, is_good) = loop {
+        let found = ask_all(args);
+        let is_good = found.iter().all(|(_, status)| status.as_ref().is_ok_and(|(_, edge)| edge.problems().is_empty()));
+        if is_good || began.elapsed().as_secs() >= args.timeout {
+            break (found, is_good);
         }
-        let (answer, lines) = match asked {
-            Ok((answer, edge)) => {
-                good &= edge.problems().is_empty();
-                (answer, edge.lines())
-            }
-            Err(error) => {
-                good = false;
-                (json!({ "error": format!("{error:#}") }), vec![format!("  no response: {error:#}")])
-            }
+        std::thread::sleep(Duration::from_secs(1));
+    };
+    let mut all = Vec::new();
+    for (url, status) in found {
+        let (status, lines) = match status {
+            Ok((status, edge)) => (status, edge.lines()),
+            Err(error) => (json!({ "error": format!("{error:#}") }), vec![format!("  no response: {error:#}")]),
         };
         if args.json {
-            all.push(json!({ "url": url, "status": answer }));
+            all.push(json!({ "url": url, "status": status }));
         } else {
             output.line(url);
             lines.iter().for_each(|line| output.line(line));
@@ -119,7 +118,31 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
     if args.json {
         output.line(serde_json::to_string_pretty(&all)?);
     }
-    Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The status of each edge, by its URL.
+fn ask_all(args: &StatusArgs) -> Vec<(String, anyhow::Result<(Value, Edge)>)> {
+    let mut found = Vec::new();
+    for url in &args.url {
+        match args.replicas.map_or_else(|| Ok(vec![url.clone()]), |least| replicas(url, least)) {
+            Ok(urls) => found.extend(urls.iter().map(|url| (url.clone(), ask(url)))),
+            Err(error) => found.push((url.clone(), Err(error))),
+        }
+    }
+    found
+}
+
+/// A URL for each address of the host in `url`.
+fn replicas(url: &str, least: usize) -> anyhow::Result<Vec<String>> {
+    let authority = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
+    let mut addresses: BTreeSet<SocketAddr> = authority.to_socket_addrs().with_context(|| format!("resolve {authority}"))?.collect();
+    // A dual-stack name has each replica twice.
+    if addresses.iter().any(SocketAddr::is_ipv4) {
+        addresses.retain(SocketAddr::is_ipv4);
+    }
+    anyhow::ensure!(addresses.len() >= least, "only {} of {least} edges have an address; are the others ready?", addresses.len());
+    Ok(addresses.iter().map(|address| format!("http://{address}")).collect())
 }
 
 fn ask(url: &str) -> anyhow::Result<(Value, Edge)> {

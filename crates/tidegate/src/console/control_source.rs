@@ -42,6 +42,8 @@ pub(crate) struct ControlSource {
 /// What is derived from one revision of the configuration. A change of keys or overrides does not make a new one.
 struct Compiled {
     revision: u64,
+    /// The version of the discovered models.
+    discovered: u64,
     catalog: Result<Arc<Catalog>>,
     prices: Arc<PriceHistory>,
     owners: Owners,
@@ -64,17 +66,25 @@ impl ControlSource {
     fn compiled(&self) -> Arc<Compiled> {
         let (mut known, state) = (self.compiled.lock(), self.published.load());
         let revision = state.history().revisions().next_back().map_or(state.history().floor(), |revision| revision.index);
-        let current = known.take().filter(|known| known.revision == revision).unwrap_or_else(|| Arc::new(self.compile(&state, revision)));
+        let discovered = self.admin.discovered().version();
+        let current = known.take().filter(|known| (known.revision, known.discovered) == (revision, discovered));
+        let current = current.unwrap_or_else(|| Arc::new(self.compile(&state, revision, discovered)));
         Arc::clone(known.insert(current))
     }
 
-    fn compile(&self, state: &State, revision: u64) -> Compiled {
-        let resources = state.newest().iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_caller)).map(|(_, resource)| &**resource);
-        let mesh = compile_resources(resources, CompileOptions { revision, region: None, open: None, pepper: None, edge: None });
+    fn compile(&self, state: &State, revision: u64, discovered: u64) -> Compiled {
+        let with = |more: &[Resource]| {
+            let resources =
+                state.newest().iter().filter(|(id, _)| !id.kind().is_some_and(Kind::is_caller)).map(|(_, resource)| &**resource);
+            compile_resources(resources.chain(more), CompileOptions { revision, region: None, open: None, pepper: None, edge: None })
+        };
+        // What a server reports must not take the configured models from the console.
+        let mesh = with(&self.admin.discovered().resources(state)).or_else(|_| with(&[]));
         let mut prices = PriceHistory::default();
         state.prices().changes().for_each(|change| prices.push(&change.endpoint, change.time_ms, Prices::parse(&change.prices)));
         Compiled {
             revision,
+            discovered,
             owners: mesh.as_ref().map(Owners::of).unwrap_or_default(),
             catalog: mesh.map_err(|_| invalid_configuration()).and_then(|mesh| catalog_of(&mesh, &self.countries)).map(Arc::new),
             prices: Arc::new(prices),

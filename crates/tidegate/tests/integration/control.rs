@@ -1,6 +1,7 @@
 //! A cluster as processes, told what to do by the command line alone: three nodes, declarations, keys, drains, a backup.
 
 mod ownership;
+mod parity;
 mod privileges;
 mod rejections;
 

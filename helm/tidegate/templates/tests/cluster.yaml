@@ -1,6 +1,15 @@
 {{- if .Values.control.enabled }}
 {{- $name := include "tidegate.fullname" . }}
-# `helm test`: the cluster has a leader, and this region's edges follow it.
+{{- $args := list "edges" "--timeout=240" "--wait=240" }}
+{{- $env := list
+  (dict "name" "TIDEGATE_CONTROL" "value" (printf "https://%s:7203" (include "tidegate.host" (dict "root" . "name" (printf "%s-control" $name)))))
+  (dict "name" "TIDEGATE_IDENTITY" "value" "/etc/tidegate/identity") }}
+{{- if include "tidegate.mesh" . }}
+{{- /* The test `mesh` has passed, so this Secret has the revision of the current values. */}}
+{{- $args = append $args "--revision=$(REVISION)" }}
+{{- $env = append $env (dict "name" "REVISION" "valueFrom" (dict "secretKeyRef" (dict "name" (printf "%s-applied" $name) "key" "revision"))) }}
+{{- end }}
+# `helm test`: the cluster has a leader, the rollout has succeeded, and every connected edge uses the configuration.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -8,10 +17,7 @@ metadata:
 spec:
   {{- include "tidegate.taskPod" (dict
     "root" . "component" "cluster" "restart" "Never"
-    "args" (list "edges" "--patience" "240")
-    "env" (list
-      (dict "name" "TIDEGATE_CONTROL" "value" (printf "https://%s:7203" (include "tidegate.host" (dict "root" . "name" (printf "%s-control" $name)))))
-      (dict "name" "TIDEGATE_IDENTITY" "value" "/etc/tidegate/identity"))
+    "args" $args "env" $env
     "mounts" (list (dict "name" "identity" "mountPath" "/etc/tidegate/identity" "readOnly" true))
     "volumes" (list (dict "name" "identity" "secret" (dict "secretName" (printf "%s-admin-identity" $name) "defaultMode" 288)))
   ) | nindent 2 }}

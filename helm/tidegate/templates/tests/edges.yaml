@@ -1,6 +1,7 @@
 {{- if .Values.edge.enabled }}
 {{- $name := include "tidegate.fullname" . }}
-# `helm test`: an edge answers on its operations port, and nothing is wrong with what it depends on.
+{{- $replicas := ternary .Values.edge.replicas .Values.edge.autoscaling.min (eq .Values.edge.autoscaling.kind "none") }}
+# `helm test`: all edges are ready, follow the control plane, accept its configuration, and reach what they depend on.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -8,6 +9,6 @@ metadata:
 spec:
   {{- include "tidegate.taskPod" (dict
     "root" . "component" "edges" "restart" "Never"
-    "args" (list "status" "--patience" "120" "--url" (printf "http://%s:9090" (include "tidegate.host" (dict "root" . "name" (printf "%s-edge-operations" $name)))))
+    "args" (list "status" "--timeout=120" (printf "--replicas=%d" (int $replicas)) "--url" (printf "http://%s:9090" (include "tidegate.host" (dict "root" . "name" (printf "%s-edge-operations" $name)))))
   ) | nindent 2 }}
 {{- end }}

@@ -7,6 +7,7 @@ use tidegate_consensus::Room;
 use tidegate_proto::v1::{HealthBatch, HealthView};
 use tidegate_runtime::mesh::{BoxFuture, Dial};
 
+use crate::discovered::Discovered;
 use crate::published::Published;
 
 /// Who this node is.
@@ -29,6 +30,8 @@ pub type TellGuest = Arc<dyn Fn(&str, &HealthView) + Send + Sync>;
 pub struct FleetPeers {
     /// The agreed state, with what regions said.
     pub published: Published,
+    /// The endpoints that edges add to it.
+    pub discovered: Discovered,
     /// Addresses of the control nodes of a region, without this one.
     pub nodes_of: NodesOf,
     /// Tells a guest, which is an edge of another region that follows this node, what its own region says.

@@ -2,15 +2,16 @@
 
 use serde_json::{Value, json};
 use tidegate_http::Head;
+use tidegate_wire::{ErrorType, RequestError};
 
 use super::value_answer;
-use crate::active_config::state::RoutingState;
+use crate::error::EdgeError;
 use crate::net::reply::Reply;
+use crate::shared::Shared;
 
-pub(super) const PATH: &str = "/.well-known/oauth-protected-resource";
-
-/// `None` unless an issuer has a `login`.
-pub(super) fn metadata(state: &RoutingState, head: &Head) -> Option<Reply> {
+/// 404 unless an issuer has a `login`.
+pub(super) fn metadata(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
+    let state = shared.state.load();
     let logins = state.config.issuers.iter().filter_map(|issuer| {
         let client = issuer.login.as_ref()?;
         let mut login = json!({
@@ -24,6 +25,8 @@ pub(super) fn metadata(state: &RoutingState, head: &Head) -> Option<Reply> {
     let logins: Vec<Value> = logins.collect();
     let servers: Vec<&Value> = logins.iter().map(|login| &login["issuer"]).collect();
     let resource = head.fields.text("host").map(|host| format!("https://{host}"));
-    (!logins.is_empty())
-        .then(|| value_answer(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
+    if logins.is_empty() {
+        return Err(RequestError::of(ErrorType::NotFound, "this gateway offers no sign-in: no issuer has a `login`").into());
+    }
+    Ok(value_answer(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
 }

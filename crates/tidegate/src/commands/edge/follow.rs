@@ -3,12 +3,13 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
 use prost::Message;
 use secrecy::SecretString;
+use tidegate_admin::read::EdgeSettings;
 use tidegate_edge::Services;
 use tidegate_edge::config::{EdgeConfig, KeyPolicy};
 use tidegate_edge::control_link::compile_resources;
@@ -21,7 +22,7 @@ use tidegate_runtime::{Clock, Tasks};
 use tidegate_spec::process::ControlFiles;
 use tidegate_spec::replicated::{CompileOptions, EdgeOptions, key_policy};
 
-use super::needs::Needs;
+use crate::needs::Needs;
 
 /// What an edge needs to follow the control plane.
 pub(in crate::commands) struct ControlLinkSetup {
@@ -31,9 +32,11 @@ pub(in crate::commands) struct ControlLinkSetup {
 }
 
 /// Reads the files. The identity is looked at again now and then by a task that ends with `tasks`.
+///
+/// An edge without a storage secret gets one from the sealing key, which all edges have.
 pub(in crate::commands) fn services(
     files: &ControlFiles,
-    edge: &EdgeConfig,
+    edge: &mut EdgeConfig,
     pepper: Option<SecretString>,
     services: &Services,
     tasks: &Tasks,
@@ -43,9 +46,10 @@ pub(in crate::commands) fn services(
         None => None,
     };
     let (dial, identity) = dial(files, services, tasks)?;
-    let needs = Needs::of(&edge.storage);
-    let own = OwnSettings { region: edge.region.clone(), pepper, allowed_files: files.allowed.clone(), needs };
-    let services = ControlServices { dial, compile: compile(keyring, own), read_policy: read_policy(needs) };
+    edge.storage.secret = edge.storage.secret.take().or_else(|| keyring.as_ref()?.derive_secret("tidegate 2026 storage secret of a mesh"));
+    let settings = tidegate_edge::settings_of(edge);
+    let own = OwnSettings { pepper, allowed_files: files.allowed.clone(), edge: settings.clone() };
+    let services = ControlServices { dial, compile: compile(keyring, own), read_policy: read_policy(settings) };
     Ok(ControlLinkSetup { services, identity })
 }
 
@@ -64,10 +68,9 @@ fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Res
 /// What the edge's own file says about replicated configuration.
 #[derive(Default)]
 struct OwnSettings {
-    region: String,
     pepper: Option<SecretString>,
     allowed_files: Option<Vec<PathBuf>>,
-    needs: Needs,
+    edge: EdgeSettings,
 }
 
 /// A warning is logged when it first applies, not at every revision.
@@ -78,10 +81,11 @@ fn compile(keyring: Option<Arc<KekStore>>, own: OwnSettings) -> Compile {
         let warnings = RefCell::new(BTreeSet::new());
         let edge = EdgeOptions { allowed_files: own.allowed_files.as_deref(), warn: &|warning| warnings.borrow_mut().extend([warning]) };
         let options =
-            CompileOptions { revision: 0, region: Some(&own.region), open: Some(&open), pepper: own.pepper.clone(), edge: Some(edge) };
+            CompileOptions { revision: 0, region: Some(&own.edge.region), open: Some(&open), pepper: own.pepper.clone(), edge: Some(edge) };
         let mesh = compile_resources(resources.iter(), options)?;
         let mut warnings = warnings.into_inner();
-        warnings.extend(own.needs.unmet(&mesh).map(str::to_owned));
+        let bodies = resources.iter().filter_map(|resource| Some((resource.id.as_ref()?.kind.parse().ok()?, &*resource.body)));
+        warnings.extend(Needs::of_resources(bodies).unmet_on(&own.edge).map(str::to_owned));
         let mut logged = logged.lock().unwrap_or_else(PoisonError::into_inner);
         warnings.difference(&logged).for_each(|problem| tracing::warn!(%problem, "configuration"));
         *logged = warnings;
@@ -115,12 +119,15 @@ fn opened(
     keyring.open_sealed(place, &sealed).map_err(|error| format!("credential `{name}`: {error}"))
 }
 
-fn read_policy(needs: Needs) -> ReadPolicy {
-    let logged = Once::new();
+fn read_policy(edge: EdgeSettings) -> ReadPolicy {
+    let logged = Mutex::new(BTreeSet::new());
     Arc::new(move |text: &[u8]| -> Result<KeyPolicy, String> {
         let policy = key_policy(text).map_err(|problems| problems.first().map(Problem::to_string).unwrap_or_default())?;
-        if let Some(problem) = needs.unmet_by(&policy.rules) {
-            logged.call_once(|| tracing::warn!(%problem, "policy of a key"));
+        // An edge may have a million keys, and few of them are worth a second parse.
+        if policy.store_content || policy.rules.store_responses == Some(true) {
+            let needs = Needs::of_policy(&serde_json::from_slice(text).unwrap_or_default());
+            let mut logged = logged.lock().unwrap_or_else(PoisonError::into_inner);
+            needs.unmet_on(&edge).filter(|problem| logged.insert(*problem)).for_each(|problem| tracing::warn!(%problem, "policy of a key"));
         }
         Ok(policy)
     })

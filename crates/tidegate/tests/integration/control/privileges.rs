@@ -6,6 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tidegate_testkit::{Caller, Canned, chat};
 
+use super::parity::until;
 use super::{Node, sealing, write};
 use crate::edge::Edge;
 
@@ -288,15 +289,6 @@ async fn a_new_empty_restriction_is_rejected() {
     }
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(super::TIMEOUT, wait).await.expect(what);
-}
-
 /// A provider that responds with 200 only to requests with this secret.
 async fn wanting(secret: &str) -> Canned {
     let message = json!({ "index": 0, "message": { "role": "assistant", "content": "hi" }, "finish_reason": "stop" });
@@ -333,5 +325,6 @@ async fn an_edge_follows_a_moved_secret_and_says_what_its_own_file_lacks() {
     let rules = json!({ "rules": { "guardrails": ["g"], "store_responses": true } });
     let upserts = [upsert("guardrail", "g", json!({ "action": "mask", "detect": ["email"] })), upsert("defaults", "mesh", rules)];
     cluster.ok(OPERATOR, "/apply", json!({ "upserts": upserts, "immediate": true })).await;
-    until("both warnings", async || has_logged("placeholders will differ") && has_logged("set `storage.redis`")).await;
+    until("the warning", async || has_logged("set `storage.redis`")).await;
+    assert!(!has_logged("placeholders will differ"), "the sealing key gives it a secret");
 }

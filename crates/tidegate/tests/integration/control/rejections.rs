@@ -122,3 +122,19 @@ fn changes_fail_while_an_edge_rejects_and_the_repair_succeeds() {
     let (is_ok, error) = cluster.run(&["rollback", "--to", &good, "--yes"]);
     assert!(is_ok && cluster.edge()["refused"].is_null(), "{error}");
 }
+
+#[test]
+fn waiting_for_edges_fails_when_one_rejects_or_the_rollout_was_reverted() {
+    let cluster = Cluster::start();
+    assert!(cluster.run(&["edges", "--wait", "60"]).0);
+    let file = write(cluster.directory.path(), "sealed.yaml", &sealed());
+    let revision = cluster.node.json(&["apply", "--yes", "-f", file.to_str().unwrap()])["revision"].to_string();
+    let (is_ok, error) = cluster.run(&["edges", "--wait", "60", "--revision", &revision]);
+    assert!(!is_ok && error.contains("was reverted") && error.contains("e1"), "{error}");
+    assert!(cluster.run(&["edges", "--wait", "60"]).0, "the edge has the previous configuration again");
+
+    cluster.apply(&sealed());
+    wait_until("the edge rejects", || cluster.edge()["refused"].is_object());
+    let (is_ok, error) = cluster.run(&["edges", "--wait", "0"]);
+    assert!(!is_ok && error.contains("edge e1 rejects it") && error.contains("control.kek"), "{error}");
+}

@@ -13,6 +13,7 @@ use super::ReconcileArgs;
 use crate::admin_client::{AdminClient, encode};
 use crate::commands::kubernetes::api::{ApiServer, Content};
 use crate::commands::{apply, show_problems};
+use crate::needs::Needs;
 use crate::output::Output;
 
 /// A configuration file, and how it is applied.
@@ -63,6 +64,7 @@ impl Source<'_> {
         }
         // Not a failure: the upgrade that runs this may also replace the edges, and so remove the cause.
         apply::rejections::warn(&plan, output);
+        Needs::of_file(&file).warn(control, output);
         let mut revision = plan["base_revision"].clone();
         if !apply::nothing(&plan) || only_takes_ownership {
             revision = control.send_json(Method::POST, &format!("/apply{query}"), &body)?["revision"].take();

@@ -1,0 +1,63 @@
+//! Runs the queries that control nodes send to this edge.
+
+use std::collections::HashSet;
+
+use secrecy::ExposeSecret;
+use serde::Serialize;
+use tidegate_admin::Result;
+use tidegate_admin::read::{DiscoveredEndpoint, EdgeQuery, EdgeSettings, ReadSource, StorageBackend};
+
+use super::EdgeSource;
+use crate::active_config::state::RoutingState;
+use crate::config::EdgeConfig;
+
+/// Runs the query in `json` and returns its result as JSON.
+pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
+    fn encode(result: Result<impl Serialize>) -> Vec<u8> {
+        serde_json::to_vec(&result.map_err(|error| error.message)).unwrap_or_default()
+    }
+    match tidegate_json::from_slice(json) {
+        Ok(EdgeQuery::Requests(query)) => encode(source.requests(*query).await),
+        Ok(EdgeQuery::Explain(id)) => encode(source.explain(&id).await),
+        Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
+        Ok(EdgeQuery::Settings) => encode(Ok(settings_of(&source.shared.config))),
+        Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),
+        // A query of a newer version. An empty result counts as no response.
+        Err(_) => Vec::new(),
+    }
+}
+
+/// What an edge with this configuration tells control nodes about it.
+#[must_use]
+pub fn settings_of(config: &EdgeConfig) -> EdgeSettings {
+    let storage = &config.storage;
+    let hash =
+        storage.secret.as_ref().map(|secret| blake3::derive_key("tidegate 2026 storage secret ID", secret.expose_secret().as_bytes()));
+    EdgeSettings {
+        edge: config.control.as_ref().map(|control| control.edge.clone()).unwrap_or_default(),
+        region: config.region.clone(),
+        storage: match (&storage.redis, &storage.directory) {
+            (Some(_), _) => StorageBackend::Redis,
+            (None, Some(_)) => StorageBackend::Disk,
+            (None, None) => StorageBackend::Memory,
+        },
+        storage_secret_id: hash.map(|hash| u16::from_le_bytes([hash[0], hash[1]])),
+        shares_limits: config.quota.is_shared(),
+        stores_content: config.ledger.content.is_some(),
+    }
+}
+
+fn discovered(state: &RoutingState) -> Vec<DiscoveredEndpoint> {
+    let Some(declared) = &state.declared else { return Vec::new() };
+    let configured: HashSet<&str> = declared.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
+    let all = state.snapshot.endpoints().iter().zip(state.targets());
+    let found = all.filter(|(_, target)| !configured.contains(&*target.name)).map(|(endpoint, target)| DiscoveredEndpoint {
+        name: target.name.to_string(),
+        provider: target.provider.info.slug.clone(),
+        model: target.model.to_string(),
+        upstream_model: target.upstream_model.to_string(),
+        context_length: endpoint.context_length,
+        output_modalities: state.model(endpoint.model()).config.output_modalities.clone(),
+    });
+    found.collect()
+}
