@@ -155,6 +155,25 @@ llama_server() {
     export LLAMA_SERVER="$root/bin/llama-server"
 }
 
+# compose_tool: puts `docker-compose` from conda-forge on the PATH. Returns 1 like `sdk_clients`.
+compose_tool() {
+    local version=5.5.1
+    local root="$target/ci/docker-compose-$version" log="$target/ci/install-compose.log"
+    if [ ! -e "$root/installed" ]; then
+        missing='Docker Compose is needed: install micromamba, which gets it from conda-forge'
+        command -v micromamba >/dev/null || return 1
+        echo "    installing Docker Compose into $root"
+        rm -rf "$root"
+        missing="conda-forge did not supply docker-compose $version for this machine (see $log)"
+        micromamba create --yes --prefix "$root" --override-channels --channel conda-forge "docker-compose=$version" >"$log" 2>&1 || return 1
+        touch "$root/installed"
+    fi
+    PATH="$root/bin:$PATH"
+}
+
+# For `.ci/image check`. The package `systemd` has `systemd-analyze`, and does not replace the machine's init system.
+image_tools() { debian_packages buildah dnsmasq-base iproute2 jq openssl systemd; }
+
 # small_models: exports TIDEGATE_MODELS, a folder with three models as GGUF, written once per converter and lock. Needs the Python of
 # `sdk_clients`, and returns 1 like it.
 small_models() {

@@ -27,6 +27,8 @@ jobs:
         run: |
           bash .ci/image build pgo
           install -D target/pgo/tidegate "release/tidegate-${{ matrix.architecture }}"
+      # It installs Docker Compose for `.ci/image check`.
+      - uses: mamba-org/setup-micromamba@v2
       - name: It runs as the image does
         run: bash .ci/image check "release/tidegate-${{ matrix.architecture }}"
       - uses: actions/upload-artifact@v4
