@@ -70,7 +70,8 @@ impl Admin {
             if !unheard.is_empty() {
                 let question = Question { series: Series::Lifetime, filter: Filter::default(), by: vec![Facet::Region], by_period: false };
                 let stored = store.query(&[question], &[], now_ms)?.0.concat();
-                unheard.retain(|region| !stored.iter().any(|row| *row.facets.region == **region));
+                let renamed = store.renamed_regions()?;
+                unheard.retain(|region| !renamed.contains(region) && !stored.iter().any(|row| *row.facets.region == **region));
             }
             Ok((usage::regions(&reported, &connected, &unheard, now_ms), store.kept_since(series)?))
         });

@@ -3,6 +3,7 @@
 //! A commit appends batches to the log, which is cheap. Their rows are scattered over the totals, so they are added up in memory and flushed
 //! together later. A start adds the part of the log that was not flushed again.
 
+mod adopt;
 mod dump;
 mod layout;
 mod query;
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use tidegate_ledger::{Period, Retention, Row};
 use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageKeyName, UsageLogPosition, UsageSequences, UsageSource, UsageStoreHead, UsageTail};
 
+pub use adopt::SERVER_EDGE;
 pub(crate) use layout::Series;
 use layout::{Snapshot, Table};
 pub(crate) use query::Question;
@@ -101,6 +103,16 @@ impl Store {
         self.snapshot()?.messages(layout::EDGE)
     }
 
+    /// The regions whose totals a restore has moved to another region.
+    pub(crate) fn renamed_regions(&self) -> io::Result<Vec<String>> {
+        let mut regions = Vec::new();
+        self.snapshot()?.scan(&layout::under(layout::renamed_key("")), &mut |key, _| {
+            regions.push(String::from_utf8_lossy(&key[1..]).into_owned());
+            Ok(true)
+        })?;
+        Ok(regions)
+    }
+
     /// The names of the revoked keys among `ids`.
     pub(crate) fn names_of<'a>(&self, ids: impl Iterator<Item = &'a str>) -> io::Result<BTreeMap<String, String>> {
         let table = self.snapshot()?;
@@ -178,10 +190,12 @@ impl Store {
         })
     }
 
-    /// Makes a dump the store that the next opening finds.
-    pub(super) fn stage(&self, dump: &[u8]) -> io::Result<()> {
+    /// Makes a dump the store that the next opening finds, on a node in `region`.
+    pub(super) fn stage(&self, dump: &[u8], region: &str) -> io::Result<()> {
         fs::create_dir_all(&self.directory)?;
-        dump::load(dump, &self.directory.join(INCOMING))?;
+        let path = self.directory.join(INCOMING);
+        dump::load(dump, &path)?;
+        adopt::adopt(&mut OpenStore::open(&path)?, region)?;
         self.rename(INCOMING, STAGED)
     }
 

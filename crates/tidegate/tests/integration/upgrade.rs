@@ -2,10 +2,12 @@
 //!
 //! `fixtures` opens data that they wrote and runs with every change. `released` runs the binaries themselves: `bash .ci/test upgrade`.
 //! `import` moves usage from Redis to control nodes in unusual orders. `usage` takes parts of the same mesh away.
+//! `from_serve` moves the data of `tidegate serve` into it.
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and reports what it tried")]
 
 mod fixtures;
+mod from_serve;
 mod import;
 mod mesh;
 mod released;

@@ -19,6 +19,7 @@ pub(super) const EDGE: u8 = b'e';
 pub(super) const IMPORTED: u8 = b'i';
 const LOG: u8 = b'l';
 pub(super) const NAME: u8 = b'n';
+const RENAMED: u8 = b'r';
 pub(super) const SOURCE: u8 = b's';
 const ERASURE: u8 = b'x';
 const END: u8 = 0xff;
@@ -144,6 +145,10 @@ pub(super) fn name_key(id: &str) -> Vec<u8> {
 
 pub(super) fn edge_key(region: &str, name: &str) -> Vec<u8> {
     [&[EDGE], region.as_bytes(), &[END], name.as_bytes()].concat()
+}
+
+pub(super) fn renamed_key(region: &str) -> Vec<u8> {
+    [&[RENAMED], region.as_bytes()].concat()
 }
 
 pub(super) fn erasure_key(user_digest: &[u8], organisation: Option<&str>) -> Vec<u8> {

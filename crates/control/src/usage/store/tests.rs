@@ -193,3 +193,34 @@ fn totals_that_were_imported_without_a_region_count_once_when_regions_import_the
         assert_eq!(counted, expected, "{imports:?}");
     }
 }
+
+#[test]
+fn a_restore_takes_over_the_totals_of_a_server_and_leaves_those_of_a_mesh() {
+    // The edge of the backup and its region, the region of the restoring node, and where the totals are then.
+    for (name, before, restoring, after) in [
+        (SERVER_EDGE, "local", "eu", "eu"),
+        (SERVER_EDGE, "local", "local", "local"),
+        (SERVER_EDGE, "us", "eu", "us"),
+        ("edge-1", "local", "eu", "local"),
+    ] {
+        let case = format!("{name} in {before}, restored in {restoring}");
+        let in_region = |region: &str, user: &str, requests| {
+            let mut row = Row::from(&row(if user.is_empty() { Period::Hour(HOUR) } else { Period::Day(DAY) }, "o", "k", requests));
+            (row.facets.region, row.facets.user) = (region.into(), user.into());
+            RollupRow::from(&row)
+        };
+        let ((_old_folder, old), (_new_folder, new)) = (store(), store());
+        let edge = Some(UsageEdge { region: before.into(), name: name.into(), until_ms: NOW_MS, ..UsageEdge::default() });
+        let rows = vec![in_region(before, "", 1), in_region(before, "ada", 1), in_region(after, "", 2), in_region(after, "ada", 2)];
+        old.insert(vec![UsageBatch { edge, ..added(1, 1, rows) }], NOW_MS).unwrap();
+        new.stage(&old.dump().unwrap(), restoring).unwrap();
+
+        for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users] {
+            let counts = [None, Some(after.to_owned())].map(|region| requests(&new, series, Filter { region, ..Filter::default() }));
+            assert_eq!(counts, [3, 3], "{case}: {series:?}");
+        }
+        let edges: Vec<_> = new.edges().unwrap().into_iter().map(|edge| (edge.region, edge.stopped)).collect();
+        assert_eq!(edges, [(after.to_owned(), name == SERVER_EDGE)], "{case}");
+        assert_eq!(new.tail(UsageLogPosition::default()).unwrap().batches.is_empty(), name == SERVER_EDGE, "{case}");
+    }
+}

@@ -2,7 +2,6 @@
 
 use std::io;
 
-use prost::Message;
 use tidegate_ledger::{Period, Retention};
 use tidegate_proto::v1::{UsageEdge, UsageLogPosition, UsageStoreHead};
 
@@ -52,11 +51,7 @@ impl Upkeep {
             if !is_done && writer.head.log_bytes * SLACK <= self.max_bytes / LOG_SHARE {
                 return Ok(false);
             }
-            let mut source = layout::source(&writer.table, &batch.source)?;
-            source.trimmed.get_or_insert_default().insert(batch.sequence);
-            writer.put(&layout::source_key(&batch.source), &source)?;
-            writer.remove(&layout::log_key(index))?;
-            (writer.head.trimmed, writer.head.log_bytes) = (index, writer.head.log_bytes.saturating_sub(batch.encoded_len() as u64));
+            writer.trim(&batch)?;
         }
         Ok(true)
     }

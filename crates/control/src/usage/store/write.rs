@@ -219,7 +219,17 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn totals(&self, key: &[u8]) -> io::Result<UsageTotals> {
+    /// Takes the oldest batch out of the log. It must be flushed.
+    pub(super) fn trim(&mut self, oldest: &UsageBatch) -> io::Result<()> {
+        let mut source = layout::source(&self.table, &oldest.source)?;
+        source.trimmed.get_or_insert_default().insert(oldest.sequence);
+        self.put(&layout::source_key(&oldest.source), &source)?;
+        self.head.trimmed += 1;
+        self.head.log_bytes = self.head.log_bytes.saturating_sub(oldest.encoded_len() as u64);
+        self.remove(&layout::log_key(self.head.trimmed))
+    }
+
+    pub(super) fn totals(&self, key: &[u8]) -> io::Result<UsageTotals> {
         Ok(self.table.message::<RollupRow>(key)?.as_ref().map(UsageTotals::from).unwrap_or_default())
     }
 

@@ -16,6 +16,9 @@ use tidegate_testkit::processes::{MODEL, until};
 /// The edge that counts in Redis, and the one that counts in its own journal.
 pub(crate) const EDGES: [&str; 2] = ["edge-1", "edge-2"];
 
+/// A `tidegate serve`, which has the ports of an edge.
+pub(crate) const SERVER: &str = "serve-1";
+
 /// The binary under test.
 pub(crate) fn current() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_tidegate"))
@@ -121,6 +124,30 @@ impl Mesh {
     pub(crate) fn spawn(&self, name: &str, binary: &Path) {
         let role = name.split('-').next().unwrap();
         self.run_in_background(name, Command::new(binary).args([role, "--log-format", "json", "--config", &format!("{name}.yaml")]));
+    }
+
+    /// Starts the [`SERVER`] with a configuration file. From now on, the provider accepts only the credential in its environment.
+    pub(crate) fn start_server(&self, file: &str) {
+        self.sim.set_keys(vec!["of-the-server".to_owned()]);
+        let mut command = Command::new(current());
+        command.args(["serve", "--data-dir", "data/serve", "--config", file]).env("PROVIDER_KEY", "of-the-server");
+        for (offset, flag) in (0..).zip(["--listen", "--ops", "--admin", "--console"]) {
+            command.args([flag, &self.address(SERVER, offset)]);
+        }
+        self.run_in_background(SERVER, &mut command);
+        until("the server", || {
+            assert_eq!(self.exit_code(SERVER), None, "the server has exited");
+            self.log(SERVER).contains("is ready")
+        });
+    }
+
+    /// The output of a command that finds the [`SERVER`] by its data directory, and must succeed.
+    #[track_caller]
+    pub(crate) fn at_server(&self, arguments: &[&str]) -> String {
+        let mut command = Command::new(current());
+        let output = command.args(arguments).current_dir(self.directory.path()).env("TIDEGATE_DATA_DIR", "data/serve").output().unwrap();
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
     }
 
     /// Loads `dump.rdb` at the start and saves it at the end.
@@ -240,7 +267,7 @@ impl Mesh {
     /// Control nodes have their Raft, sync and admin ports at offsets 0 to 2; edges their listener and operations port at 0 and 1.
     pub(crate) fn address(&self, name: &str, offset: u16) -> String {
         let (role, number) = name.split_once('-').unwrap();
-        let role = ["control", "edge", "redis"].iter().position(|known| *known == role).unwrap() as u16;
+        let role = ["control", "edge", "redis", "serve"].iter().position(|known| *known == role).unwrap() as u16;
         format!("127.0.0.1:{}", self.ports.local_addr().unwrap().port() + role * 16 + number.parse::<u16>().unwrap() * 4 + offset)
     }
 
@@ -265,7 +292,7 @@ impl Drop for Mesh {
             let _ = process.child.wait();
         }
         if std::thread::panicking() {
-            for name in ["control-1", "control-2", "control-3"].into_iter().chain(EDGES) {
+            for name in [SERVER, "control-1", "control-2", "control-3"].into_iter().chain(EDGES) {
                 let log = self.log(name);
                 let lines: Vec<_> = log.lines().collect();
                 println!("--- {name}\n{}", lines[lines.len().saturating_sub(12)..].join("\n"));
