@@ -18,7 +18,7 @@ use tidegate_spec::document::{self, Node, Problem, read_file};
 use tidegate_spec::resource::provider::credential::{default_name, well_known};
 use tidegate_spec::resource::section_of;
 use tidegate_spec::value::SecretRef;
-use tidegate_spec::{Check, Environment, Report, Scope, Secrets};
+use tidegate_spec::{Check, Environment, File, Report, Scope, Secrets};
 use tidegate_wire::{AuthScheme, ProviderCatalog};
 
 /// What a file declares.

@@ -33,7 +33,12 @@ pub struct Settings {
 pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment) -> (Option<Settings>, Report) {
     let reading = read_part(path, environment, |tree, report| {
         keep_sections(tree, |section| SETTINGS.contains(&section));
-        if let Some(mut all) = layer("the defaults of `tidegate serve`", &layers.defaults, report) {
+        let mut defaults = layers.defaults.clone();
+        // Responses are in one place only.
+        if tree.get("storage").and_then(|storage| storage.get("redis")).is_some_and(|redis| !redis.is_null()) {
+            defaults["storage"].as_object_mut().map(|storage| storage.remove("directory"));
+        }
+        if let Some(mut all) = layer("the defaults of `tidegate serve`", &defaults, report) {
             all.span = tree.span;
             merge(&mut all, tree.clone());
             *tree = all;
@@ -174,6 +179,18 @@ mod tests {
         let (resources, report) = resources(file.path(), &Environment::default());
         assert_eq!(report.render(false), "");
         assert_eq!(resources.unwrap().resources.iter().map(|resource| &*resource.name).collect::<Vec<_>>(), ["acme"]);
+    }
+
+    #[test]
+    fn a_redis_for_responses_replaces_the_default_directory() {
+        let layers = Layers { defaults: json!({ "storage": { "directory": "d", "secret": "env:SECRET" } }), flags: json!({}) };
+        let mut environment = Environment::default();
+        environment.set("SECRET", "0123456789abcdef0123456789abcdef".to_owned());
+        for (text, is_on_disk) in [("{}", true), ("storage: { redis: { address: '127.0.0.1:6380' } }", false)] {
+            let (settings, report) = settings(Some(file(text).path()), &layers, &environment);
+            assert_eq!(report.first_error(), None);
+            assert_eq!(settings.unwrap().config.edge.storage.directory.is_some(), is_on_disk, "{text}");
+        }
     }
 
     #[test]

@@ -28,6 +28,7 @@ use tidegate_runtime::Tasks;
 pub(crate) use backup::{Backup, StagedRestore};
 pub use node::{MeshUsage, UsageConfig, UsageError, UsageParts};
 pub(crate) use progress::regions;
+pub use store::SERVER_EDGE;
 pub(crate) use store::{Question, Series};
 
 impl MeshUsage {

@@ -5,6 +5,7 @@
 //! | `secrets/` | generated at the first start, mode 0600 |
 //! | `control/` | the Raft log, usage totals and the audit archive |
 //! | `ledger/` | the edge's journal |
+//! | `responses/` | cached and stored responses |
 //! | `lock` | locked while a server has the directory |
 //! | `server.json` | the addresses of the last start; locked while they are served |
 

@@ -173,7 +173,7 @@ async fn no_form_changes_a_provider() {
 
 #[tokio::test]
 async fn a_limit_of_a_file_is_read_only_and_names_its_source() {
-    let console = Console::new();
+    let console = Harness::new();
     let page = console.get(&console.cookie_of("operator"), "/team?organisation=acme&workspace=support").await.text;
     assert!(page.contains(r#"name="spend_per_day" value="5" readonly"#) && page.contains("Set by <code>mesh.yaml</code>"), "{page}");
     assert!(page.contains(r#"name="spend_per_month" value="50" inputmode"#), "{page}");

@@ -3,7 +3,8 @@
 use tidegate_admin::{PREFIX, Permission, Role, Routes, read};
 
 use super::{
-    Admin, cluster, credentials, declared, edge_queries, feature_level, history, keys, offers, overrides, people, resources, rollouts, status, usage,
+    Admin, cluster, credentials, declared, edge_queries, feature_level, history, keys, offers, overrides, people, resources, rollouts,
+    status, usage,
 };
 
 const READ: Permission = Permission::Read;

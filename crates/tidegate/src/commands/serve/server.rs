@@ -114,7 +114,7 @@ impl Server {
         }
         let files = ControlFiles { identity: None, kek: Some(KekSource::File(directory.secret_path(Secret::SealingKey))), allowed: None };
         let pepper = config.mesh.keys_pepper;
-        let link = follow::services(&files, &config.edge, pepper.clone(), &services, &background)?;
+        let link = follow::services(&files, &mut config.edge, pepper.clone(), &services, &background)?;
         services.control = Some(ControlServices { dial, ..link.services });
         let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &console.config));
         let edge = Box::pin(Edge::start(config.edge, MeshConfig { keys_pepper: pepper, ..nothing() }, services))

@@ -59,7 +59,7 @@ fn defaults(directory: &LockedDataDir) -> anyhow::Result<Value> {
     Ok(json!({
         "console": { "url": DERIVED_URL, "session_key": reference(Secret::SessionKey) },
         "ledger": { "directory": directory.subdirectory("ledger")? },
-        "storage": { "secret": reference(Secret::StorageSecret) },
+        "storage": { "directory": directory.subdirectory("responses")?, "secret": reference(Secret::StorageSecret) },
     }))
 }
 
