@@ -194,6 +194,21 @@ impl LockedDataDir {
         write().with_context(|| format!("write {}", path.display()))
     }
 
+    /// Deletes everything but the lock.
+    pub(crate) fn clear(&self) -> anyhow::Result<()> {
+        let clear = || {
+            for entry in fs::read_dir(self.path())? {
+                match entry? {
+                    entry if entry.file_name() == LOCK => {}
+                    entry if entry.file_type()?.is_dir() => fs::remove_dir_all(entry.path())?,
+                    entry => fs::remove_file(entry.path())?,
+                }
+            }
+            io::Result::Ok(())
+        };
+        clear().with_context(|| format!("empty {}", self.path().display()))
+    }
+
     /// Whether a server has served from here before.
     pub(crate) fn has_served(&self) -> bool {
         self.join(ADDRESSES).exists()

@@ -1,17 +1,17 @@
 //! `tidegate dev`: everything on one machine, with nothing to configure.
 //!
-//! One process runs an edge, its console, five simulated providers and, when their keys are in the environment, real ones. Nothing is left behind but
-//! the data directory with the development CA and the key, so that scripts keep working from one start to the next.
+//! It is `tidegate serve` with five simulated providers and, when their keys are in the environment, real ones. Nothing is left behind but the
+//! development CA and the API key, so that scripts keep working from one start to the next.
 
-mod console;
 mod control;
 mod events;
+mod file;
 mod fleet;
 mod mesh;
 mod providers;
-mod real;
 mod sample;
 mod screen;
+mod setup;
 mod tenants;
 mod traffic;
 
@@ -24,21 +24,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
-use tidegate_console::demo::TENANTS;
-use tidegate_edge::config::{
-    AccessLogConfig, CertificateFiles, Defaults, EdgeConfig, KeyConfig, LedgerConfig, Limits, ListenerConfig, ListenerTls, MeshConfig,
-    Policies, QuotaConfig, Rules, RuntimeModel, StorageConfig, WorkerConfig,
-};
-use tidegate_edge::{Edge, Services};
-use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_routing::Settings;
-use tidegate_runtime::Tasks;
+use serde_json::{Value, json};
+use tidegate_edge::Edge;
 use tidegate_runtime::api_key::{ApiKey, KeyEnv};
 use tidegate_runtime::dev_ca::{DevCa, DevCertificates};
 use tidegate_runtime::logging::{self, LogConfig};
 use tidegate_runtime::signals::StopSignals;
 
 use super::program;
+use super::serve::server::{self, Options, Server};
+use super::serve::settings::Setup;
 use crate::cli::Global;
 use crate::data_dir::DataDir;
 use crate::key;
@@ -47,6 +42,7 @@ use events::EventLog;
 use fleet::Simulated;
 use sample::EdgeSample;
 use screen::{LiveView, Welcome};
+use setup::DEFAULT_MODEL;
 
 /// `tidegate dev`.
 #[derive(Debug, Args)]
@@ -119,18 +115,12 @@ pub(crate) fn run(args: &DevArgs, global: &Global, output: &mut Output) -> anyho
     logging::init_with(&log, Some(screen::interruptions(Arc::clone(&interrupted)))).context("start logging")?;
     // No warning: one person needs few connections.
     crate::open_files::raise(0);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(BACKGROUND_THREADS)
-        .thread_name("tidegate-dev")
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
     // A story that is redrawn in its place cannot share one screen with a log that has more than warnings.
     let plain = args.plain || global.log_level.is_some();
-    runtime.block_on(serve(args, LiveView::new(plain, interrupted)))
+    server::runtime()?.block_on(serve(args, LiveView::new(plain, interrupted), output))
 }
 
-async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> {
+async fn serve(args: &DevArgs, board: LiveView, output: &mut Output) -> anyhow::Result<ExitCode> {
     let mut stops = StopSignals::install().context("listen for stop signals")?;
     let data = match &args.data_dir {
         Some(directory) => directory.clone(),
@@ -139,53 +129,23 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
     let certificates =
         DevCa::ensure(&data).context("no place for the development certificates; name a writable directory with --data-dir")?;
     let key = stored_key(&data)?;
-    // The demo traffic has a key of its own: the daily budget of the other key is for the person at the terminal.
-    let demo_key = key::generate(KeyEnv::Test).context("make a key from the system's randomness")?;
     let simulated = fleet::start(args.reliable, LOCAL).context("start the simulated providers")?;
-    let fleet::FleetMesh { mut providers, mut models, mut endpoints } = fleet::mesh(&simulated);
-    let mut announced = Vec::new();
-    if !args.no_real_providers {
-        let real = real::from_environment()?;
-        announced.extend(real.providers.iter().filter_map(|real| Some((real.info.slug.clone(), real.credentials.first()?.name.clone()))));
-        providers.extend(real.providers);
-        models.extend(real.models);
-        endpoints.extend(real.endpoints);
-    }
-    let (organisations, workspaces) = tenants::owners();
-    let tenant_keys = TENANTS.iter().map(|_| Ok(key::generate(KeyEnv::Test)?.expose().to_owned())).collect::<anyhow::Result<Vec<_>>>()?;
-    let plain_key = |name: &str, secret: &str| KeyConfig::new(name, tidegate_edge::auth::digest(secret, None));
-    let mut keys = vec![key_config(&key), plain_key("demo traffic", demo_key.expose())];
-    for (tenant, secret) in TENANTS.iter().zip(&tenant_keys) {
-        keys.push(KeyConfig { workspace: Some(tenant.workspace.to_owned()), ..plain_key(tenant.key, secret) });
-    }
-    let mesh = MeshConfig {
-        overrides: Vec::new(),
-        revision: 1,
-        providers,
-        models,
-        endpoints,
-        organisations,
-        workspaces,
-        keys,
-        keys_pepper: None,
-        presets: Vec::new(),
-        policies: Policies::default(),
-        issuers: Vec::new(),
-        role_bindings: Vec::new(),
-        defaults: Defaults {
-            model: Some(DEFAULT_MODEL.to_owned()),
-            rules: Rules { store_responses: Some(true), ..Rules::default() },
-            ..Defaults::default()
-        },
-        settings: Settings::default(),
+    let environment = setup::environment(!args.no_real_providers);
+    let real = setup::real_providers(&environment);
+    let (directory, _cleanup) = setup::empty_directory(&data)?;
+    let file = setup::write_file(&directory, &simulated, &real)?;
+    let Some(setup) = Setup::load(directory, Some(&file), args.settings(&certificates), environment, output)? else {
+        return Ok(ExitCode::from(super::BAD_CONFIG));
     };
-    let services = Services { routes: control::routes(&simulated, |_, _| {}), ..Services::default() };
-    let edge = Edge::start(edge_config(args, &certificates), mesh, services).await.map_err(with_advice)?;
+    let routes = control::routes(&simulated, |_, _| {});
+    let options = Options { admin: Some(LOCAL), is_console_fixed: args.console.is_some(), routes, is_dev: true, ..Options::default() };
+    let mut server = Server::start(setup, options).await.map_err(with_advice)?;
+    let (demo_key, tenant_keys) = setup::add_keys(server.admin(), &key).await?;
+    server.serve().await?;
 
-    let addresses = Addresses::of(&edge, args);
-    let recording = Tasks::new();
-    let (_console, link) = console::start(&edge, addresses.http, args.console, &recording)?;
-    let traffic = (args.traffic > 0.0).then(|| traffic::Traffic::start(addresses.http, demo_key.expose(), tenant_keys, args.traffic));
+    let addresses = Addresses::of(server.edge(), args);
+    let link = server.sign_in_link(LINK_VALID_FOR);
+    let traffic = (args.traffic > 0.0).then(|| traffic::Traffic::start(addresses.http, &demo_key, tenant_keys, args.traffic));
     screen::welcome(&Welcome {
         http: &format!("http://{}", addresses.http),
         https: &format!("https://{}", addresses.https),
@@ -193,33 +153,48 @@ async fn serve(args: &DevArgs, mut board: LiveView) -> anyhow::Result<ExitCode> 
         console: &link,
         key: key.expose(),
         ca: &certificates.ca_cert_path,
-        real: &announced,
+        real: &real,
         model: DEFAULT_MODEL,
     })?;
     if let Some(path) = &args.ready_file {
         addresses.write_ready(path, (key.expose(), &link), &certificates.ca_cert_path, &simulated)?;
     }
-    let (began, mut story) = (Instant::now(), EventLog::default());
-    let mut ticks = tokio::time::interval(TICK);
-    loop {
-        // Losing a branch is safe: signals stay pending, and a lost tick comes again.
-        tokio::select! {
-            _ = stops.next() => break,
-            _ = ticks.tick() => {
-                let pulse = EdgeSample::of(edge.registry());
-                let down = simulated.iter().filter(|simulated| simulated.handle.is_down());
-                let lines = story.go_on(began.elapsed(), &pulse, down.map(|simulated| simulated.vendor.slug.to_owned()).collect());
-                board.show(lines, &pulse)?;
-            }
-        }
-    }
+    let registry = server.edge().registry().clone();
+    // Losing a branch is safe: both only wait and draw, and a reload that is cut short is one atomic change.
+    let outcome = tokio::select! {
+        outcome = server.run_until(&mut stops) => outcome,
+        outcome = show_events(board, &registry, &simulated) => outcome,
+    };
     if let Some(traffic) = traffic {
         traffic.stop().await;
     }
-    // A second signal ends the process at once.
-    tokio::select! {
-        _ = edge.shutdown() => Ok(ExitCode::SUCCESS),
-        _ = stops.next() => Ok(ExitCode::FAILURE),
+    let code = server.stop(&mut stops).await;
+    outcome.map(|()| code)
+}
+
+/// Ends only if the terminal cannot be written to.
+async fn show_events(mut board: LiveView, registry: &prometheus::Registry, simulated: &[Simulated]) -> anyhow::Result<()> {
+    let (began, mut events) = (Instant::now(), EventLog::default());
+    let mut ticks = tokio::time::interval(TICK);
+    loop {
+        ticks.tick().await;
+        let sample = EdgeSample::of(registry);
+        let down = simulated.iter().filter(|simulated| simulated.handle.is_down());
+        let lines = events.go_on(began.elapsed(), &sample, down.map(|simulated| simulated.vendor.slug.to_owned()).collect());
+        board.show(lines, &sample)?;
+    }
+}
+
+impl DevArgs {
+    /// The flags as settings of a configuration file.
+    fn settings(&self, certificates: &DevCertificates) -> Value {
+        let files = json!({ "cert": certificates.cert_path.to_string_lossy(), "key": certificates.key_path.to_string_lossy() });
+        json!({
+            "listeners": [{ "address": self.http }, { "address": self.https, "tls": { "certificates": [files], "tls12": true } }],
+            "operations": { "address": self.ops },
+            "console": { "listen": self.console, "demo": true },
+            "limits": { "drain": "15s" },
+        })
     }
 }
 
@@ -241,56 +216,32 @@ impl Addresses {
         let sims: Vec<_> = simulated
             .iter()
             .map(|simulated| {
-                serde_json::json!({
+                json!({
                     "provider": simulated.vendor.slug,
                     "dialect": simulated.vendor.dialect.as_str(),
                     "control": format!("http://{}/sims/{}", self.ops, simulated.vendor.slug),
                 })
             })
             .collect();
-        let ready = serde_json::json!({
+        let ready = json!({
             "http": format!("http://{}", self.http),
             "https": format!("https://localhost:{}", self.https.port()),
             "ops": format!("http://{}", self.ops),
             "console": console,
             "key": key,
             "ca": ca,
-            "models": fleet::slugs().take(3).map(|slug| serde_json::json!({ "slug": slug })).collect::<Vec<_>>(),
+            "models": fleet::slugs().take(3).map(|slug| json!({ "slug": slug })).collect::<Vec<_>>(),
             "sims": sims,
         });
         write_ready(path, &ready)
     }
 }
 
-fn write_ready(path: &Path, ready: &serde_json::Value) -> anyhow::Result<()> {
+fn write_ready(path: &Path, ready: &Value) -> anyhow::Result<()> {
     // A reader that waits for the file must never see half of it.
     let partial = path.with_extension("partial");
     std::fs::write(&partial, ready.to_string()).with_context(|| format!("write {}", partial.display()))?;
     std::fs::rename(&partial, path).with_context(|| format!("write {}", path.display()))
-}
-
-fn edge_config(args: &DevArgs, certificates: &DevCertificates) -> EdgeConfig {
-    let files = CertificateFiles { cert: certificates.cert_path.clone(), key: certificates.key_path.clone() };
-    let tls = ListenerTls { certificates: vec![files], client_ca: None, tls12: true, reload_every: Duration::from_secs(30) };
-    EdgeConfig {
-        listeners: vec![
-            ListenerConfig { name: "http".to_owned(), address: args.http, tls: None },
-            ListenerConfig { name: "https".to_owned(), address: args.https, tls: Some(tls) },
-        ],
-        operations: Some(tidegate_admin::operations::OpsAddress::Set(args.ops)),
-        admin_tokens: Vec::new(),
-        workers: WorkerConfig { threads: 0, model: RuntimeModel::PerCore },
-        limits: Limits { drain: Duration::from_secs(15), ..Limits::default() },
-        access_log: AccessLogConfig::Off,
-        region: REGION.to_owned(),
-        control: None,
-        generations_kept: 10_000,
-        generations_ttl: Duration::from_secs(3600),
-        // Sums are kept in memory only: they are gone when the process ends.
-        ledger: LedgerConfig::default(),
-        quota: QuotaConfig::default(),
-        storage: StorageConfig::default(),
-    }
 }
 
 /// Warnings only, unless asked otherwise: the screen belongs to the person in front of it.
@@ -300,14 +251,14 @@ fn log_config(global: &Global) -> LogConfig {
 }
 
 /// A busy port is the most usual reason not to start; say what to do about it.
-fn with_advice(error: tidegate_edge::StartError) -> anyhow::Error {
-    match error {
-        tidegate_edge::StartError::Bind(error) => anyhow::anyhow!(
+fn with_advice(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref() {
+        Some(tidegate_edge::StartError::Bind(error)) => anyhow::anyhow!(
             "{error}\n\nIs another `tidegate dev` running? Stop it, or choose other addresses:\n  \
              {} dev --http 127.0.0.1:0 --https 127.0.0.1:0 --ops 127.0.0.1:0",
             program()
         ),
-        error => error.into(),
+        _ => error,
     }
 }
 
@@ -335,25 +286,10 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     file.write_all(text.as_bytes())
 }
 
-fn key_config(key: &ApiKey) -> KeyConfig {
-    // Limits that a loop in a shell can reach, but no demonstration.
-    let limits = vec![
-        Limit::new(Scope::Key, Dimension::RequestsPerMinute, DEV_REQUESTS_PER_MINUTE),
-        Limit { warn_at: Some(80), ..Limit::new(Scope::Key, Dimension::Spend(Window::Day), DEV_DOLLARS_PER_DAY * 1_000_000) },
-    ];
-    KeyConfig { raw_errors: true, limits, ..KeyConfig::new("dev", tidegate_edge::auth::digest(key.expose(), None)) }
-}
-
-const REGION: &str = "local";
-/// The model for requests that name none, and for the examples.
-const DEFAULT_MODEL: &str = "tidal/harbor";
-/// What the key of `dev` may do per minute: more than a demonstration takes.
-const DEV_REQUESTS_PER_MINUTE: u64 = 12_000;
-/// US dollars that the key of `dev` may spend per day; nobody pays them.
-const DEV_DOLLARS_PER_DAY: u64 = 25;
-/// Where the simulated providers in this process listen: any free port.
+const LINK_VALID_FOR: Duration = Duration::from_secs(24 * 3_600);
+/// Where the simulated providers and the admin API listen: any free port.
 const LOCAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
-/// Threads for the simulated providers, the operations port and the screen. Requests run on the edge's own workers.
+/// Threads for the simulated providers and their control API.
 const BACKGROUND_THREADS: usize = 2;
 /// Time between two updates of the screen.
 const TICK: Duration = Duration::from_millis(250);

@@ -1,9 +1,8 @@
-//! The simulated providers of `tidegate dev`, and the mesh that routes over them.
+//! The simulated providers of `tidegate dev`, and the resources that describe them.
 //!
 //! Five vendors host the same models at different prices, speeds and reliabilities. One of them goes down and comes back like the
 //! tide, so that failing over can be watched without breaking anything.
 
-mod config_file;
 mod models;
 
 use std::io;
@@ -11,13 +10,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_edge::config::{CredentialConfig, EndpointConfig, ModelConfig, ProviderConfig, ProxyChoice};
-use tidegate_ledger::{PriceTable, Rate};
+use serde_json::{Map, Value, json};
+use tidegate_ledger::Rate;
 use tidegate_provider_sim::{Fault, FaultRule, PromptCacheSpec, Schedule, Sim, SimHandle, SimSpec, Timing};
-use tidegate_routing::{DataPolicy, ModalitySet, Quantization};
-use tidegate_wire::{AuthScheme, Dialect, ProviderInfo, Quirks, RateLimitScheme};
+use tidegate_routing::{ParameterSet, Quantization};
+use tidegate_wire::Dialect;
 
-pub(super) use config_file::{CREDENTIAL, declared};
 use models::{MODELS, Model};
 
 /// A running simulated provider.
@@ -138,24 +136,12 @@ pub(super) fn start(reliable: bool, first: SocketAddr) -> io::Result<Vec<Simulat
     Ok(running)
 }
 
-/// The configuration that routes over the fleet.
-pub(super) struct FleetMesh {
-    pub(super) providers: Vec<ProviderConfig>,
-    pub(super) models: Vec<ModelConfig>,
-    pub(super) endpoints: Vec<EndpointConfig>,
-}
-
-/// Providers, models and endpoints over the running fleet.
-pub(super) fn mesh(fleet: &[Simulated]) -> FleetMesh {
-    let providers = fleet.iter().map(|simulated| simulated.vendor.provider(simulated.handle.addr())).collect();
-    let models = MODELS.iter().map(Model::config).collect();
-    let mut endpoints = Vec::new();
-    for vendor in &VENDORS {
-        for model in vendor.models() {
-            endpoints.push(vendor.endpoint(model));
-        }
-    }
-    FleetMesh { providers, models, endpoints }
+/// The sections `providers`, `models` and `endpoints` of a configuration file.
+pub(super) fn resources(fleet: &[Simulated]) -> [(&'static str, Value); 3] {
+    let providers = fleet.iter().map(|Simulated { vendor, handle }| (vendor.slug, vendor.provider(handle.addr()))).collect();
+    let models = MODELS.iter().map(|model| (model.slug, model.resource())).collect();
+    let endpoints = VENDORS.iter().flat_map(|vendor| vendor.models().map(|model| vendor.endpoint(model))).collect();
+    [("providers", providers), ("models", models), ("endpoints", endpoints)]
 }
 
 /// Slugs of the simulated models that converse. The first three are for test suites.
@@ -181,91 +167,60 @@ impl Vendor {
         faults
     }
 
-    fn provider(&self, address: SocketAddr) -> ProviderConfig {
-        let base_url = match self.dialect {
-            Dialect::OpenaiChat | Dialect::OpenaiResponses => format!("http://{address}/v1"),
-            Dialect::AnthropicMessages => format!("http://{address}"),
-            Dialect::Gemini => format!("http://{address}/v1beta"),
+    fn provider(&self, address: SocketAddr) -> Value {
+        let (path, auth, rate_limits) = match self.dialect {
+            Dialect::OpenaiChat | Dialect::OpenaiResponses => ("/v1", "bearer", "openai"),
+            Dialect::AnthropicMessages => ("", "header:x-api-key", "anthropic"),
+            Dialect::Gemini => ("/v1beta", "header:x-goog-api-key", "none"),
         };
-        ProviderConfig {
-            info: ProviderInfo {
-                auth: match self.dialect {
-                    Dialect::OpenaiChat | Dialect::OpenaiResponses => AuthScheme::Bearer,
-                    Dialect::AnthropicMessages => AuthScheme::Header("x-api-key".to_owned()),
-                    Dialect::Gemini => AuthScheme::Header("x-goog-api-key".to_owned()),
-                },
-                rate_limits: match self.dialect {
-                    Dialect::OpenaiChat | Dialect::OpenaiResponses => RateLimitScheme::Openai,
-                    Dialect::AnthropicMessages => RateLimitScheme::Anthropic,
-                    Dialect::Gemini => RateLimitScheme::None,
-                },
-                cancels_billing: true,
-                quirks: Quirks { developer_role: true, ..Quirks::default() },
-                ..ProviderInfo::new(self.slug, self.name, base_url, self.dialect)
+        json!({
+            "name": self.name,
+            "dialect": self.dialect.as_str(),
+            "base_url": format!("http://{address}{path}"),
+            "auth": auth,
+            "credentials": [format!("env:{}", CREDENTIAL.0)],
+            "rate_limits": rate_limits,
+            "cancels_billing": true,
+            "quirks": { "developer_role": true },
+            "propagate_trace": true,
+        })
+    }
+
+    fn endpoint(&self, model: &Model) -> Value {
+        let unit = |(unit, list): &(&str, u64)| ((*unit).to_owned(), self.price(list * 100).usd_per_unit().into());
+        let parameters = Some(model.parameters()).filter(|some| *some != ParameterSet::all());
+        let mut endpoint = json!({
+            "provider": self.slug,
+            "model": model.slug,
+            "prices": {
+                "prompt": self.price(model.prompt).usd_per_million(),
+                "completion": self.price(model.completion).usd_per_million(),
+                "cache_read": self.price(model.prompt).times_ppm(100_000).usd_per_million(),
+                "units": model.unit.iter().map(unit).collect::<Map<_, _>>(),
             },
-            credentials: vec![CredentialConfig::new("simulated", Some(SIM_KEY.into()))],
-            proxy: ProxyChoice::Direct,
-            allow_plain_http: true,
-            allow_private_addresses: true,
-            connect_timeout: Duration::from_secs(2),
-            idle_connections: 64,
-            idle_timeout: Duration::from_secs(30),
-            propagate_trace: true,
-            ..ProviderConfig::default()
+            "context_length": model.context,
+            "max_output": model.output.min(model.context),
+            "inputs": if model.images { &["text", "file", "image"][..] } else { &["text", "file"] },
+            "quantization": self.quantization,
+            "region": "local",
+            "data_policy": { "trains": self.trains, "retains": self.trains },
+            "implicit_caching": true,
+        });
+        if let Some(parameters) = parameters {
+            endpoint["parameters"] = parameters.names().collect();
         }
+        endpoint
     }
 
     /// The vendor's price for a list price in cents per million tokens.
     fn price(&self, cents: u64) -> Rate {
         Rate::from_picodollars(cents * self.price_percent * 100)
     }
-
-    fn endpoint(&self, model: &Model) -> EndpointConfig {
-        let mut inputs = ModalitySet::TEXT | ModalitySet::FILE;
-        if model.images {
-            inputs = inputs | ModalitySet::IMAGE;
-        }
-        EndpointConfig {
-            name: format!("{}/{}", self.slug, upstream_name(model.slug)),
-            upstream_model: upstream_name(model.slug).to_owned(),
-            max_output: Some(model.output),
-            quantization: self.quantization,
-            region: Some("local".to_owned()),
-            data: DataPolicy { trains: self.trains, retains: self.trains },
-            parameters: model.parameters(),
-            inputs,
-            implicit_caching: true,
-            ..EndpointConfig::new(
-                self.slug,
-                model.slug,
-                PriceTable {
-                    prompt: self.price(model.prompt),
-                    completion: self.price(model.completion),
-                    cache_read: Some(self.price(model.prompt).times_ppm(100_000)),
-                    units: model.unit.iter().map(|(unit, list)| ((*unit).into(), self.price(list * 100))).collect(),
-                    ..PriceTable::default()
-                },
-                model.context,
-            )
-        }
-    }
 }
 
 impl Model {
-    fn config(&self) -> ModelConfig {
-        ModelConfig {
-            fallbacks: Vec::new(),
-            slug: self.slug.to_owned(),
-            name: self.name.to_owned(),
-            aliases: Vec::new(),
-            description: self.description.to_owned(),
-            created: 1_790_000_000,
-            distillable: true,
-            output_modalities: vec![self.gives.to_owned()],
-            tokenizer: None,
-            successor: None,
-            retires: None,
-        }
+    fn resource(&self) -> Value {
+        json!({ "name": self.name, "description": self.description, "created": "2026-09-21", "distillable": true, "output_modalities": [self.gives] })
     }
 }
 
@@ -275,3 +230,5 @@ fn upstream_name(slug: &'static str) -> &'static str {
 
 /// Simulated providers want a key like real ones do. It opens nothing else.
 const SIM_KEY: &str = "simulated-provider-key";
+/// The variable in which the resources expect that key, and the key.
+pub(super) const CREDENTIAL: (&str, &str) = ("SIMULATED_KEY", SIM_KEY);

@@ -146,7 +146,7 @@ impl Mesh<'_> {
         self.prepare()?;
         output.note("three control nodes");
         self.found()?;
-        let declared = self.plan.file("mesh.yaml", &(fleet::declared(&sims) + &tenants::declared()))?;
+        let declared = self.plan.file("mesh.yaml", &super::file::text(fleet::resources(&sims).into_iter().chain(tenants::resources())))?;
         let declared = declared.display().to_string();
         let apply = ["apply", "-f", &declared, "--yes", "--immediate", "--reason", "tidegate dev mesh"];
         self.command(1, &apply)?;

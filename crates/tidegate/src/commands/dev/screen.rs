@@ -56,7 +56,7 @@ pub(super) fn welcome(welcome: &Welcome<'_>) -> io::Result<()> {
     let _ = writeln!(text, "      -H \"Authorization: Bearer $TIDEGATE_KEY\" \\");
     let _ = writeln!(text, "      -d '{{\"model\":\"{model}\",\"messages\":[{{\"role\":\"user\",\"content\":\"Hi\"}}]}}'");
     let _ = writeln!(text, "    {} explain <generation ID> --url {ops}", super::program());
-    let _ = writeln!(text, "\n  Ctrl-C lets running requests finish and stops. What happens:\n");
+    let _ = writeln!(text, "\n  Ctrl-C stops, and discards changes and usage; `serve` keeps them. What happens:\n");
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()

@@ -26,7 +26,7 @@ pub(super) struct ConsolePlan {
 
 impl ConsolePlan {
     /// The console uses the API's certificate, unless it stays on loopback while the API does not: the certificate's name would not reach it.
-    pub(super) fn new(config: ConsoleConfig, api: &ListenerConfig) -> anyhow::Result<Self> {
+    pub(super) fn new(config: ConsoleConfig, api: &ListenerConfig) -> Self {
         let is_derived = config.url.to_string() == DERIVED_URL;
         let is_beside_api = !config.listen.ip().is_loopback() || api.address.ip().is_loopback();
         let tls = api.tls.clone().filter(|_| is_beside_api && config.url.is_https());
@@ -38,13 +38,18 @@ impl ConsolePlan {
             None => format!("http://{}", host_of(api.address.ip())),
         };
         let origin = if tls.is_some() { api_origin.clone() } else { format!("http://{}", host_of(config.listen.ip())) };
-        if is_derived && !url(&origin, config.listen.port())?.is_confidential() {
-            bail!(
+        Self { config, tls, api_origin, origin: is_derived.then_some(origin) }
+    }
+
+    /// Fails if sign-in links and cookies would cross the network unencrypted. A configured URL was checked with its file.
+    pub(super) fn require_confidential(&self) -> anyhow::Result<()> {
+        match &self.origin {
+            Some(origin) if !url(origin, self.config.listen.port())?.is_confidential() => bail!(
                 "sign-in to the console at {} would be plain HTTP; give --tls-cert and --tls-key, or the --console-url of a proxy with TLS",
-                config.listen
-            );
+                self.config.listen
+            ),
+            _ => Ok(()),
         }
-        Ok(Self { config, tls, api_origin, origin: is_derived.then_some(origin) })
     }
 
     /// Where clients reach the API, which listens on `port`.

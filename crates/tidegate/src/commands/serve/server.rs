@@ -13,6 +13,7 @@ use tidegate_admin::Routes;
 use tidegate_config::Environment;
 use tidegate_console::Console;
 use tidegate_control::admin::Admin;
+use tidegate_control::usage::SERVER_EDGE;
 use tidegate_control::{EmbeddedNode, Node};
 use tidegate_edge::config::{ControlEndpoint, ControlLinkConfig, MeshConfig};
 use tidegate_edge::control_link::{ControlServices, nothing};
@@ -47,7 +48,7 @@ pub(in crate::commands) struct Options {
     pub(in crate::commands) restore: Option<Restore>,
     /// More routes for the operations port.
     pub(in crate::commands) routes: Routes,
-    /// Whether the reports on the operations port need no token.
+    /// Whether the reports on the operations port need no token, and the console may be plain HTTP on any address.
     pub(in crate::commands) is_dev: bool,
 }
 
@@ -81,7 +82,10 @@ impl Server {
     pub(in crate::commands) async fn start(mut setup: Setup, options: Options) -> anyhow::Result<Self> {
         let (registry, background) = (Registry::new(), Tasks::new());
         let api = setup.config.edge.listeners.first().context("the API has no listener")?;
-        let console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api)?;
+        let console = ConsolePlan::new(setup.config.process.console.take().context("the console has no settings")?, api);
+        if !options.is_dev {
+            console.require_confidential()?;
+        }
         let is_restored = options.restore.is_some();
         let EmbeddedNode { node, dial } = Box::pin(control_plane::start(&setup, options.admin, options.restore, &registry)).await?;
         let tokens = control_plane::tokens(&setup)?;
@@ -108,7 +112,7 @@ impl Server {
         let mut services = Services { registry, telemetry, routes: options.routes, ..Services::default() };
         // No `state_dir`: the control node is always there, and the boot guard would take a `kill -9` for the fault of the last change.
         let endpoint = ControlEndpoint { address: EmbeddedNode::SYNC_ADDRESS.to_owned(), region: None };
-        config.edge.control = Some(ControlLinkConfig::new("serve", vec![endpoint]));
+        config.edge.control = Some(ControlLinkConfig::new(SERVER_EDGE, vec![endpoint]));
         if !options.is_dev {
             config.edge.admin_tokens.clone_from(&tokens);
         }
