@@ -1,4 +1,4 @@
-//! Who may do what: roles, and the certificates and tokens that have them.
+//! RBAC for the admin API: roles, and the client certificates and tokens that grant them.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,5 +1,4 @@
-//! The region of a process as a label of every series that it shows: attempts, errors, latencies and verdicts can be joined by region without a
-//! relabelling rule.
+//! Adds the process's region as a label to every series that it exports, so that queries can join by region without a relabeling rule.
 
 use prometheus::proto::{LabelPair, MetricFamily};
 

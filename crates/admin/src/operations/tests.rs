@@ -38,9 +38,9 @@ impl Served {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         let request = format!("{method} {target} HTTP/1.1\r\nhost: ops\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
         (status, body.to_owned())
     }
@@ -51,7 +51,7 @@ impl Served {
 }
 
 #[tokio::test]
-async fn probes_and_metrics_answer() {
+async fn probes_and_metrics_respond() {
     let served = serve(Routes::new());
     assert_eq!(served.ask("GET", "/livez").await, (200, "alive\n".to_owned()));
     let (status, metrics) = served.ask("GET", "/metrics").await;

@@ -1,4 +1,4 @@
-//! `GET /admin/v1/budgets`: what is used of spend limits, from the counters that enforce them.
+//! `GET /admin/v1/budgets`: the usage of spend limits, read from the counters that enforce them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
