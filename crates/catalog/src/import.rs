@@ -1,4 +1,4 @@
-//! Public lists of models and prices, turned into configuration for review.
+//! Converts public lists of models and prices into configuration for review.
 //!
 //! The lists disagree on names and units, are full of entries that cannot be routed, and change without notice. So the result is a
 //! text to read and edit, not a live source: every entry that was left out is listed with the reason, and the header says where the

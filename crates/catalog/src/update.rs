@@ -1,4 +1,5 @@
-//! The plan that takes a catalog to a newer price list. No listing is ever removed: every model name keeps working until its provider ends it.
+//! Plans the update of a catalog to a newer price list. No listing is removed, so a model name keeps working until its provider retires the
+//! model.
 
 use serde_json::{Value, json};
 

@@ -73,7 +73,7 @@ struct Pricing {
 /// Slug of OpenRouter itself as a provider.
 const SELF: &str = "openrouter";
 
-/// Reads the answer of either route, or the bare list of models out of `/models`, which many tools save.
+/// Reads the response of either route, or the bare list of models out of `/models`, which many tools save.
 pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imported, ImportError> {
     let json = |source| ImportError::Json { source_name: "OpenRouter's API", source };
     let data: Box<RawValue> = if text.trim_start().starts_with('[') {

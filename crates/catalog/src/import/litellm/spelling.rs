@@ -1,4 +1,4 @@
-//! One name for a model that providers spell in many ways.
+//! Normalizes the name of a model that providers spell in different ways.
 
 use std::collections::BTreeMap;
 
