@@ -1,4 +1,4 @@
-//! What the configuration says about an identity.
+//! The configuration of a cloud identity.
 
 use secrecy::{ExposeSecret, SecretString};
 
