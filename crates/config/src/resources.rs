@@ -1,8 +1,8 @@
-//! From a file to resources of the agreed state.
+//! Converts a configuration file into resources of the replicated state.
 //!
 //! Each entry of a section becomes a resource whose body is the entry as canonical JSON: keys sorted (except in presets, where the order is
 //! part of what a model reads), numbers as they were written, references to secrets replaced by `sealed`. So a set difference over bodies
-//! is the difference between what is declared and what is agreed.
+//! is the difference between the file and the replicated state.
 
 use std::collections::BTreeMap;
 use std::path::Path;

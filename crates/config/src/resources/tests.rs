@@ -1,4 +1,4 @@
-//! A file taken apart into resources means the same as the file.
+//! Tests that a file has the same meaning after it is converted into resources.
 
 use secrecy::ExposeSecret;
 use tidegate_proto::Problem;

@@ -1,4 +1,4 @@
-//! `model_list`: each `model_name` becomes a model that answers to this name, and each deployment an endpoint of it.
+//! `model_list`: each `model_name` becomes a model with this name, and each deployment an endpoint of it.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
