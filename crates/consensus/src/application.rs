@@ -1,4 +1,4 @@
-//! What consensus asks of the application whose commands it orders.
+//! The trait for the application's state machine, which consensus feeds with committed commands.
 
 use bytes::Bytes;
 

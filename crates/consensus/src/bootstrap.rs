@@ -1,7 +1,7 @@
-//! How a node comes to belong to a cluster: by founding one, by joining one, or by being given the state of an old one.
+//! The three ways in which a node enters a cluster: bootstrap, join, and restore from a backup.
 //!
-//! None of this happens by itself here: if a node founded a cluster whenever no peer answers, a partition would lead to two clusters. The caller
-//! decides when to found and when to join, and asks the peers first ([`Consensus::ask_peers`]).
+//! Nothing here is automatic. If a node bootstrapped whenever no peer responded, a partition would create two clusters. The caller asks the
+//! peers first ([`Consensus::ask_peers`]), and then decides.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::types::{LeaderId, LogId, Membership, StoredMembership, Vote};
 
 /// What a peer says of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerAnswer {
+pub struct PeerResponse {
     /// Address of the peer.
     pub address: String,
     /// Its membership, or why it is not known.
@@ -57,15 +57,15 @@ impl Consensus {
     }
 
     /// Asks every configured peer but this node which cluster it belongs to.
-    pub async fn ask_peers(&self) -> Vec<PeerAnswer> {
+    pub async fn ask_peers(&self) -> Vec<PeerResponse> {
         let peers = self.peers();
         let others = peers.iter().filter(|peer| **peer != self.node.config.address);
         futures_util::future::join_all(others.map(|peer| async {
-            let membership = self.node.identify(peer).await.map(|answer| match answer {
+            let membership = self.node.identify(peer).await.map(|response| match response {
                 v1::RaftIdentifyResponse { cluster_id, .. } if !cluster_id.is_empty() => PeerMembership::Member(cluster_id),
-                answer => PeerMembership::None { remembered: Some(answer.remembered).filter(|cluster| !cluster.is_empty()) },
+                response => PeerMembership::None { remembered: Some(response.remembered).filter(|cluster| !cluster.is_empty()) },
             });
-            PeerAnswer { address: peer.clone(), membership }
+            PeerResponse { address: peer.clone(), membership }
         }))
         .await
     }
@@ -98,14 +98,18 @@ impl Consensus {
         }
         for peer in self.peers().iter().filter(|peer| **peer != self.node.config.address) {
             match self.node.identify(peer).await {
-                Ok(answer) if !answer.cluster_id.is_empty() => {
-                    return Err(InitError::PeerInitialised { asked: cluster_id.to_owned(), peer: peer.clone(), theirs: answer.cluster_id });
+                Ok(response) if !response.cluster_id.is_empty() => {
+                    return Err(InitError::PeerInitialised {
+                        asked: cluster_id.to_owned(),
+                        peer: peer.clone(),
+                        theirs: response.cluster_id,
+                    });
                 }
                 Ok(_) => {}
                 Err(reason) => tracing::info!(peer, reason, "the peer is unreachable and is ignored for the bootstrap"),
             }
         }
-        let running = self.become_member(hello::identity(cluster_id, FOUNDER)).await?;
+        let running = self.become_member(hello::identity(cluster_id, BOOTSTRAP_NODE)).await?;
         self.found(&running).await
     }
 
@@ -183,15 +187,16 @@ impl Consensus {
         }
         let last = old.last_log_id.ok_or_else(|| BackupError::Damaged("the backup is empty".to_owned()))?;
         let instance = self.node.instance.clone();
-        let members = std::collections::BTreeMap::from([(FOUNDER, instance.clone())]);
-        let membership = Membership::new(vec![[FOUNDER].into()], members).map_err(|error| BackupError::Damaged(error.to_string()))?;
+        let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, instance.clone())]);
+        let membership =
+            Membership::new(vec![[BOOTSTRAP_NODE].into()], members).map_err(|error| BackupError::Damaged(error.to_string()))?;
         // As if the only voter had written everything: in the last term, at the last index.
-        let last = LogId::new(LeaderId::new(last.leader_id.term, FOUNDER.max(last.leader_id.node_id)), last.index);
+        let last = LogId::new(LeaderId::new(last.leader_id.term, BOOTSTRAP_NODE.max(last.leader_id.node_id)), last.index);
         let seed = Snapshot {
             cluster_id: cluster_id.to_owned(),
             last_log_id: Some(last),
             membership: StoredMembership::new(Some(last), membership),
-            allocated: vec![v1::RaftMember { id: FOUNDER, node: Some(instance.to_proto()) }],
+            allocated: vec![v1::RaftMember { id: BOOTSTRAP_NODE, node: Some(instance.to_proto()) }],
             sections: old.sections,
         };
         let storage = |what| {
@@ -199,13 +204,13 @@ impl Consensus {
             move |source| BackupError::Start(StartError::Storage { what, directory, source })
         };
         let (node, term) = (Arc::clone(&self.node), last.leader_id.term);
-        let own = hello::identity(cluster_id, FOUNDER);
+        let own = hello::identity(cluster_id, BOOTSTRAP_NODE);
         self.node.state.set_cluster_id(cluster_id);
         let seeding = async move {
             let state = node.state.clone();
             tokio::task::spawn_blocking(move || state.seed(seed)).await.map_err(std::io::Error::other)??;
             let mut log = node.log.clone();
-            log.save_vote(&Vote { leader_id: LeaderId::new(term + 1, FOUNDER), committed: false }).await?;
+            log.save_vote(&Vote { leader_id: LeaderId::new(term + 1, BOOTSTRAP_NODE), committed: false }).await?;
             log.purge(last).await
         };
         seeding.await.map_err(storage("the restored state"))?;
@@ -233,8 +238,8 @@ impl Consensus {
     /// Writes the first membership, unless there is one.
     async fn found(&self, running: &Running) -> Result<(), InitError> {
         let stopped = |error: String| InitError::Start(StartError::Core(error));
-        if running.own.sender == FOUNDER && !running.raft.is_initialized().await.map_err(|error| stopped(error.to_string()))? {
-            let members = std::collections::BTreeMap::from([(FOUNDER, self.node.instance.clone())]);
+        if running.own.sender == BOOTSTRAP_NODE && !running.raft.is_initialized().await.map_err(|error| stopped(error.to_string()))? {
+            let members = std::collections::BTreeMap::from([(BOOTSTRAP_NODE, self.node.instance.clone())]);
             running.raft.initialize(members).await.map_err(|error| stopped(error.to_string()))?;
         }
         wait_for_leader(running).await;
@@ -250,7 +255,7 @@ impl Consensus {
         let cluster_id = self.node.running().map_or_else(String::new, |running| running.own.cluster_id.clone());
         let request = v1::RaftJoinRequest { node: Some(self.node.instance.to_proto()), cluster_id };
         let mut client = self.node.peer(peer);
-        let response = answer(client.join(request)).await?;
+        let response = with_timeout(client.join(request)).await?;
         response.outcome.ok_or_else(|| "an empty response".to_owned())
     }
 }
@@ -260,7 +265,7 @@ impl Node {
     pub(crate) async fn identify(&self, address: &str) -> Result<v1::RaftIdentifyResponse, String> {
         let request = v1::RaftIdentifyRequest { uuid: Bytes::copy_from_slice(&self.instance.uuid.0) };
         let mut client = self.peer(address);
-        answer(client.identify(request)).await
+        with_timeout(client.identify(request)).await
     }
 
     /// A client for one question to an address.
@@ -269,11 +274,11 @@ impl Node {
     }
 }
 
-async fn answer<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>) -> Result<T, String> {
-    match tokio::time::timeout(ANSWER, call).await {
+async fn with_timeout<T>(call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>) -> Result<T, String> {
+    match tokio::time::timeout(RESPONSE_TIMEOUT, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err(format!("no response within {} s", ANSWER.as_secs())),
+        Err(_) => Err(format!("no response within {} s", RESPONSE_TIMEOUT.as_secs())),
     }
 }
 
@@ -287,7 +292,7 @@ async fn wait_for_leader(running: &Running) {
 }
 
 /// The founder's node id. Index 1 is the first leader's blank entry, so no entry that gives a number can have it.
-const FOUNDER: u64 = 1;
+const BOOTSTRAP_NODE: u64 = 1;
 const JOIN: Duration = Duration::from_secs(30);
 const JOIN_BACKOFF: BackoffBounds = BackoffBounds { base: Duration::from_millis(100), cap: Duration::from_secs(2) };
-const ANSWER: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

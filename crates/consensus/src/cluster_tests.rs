@@ -1,4 +1,4 @@
-//! Whole nodes over real sockets and real files.
+//! Tests of complete nodes, with real sockets and files.
 
 mod distance;
 mod freshness;

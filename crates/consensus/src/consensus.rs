@@ -1,4 +1,4 @@
-//! The handle of a node.
+//! [`Consensus`], the handle through which the application uses a node.
 
 mod background;
 mod running;

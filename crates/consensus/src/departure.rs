@@ -1,11 +1,11 @@
-//! Members that leave because their region has become smaller.
+//! Removes members automatically after their region is scaled down.
 //!
-//! A node that is stopped permanently looks like one that crashed, and a voter that never comes back makes every quorum harder to reach. The other
-//! nodes of its region know the difference, because their configuration does not name it any more. So when a member has been silent for long, the
-//! leader asks these nodes, and removes the member when all of them say so. In a region without a live node there is none to ask, so the last member
-//! of a region always stays.
+//! A node that was stopped permanently looks like one that crashed, and a voter that never returns makes every quorum harder to reach. The
+//! other nodes of its region can tell the difference, because their configuration no longer names it. When a member has been unreachable
+//! for a long time, the leader asks these nodes, and removes the member if they all agree. The last member of a region is never removed,
+//! because there is no node to ask.
 //!
-//! A silent voter that leaves never costs a quorum: those that answer are a majority already, and fewer are needed afterwards.
+//! Removing an unreachable voter cannot lose the quorum: the reachable voters are already a majority, and fewer are needed afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -83,7 +83,7 @@ async fn ask(node: &Node, running: &Running, neighbour: u64, member: u64) -> Opt
     let mut client = running.links.client(neighbour, &instance, Lane::Urgent);
     let request = RaftNamesRequest { hello: Some(running.links.hello(neighbour)), member };
     // A version that does not know the question answers with an error: then nobody leaves.
-    tokio::time::timeout(ANSWER, client.names(request)).await.ok()?.ok()?.into_inner().named
+    tokio::time::timeout(RESPONSE_TIMEOUT, client.names(request)).await.ok()?.ok()?.into_inner().named
 }
 
 /// Whether a member implements the `Names` call. `None` when it does not answer.
@@ -91,7 +91,7 @@ pub(crate) async fn implements_names(running: &Running, member: u64) -> Option<b
     let instance = running.member(member)?.instance;
     let mut client = running.links.client(member, &instance, Lane::Urgent);
     let request = RaftNamesRequest { hello: Some(running.links.hello(member)), member };
-    match tokio::time::timeout(ANSWER, client.names(request)).await.ok()? {
+    match tokio::time::timeout(RESPONSE_TIMEOUT, client.names(request)).await.ok()? {
         Ok(_) => Some(true),
         Err(status) => (status.code() == tonic::Code::Unimplemented).then_some(false),
     }
@@ -111,7 +111,7 @@ fn seen(running: &Running, known: &mut BTreeMap<u64, Instant>) -> Vec<Seen> {
     let metrics = running.raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     known.retain(|id, _| membership.get_node(id).is_some());
-    let answered = |id: &u64| metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id)).copied().flatten();
+    let last_response = |id: &u64| metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id)).copied().flatten();
     let member = |(id, node): (&u64, &Instance)| {
         let known_for = known.entry(*id).or_insert_with(Instant::now).elapsed();
         Seen {
@@ -119,7 +119,7 @@ fn seen(running: &Running, known: &mut BTreeMap<u64, Instant>) -> Vec<Seen> {
             name: node.name.clone(),
             region: node.region.clone(),
             voter: membership.voter_ids().any(|voter| voter == *id),
-            silent: if *id == metrics.id { Duration::ZERO } else { answered(id).map_or(known_for, |at| at.elapsed().min(known_for)) },
+            silent: if *id == metrics.id { Duration::ZERO } else { last_response(id).map_or(known_for, |at| at.elapsed().min(known_for)) },
         }
     };
     membership.nodes().map(member).collect()
@@ -156,9 +156,9 @@ pub(crate) async fn names(node: &Node, running: &Running, member: u64) -> Option
     // The nodes of its own region may reach a node by another address than the one that it tells the cluster.
     let peers = node.peers.lock().clone();
     let aliases = peers.iter().filter(|peer| !known.contains_key(*peer));
-    let answers = join_all(aliases.map(|peer| async { Some((peer.clone(), node.identify(peer).await.ok()?)) })).await;
-    let same = answers.into_iter().flatten().filter(|(_, answer)| answer.cluster_id == running.own.cluster_id);
-    known.extend(same.map(|(peer, answer)| (peer, answer.node_id)));
+    let responses = join_all(aliases.map(|peer| async { Some((peer.clone(), node.identify(peer).await.ok()?)) })).await;
+    let same = responses.into_iter().flatten().filter(|(_, response)| response.cluster_id == running.own.cluster_id);
+    known.extend(same.map(|(peer, response)| (peer, response.node_id)));
     is_named(&peers, &known, running.own.sender, member)
 }
 
@@ -176,7 +176,7 @@ fn is_named(peers: &[String], known: &BTreeMap<String, u64>, own: u64, member: u
 const LOOKS: u32 = 10;
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Longer than the node that is asked waits for the nodes on its own list.
-const ANSWER: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! What can go wrong: one enum for each kind of request.
+//! The errors of consensus: one enum for each kind of request.
 
 use std::io;
 use std::path::Path;

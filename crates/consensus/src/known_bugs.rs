@@ -1,6 +1,6 @@
-//! Mistakes that were made once, in this or another implementation, and that a test can make again to see that it would notice.
+//! Switches that reintroduce known Raft bugs, to prove that the tests detect them.
 //!
-//! Without the feature `known-bugs` every switch is the constant `false` and nothing of this is left in the binary.
+//! Without the feature `known-bugs`, every switch is the constant `false` and is compiled out.
 
 /// A mistake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

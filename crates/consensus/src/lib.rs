@@ -55,7 +55,7 @@ mod timing;
 mod types;
 
 pub use application::{Application, Frozen, RestoreError};
-pub use bootstrap::{PeerAnswer, PeerMembership};
+pub use bootstrap::{PeerMembership, PeerResponse};
 pub use config::ConsensusConfig;
 pub use consensus::{Committed, Consensus, LARGEST_PAYLOAD};
 pub use error::{BackupError, ChangeError, InitError, ProposeError, ReadError, StartError};

@@ -1,4 +1,4 @@
-//! The log of this node: votes and entries, durable before anyone is told that they are.
+//! The Raft log of this node. Votes and entries are durable before they are acknowledged.
 //!
 //! A [`LogStore`] is a handle: it changes what is in memory at once, so that entries can be read as soon as they are appended, and queues
 //! the same change for the one writer. Any error of the disk is final; see [`writer`].
@@ -248,7 +248,7 @@ impl<C: Types> RaftLogReader<C> for LogReader {
 
     /// As many entries as fit in one message; at least one when the range has any.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        // When entries were purged meanwhile, the rest would look like a log with a hole. Openraft treats an empty answer as a heartbeat.
+        // When entries were purged meanwhile, the rest would look like a log with a hole. Openraft treats an empty response as a heartbeat.
         if self.shared.state.lock().purged.is_some_and(|purged| purged.index >= start) {
             return Ok(Vec::new());
         }

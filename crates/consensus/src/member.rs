@@ -1,4 +1,4 @@
-//! Who takes part, and the status of the cluster as one node sees it.
+//! Cluster members, and the cluster's status as one node sees it.
 
 use std::fmt;
 
@@ -63,7 +63,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The word used in answers and logs.
+    /// The word used in responses and logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Unassigned => "unassigned",

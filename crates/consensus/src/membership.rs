@@ -1,4 +1,4 @@
-//! Who takes part: every change goes through here, one at a time, and only on the leader.
+//! Membership changes. They run one at a time, and only on the leader.
 //!
 //! A change names the membership that it was made for; openraft refuses it when there is another by then, so that two leaders, or two
 //! operators, cannot undo each other's work. Changes of voters are joint: the old and the new majority agree to it.
@@ -31,7 +31,7 @@ impl Running {
         let membership = self.membership();
         match membership.membership().get_node(&id) {
             Some(known) if *known == instance => return Ok(id),
-            // The same volume with another address, or with another answer to whether it wants to vote. It has the same log, so it keeps its id.
+            // The same volume with another address, or with another response to whether it wants to vote. It has the same log, so it keeps its id.
             Some(_) => {
                 self.change(&membership, ChangeMembers::SetNodes(BTreeMap::from([(id, instance)])), Retain::Learners).await?;
             }
@@ -152,13 +152,13 @@ impl Running {
     fn successors(&self, metrics: &RaftMetrics<Tokio>) -> Vec<u64> {
         let membership = metrics.membership_config.membership();
         let matched = |id: &u64| metrics.replication.as_ref().and_then(|replication| replication.get(id)).copied().flatten();
-        let answered = |id: &u64| metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id)).copied().flatten();
+        let last_response = |id: &u64| metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id)).copied().flatten();
         let last = metrics.last_log_index.unwrap_or(0);
         let lately = self.links.timing().heartbeat * LATELY;
         let mut voters: Vec<u64> = membership.voter_ids().filter(|id| *id != metrics.id).collect();
         voters.sort_by_key(|id| {
             let index = matched(id).map_or(0, |matched| matched.index);
-            let alive = answered(id).is_some_and(|at| at.elapsed() < lately);
+            let alive = last_response(id).is_some_and(|at| at.elapsed() < lately);
             let rank = self.rank(membership.get_node(id).map_or("", |node| node.region.as_str()));
             // A voter that lacks only a few entries gets them before the election.
             std::cmp::Reverse((alive, index + CLOSE >= last, std::cmp::Reverse(rank), index, std::cmp::Reverse(*id)))
@@ -288,13 +288,13 @@ fn has_caught_up(metrics: &RaftMetrics<Tokio>, id: u64) -> bool {
 
 /// Entries that a node may lack and still count as caught up: at the highest expected rate it has them within 2 s.
 const CLOSE: u64 = 100;
-/// Patience with one step of the reconciler; it looks again anyway.
+/// Timeout with one step of the reconciler; it looks again anyway.
 const PROMOTION: Duration = Duration::from_secs(10);
-/// Patience with a quorum.
+/// Timeout with a quorum.
 const CHANGE: Duration = Duration::from_secs(15);
 /// Within how many heartbeats a successor takes over. It needs three round trips, each at most two thirds of a heartbeat, and two flushes.
 const TURN: u32 = 4;
 /// Within how many heartbeats a live voter has answered.
 const LATELY: u32 = 4;
-/// Patience with all successors: after that the ordinary election has begun anyway.
+/// Timeout with all successors: after that the ordinary election has begun anyway.
 const TRANSFER: Duration = Duration::from_secs(5);

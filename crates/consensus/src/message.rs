@@ -1,4 +1,4 @@
-//! Our messages to openraft's types and back: the same on disk and on the wire, and never the library's own serialisation.
+//! Converts between our protobuf messages and openraft's types. Disk and network use these messages, never the library's own serialization.
 
 use std::collections::{BTreeMap, BTreeSet};
 

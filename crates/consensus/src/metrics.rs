@@ -1,4 +1,4 @@
-//! The numbers of consensus for Prometheus.
+//! The Prometheus metrics of consensus.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What the nodes say to each other, over tonic on the connections of the mesh.
+//! The Raft transport between nodes: gRPC (tonic) over the mesh's connections.
 
 mod bucket;
 mod client;

@@ -1,4 +1,4 @@
-//! What a node is made of, and its way from an empty directory to a member.
+//! The components of a node, and its lifecycle from an empty directory to cluster membership.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,5 +1,5 @@
-//! Where leadership is best placed: at the voter that has a quorum nearest to it, as every commit takes that round trip. Pure: the caller
-//! measures, brings the time and hands over.
+//! Leader placement: prefers the voter with the lowest round-trip time to a quorum, because every commit takes that time. Pure: the caller
+//! measures, passes the time and transfers leadership.
 //!
 //! Frequent moves of leadership cost more than they gain, so another place must be clearly better, and for a long time, and moves are rare. A new
 //! leader counts the time since its election, whatever caused it, so that the pause between two moves holds for the cluster and not only for one
@@ -43,7 +43,7 @@ impl Default for PlacementRule {
 pub(crate) struct Samples(VecDeque<Option<Duration>>);
 
 impl Samples {
-    /// One more; `None` when there was no answer.
+    /// One more; `None` when there was no response.
     pub(crate) fn push(&mut self, sample: Option<Duration>) {
         if self.0.len() == SAMPLES {
             self.0.pop_front();

@@ -1,7 +1,6 @@
-//! Finding out that this node is no member any more.
+//! Detects that this node was removed from the cluster.
 //!
-//! The members do not call a node that was removed, so they do not tell it either. A node that hears of no leader therefore asks the members that it
-//! knew.
+//! Members do not call a removed node, so it is never told. A node that has no leader therefore asks the members that it last knew.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
@@ -66,11 +65,11 @@ impl Running {
         for (id, node) in known.membership().nodes().filter(|(id, _)| **id != self.own.sender) {
             let mut client = self.links.client(*id, node, Lane::Urgent);
             let asked = client.identify(RaftIdentifyRequest { uuid: Bytes::copy_from_slice(&uuid.0) });
-            let Ok(Ok(answer)) = tokio::time::timeout(timeout, asked).await else { continue };
-            let answer = answer.into_inner();
+            let Ok(Ok(response)) = tokio::time::timeout(timeout, asked).await else { continue };
+            let response = response.into_inner();
             // Only the leader knows this for certain: other members may not have heard yet that this node was taken in.
-            if answer.cluster_id == self.own.cluster_id && answer.leader == answer.node_id {
-                self.set_removed(answer.removed);
+            if response.cluster_id == self.own.cluster_id && response.leader == response.node_id {
+                self.set_removed(response.removed);
                 return;
             }
         }

@@ -114,7 +114,7 @@ impl Raft for Served {
             std::future::ready(request)
         });
         let hearer = Arc::clone(&running);
-        let answers = running.raft.stream_append(requests.boxed()).map(move |result| match result {
+        let responses = running.raft.stream_append(requests.boxed()).map(move |result| match result {
             Ok(result) => {
                 if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
                     hearer.hear(*followed.lock());
@@ -124,7 +124,7 @@ impl Raft for Served {
             Err(fatal) => Err(stopped(fatal)),
         });
         let end = stream::once(async move { refusal.lock().take().map(Err) }).filter_map(std::future::ready);
-        Ok(Response::new(answers.chain(end).boxed()))
+        Ok(Response::new(responses.chain(end).boxed()))
     }
 
     async fn heartbeat(&self, request: Request<v1::RaftAppendRequest>) -> Result<Response<v1::RaftAppendResponse>, Status> {
@@ -175,7 +175,7 @@ impl Raft for Served {
         let announced = Announced::read(begin)?;
         let partial = Arc::clone(&self.node.arriving).try_lock_owned().map_err(|_| Status::aborted("another snapshot is arriving"))?;
         // One reply at the beginning and one at the end.
-        let (replies, answers) = mpsc::channel(2);
+        let (replies, responses) = mpsc::channel(2);
         // Ends with the connection, or with the last frame.
         self.node.tasks.spawn_on(&self.node.handle, "raft-snapshot-receive", async move {
             let outcome = receive(&running, announced, partial, frames, &replies).await;
@@ -183,7 +183,7 @@ impl Raft for Served {
             // An error only means that the sender has hung up.
             let _ = replies.send(reply).await;
         });
-        Ok(Response::new(ReceiverStream::new(answers).boxed()))
+        Ok(Response::new(ReceiverStream::new(responses).boxed()))
     }
 
     async fn read_index(&self, request: Request<v1::RaftReadIndexRequest>) -> Result<Response<v1::RaftReadIndexResponse>, Status> {

@@ -1,4 +1,4 @@
-//! The real log, state machine, messages and openraft in a world of one thread, virtual time and seeded chance.
+//! A deterministic simulation of the real log, state machine, messages and openraft, on one thread with virtual time and seeded randomness.
 //!
 //! What is not real: the sockets (see [`transport`]), and the writer of the log, which is a task here instead of a thread. A seed gives the
 //! same run every time.
@@ -61,12 +61,12 @@ struct Outcome {
 }
 
 /// A cluster that has a leader.
-async fn founded(seed: u64, voters: u64) -> Arc<World> {
-    founded_with(seed, voters, TIMING).await
+async fn bootstrapped(seed: u64, voters: u64) -> Arc<World> {
+    bootstrapped_with(seed, voters, TIMING).await
 }
 
 /// The same, with other intervals.
-async fn founded_with(seed: u64, voters: u64, timing: Timing) -> Arc<World> {
+async fn bootstrapped_with(seed: u64, voters: u64, timing: Timing) -> Arc<World> {
     let world = World::new(seed, timing);
     for node in 1..=voters {
         world.start(node).await;
@@ -84,13 +84,13 @@ async fn founded_with(seed: u64, voters: u64, timing: Timing) -> Arc<World> {
 /// Runs a plan with a seed, and says what did not hold.
 fn run(seed: u64, plan: Plan) -> Result<Outcome, String> {
     SimRuntime::with_seed(seed).block_on(async {
-        let world = founded(seed, plan.voters).await;
+        let world = bootstrapped(seed, plan.voters).await;
         let history = Arc::new(History::default());
         let until = now() + plan.seconds * 1_000_000;
         for number in 1..=plan.clients {
             drop(Sim::spawn(clients::client(Arc::clone(&world), Arc::clone(&history), number, until, plan.pause)));
         }
-        drop(Sim::spawn(faults::trouble(Arc::clone(&world), until, plan.membership)));
+        drop(Sim::spawn(faults::inject_faults(Arc::clone(&world), until, plan.membership)));
         let mut invariants = Invariants::default();
         while now() < until {
             Sim::sleep(LOOK).await;

@@ -1,4 +1,4 @@
-//! The snapshot file: the agreed state at one point of the log, in one file that can be verified by itself. Pure.
+//! The snapshot file: the replicated state at one log index, with its own checksum. Pure.
 //!
 //! ```text
 //! "TGSNAP01" | format u32 | head length u32 | head (protobuf) | sections, each compressed by zstd | BLAKE3 of all before

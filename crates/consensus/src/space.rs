@@ -1,7 +1,7 @@
-//! What to do when the disk fills up. Pure, except for [`Ballast`].
+//! Handles a full disk. Pure, except for [`Ballast`].
 //!
-//! A node whose disk is full cannot even start to make room, as that takes a snapshot first. So some space is set aside in a file of no
-//! content, and given back when it is needed: see [`Space::judge`].
+//! Compacting the log needs a snapshot, which itself needs space. So a ballast file reserves some space, and is deleted when the space is
+//! needed: see [`Space::judge`].
 
 use std::fs::{self, File};
 use std::io;
@@ -35,8 +35,8 @@ impl Space {
         Ok(Self { free: stat.f_bavail.saturating_mul(stat.f_frsize), total: stat.f_blocks.saturating_mul(stat.f_frsize) })
     }
 
-    /// How much room there is, when the ballast holds `held` bytes now. `before` is the last answer. When that was `None` and the ballast is given
-    /// back, three times the ballast must be free before the answer changes. Otherwise the node would swing between two answers.
+    /// How much room there is, when the ballast holds `held` bytes now. `before` is the last response. When that was `None` and the ballast is given
+    /// back, three times the ballast must be free before the response changes. Otherwise the node would swing between two responses.
     pub(crate) fn judge(self, before: Room, ballast: u64, held: u64) -> Room {
         let enough = if before == Room::None && held == 0 { ballast.saturating_mul(3) } else { ballast.min(LEAST) };
         if self.free < enough {
@@ -104,7 +104,7 @@ mod tests {
     const MB: u64 = 1 << 20;
 
     #[test]
-    fn the_answer_follows_the_free_space_and_does_not_swing() {
+    fn the_response_follows_the_free_space_and_does_not_swing() {
         let space = |free: u64| Space { free: free * MB, total: 10_000 * MB };
         let ballast = 64 * MB;
         let table = [

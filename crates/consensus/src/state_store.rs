@@ -177,7 +177,7 @@ impl<C: Types> RaftStateMachine<C> for StateStore<C> {
             let (entry, responder) = item?;
             let index = entry.log_id.index;
             let response = self.shared.machine.lock().apply(entry).map_err(io::Error::other)?;
-            // Done first, so that a caller who gets the answer also sees its effect.
+            // Done first, so that a caller who gets the response also sees its effect.
             self.shared.applied.send_replace(index);
             (self.shared.on_applied)(&response);
             if let Some(responder) = responder {

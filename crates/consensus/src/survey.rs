@@ -1,7 +1,7 @@
-//! How far the voters are from each other, and handing leadership to the one that is best placed.
+//! Measures the latency between voters, and transfers leadership to the best-placed one.
 //!
-//! Every voter times a call to every other, the way heartbeats go, and gets the other's own measurements with the answer; so the leader knows all
-//! distances without separate reports.
+//! Every voter times a call to every other voter over the heartbeat connection. The response carries the peer's own measurements, so the
+//! leader knows all latencies without separate reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -69,8 +69,8 @@ impl Running {
         let mut survey = self.survey.lock();
         survey.own.retain(|voter, _| voters.contains(voter));
         survey.reported.retain(|voter, _| voters.contains(voter));
-        for (voter, answer) in measured {
-            let (sample, row) = answer.unzip();
+        for (voter, response) in measured {
+            let (sample, row) = response.unzip();
             survey.own.entry(voter).or_default().push(sample);
             // The earlier measurements of a voter that does not answer are dropped, because they are too old.
             survey.reported.insert(voter, row.unwrap_or_default());
@@ -82,9 +82,9 @@ impl Running {
         let request = v1::RaftPingRequest { hello: Some(self.links.hello(other.id)) };
         let started = Instant::now();
         match tokio::time::timeout(self.links.timing().election_min, client.ping(request)).await {
-            Ok(Ok(answer)) => {
-                self.links.report(other.id, Lane::Urgent, Outcome::Answered);
-                let row = answer.into_inner().round_trips.into_iter();
+            Ok(Ok(response)) => {
+                self.links.report(other.id, Lane::Urgent, Outcome::Responded);
+                let row = response.into_inner().round_trips.into_iter();
                 let row = row.map(|to| (to.node, Duration::from_micros(to.micros))).collect();
                 (other.id, Some((started.elapsed(), row)))
             }

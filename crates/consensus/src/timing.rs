@@ -1,4 +1,4 @@
-//! How long to wait: the timing profiles, and the rule for networks that fit none.
+//! Election and heartbeat timeouts: the timing profiles, and the rule for networks that fit none.
 //!
 //! A follower campaigns after the lease (the longest election timeout) plus a random time between the shortest and the longest, so that a
 //! lost leader is replaced after 1.5 to 2 times the longest timeout, not after one.

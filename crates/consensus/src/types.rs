@@ -1,4 +1,4 @@
-//! The shape of our log in openraft's terms. Everything else in the crate speaks through these names.
+//! Our type configuration for openraft, and the aliases that the rest of the crate uses.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl fmt::Display for Command {
 pub(crate) enum Applied {
     /// Blank and membership entries.
     Nothing,
-    /// The application's answer.
+    /// The application's response.
     Application(Bytes),
     /// The number of the node.
     NodeId(u64),

@@ -1,4 +1,4 @@
-//! What lies between the hosts of a test: time, and ways that are cut.
+//! Simulates latency and partitions between the hosts of a test.
 
 #![expect(clippy::disallowed_methods, reason = "ends with the runtime of the test")]
 
@@ -96,23 +96,23 @@ impl Dial for Dialer {
     }
 }
 
-/// Carries bytes one way, each piece after its time.
+/// Carries bytes one way, each chunk after its time.
 async fn pass(between: Between, (from, to): (u16, u16), mut input: impl AsyncRead + Unpin, mut output: impl AsyncWrite + Unpin) {
-    let (sender, mut pieces) = tokio::sync::mpsc::unbounded_channel::<(Instant, BytesMut)>();
+    let (sender, mut chunks) = tokio::sync::mpsc::unbounded_channel::<(Instant, BytesMut)>();
     let read = async {
         loop {
-            let mut piece = BytesMut::with_capacity(16 << 10);
-            let ended = !matches!(input.read_buf(&mut piece).await, Ok(1..));
-            if sender.send((Instant::now() + between.one_way(from, to), piece)).is_err() || ended {
+            let mut chunk = BytesMut::with_capacity(16 << 10);
+            let ended = !matches!(input.read_buf(&mut chunk).await, Ok(1..));
+            if sender.send((Instant::now() + between.one_way(from, to), chunk)).is_err() || ended {
                 return;
             }
         }
     };
     let write = async {
-        while let Some((due, piece)) = pieces.recv().await {
+        while let Some((due, chunk)) = chunks.recv().await {
             tokio::time::sleep_until(due).await;
             between.passable(from, to).await;
-            if piece.is_empty() || output.write_all(&piece).await.is_err() {
+            if chunk.is_empty() || output.write_all(&chunk).await.is_err() {
                 break;
             }
         }

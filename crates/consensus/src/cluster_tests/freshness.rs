@@ -1,4 +1,4 @@
-//! Which nodes may say that their data is fresh.
+//! Tests which nodes may report their data as fresh.
 
 use super::distance::Between;
 use super::*;

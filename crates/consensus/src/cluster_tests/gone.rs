@@ -1,4 +1,4 @@
-//! Members that do not answer.
+//! Tests with unreachable members.
 
 use super::*;
 

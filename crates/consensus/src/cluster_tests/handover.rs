@@ -1,4 +1,4 @@
-//! A leader that stops on purpose, with 80 ms of round trip between the nodes.
+//! Tests leadership transfer at a graceful shutdown, with a round-trip time of 80 ms between the nodes.
 
 #![expect(clippy::disallowed_methods, reason = "ends with the runtime of the test")]
 

@@ -1,4 +1,4 @@
-//! Leadership goes where a quorum is near.
+//! Tests that leadership moves to the node with the lowest latency to a quorum.
 
 use super::distance::Between;
 use super::*;

@@ -1,4 +1,4 @@
-//! A node among newer ones.
+//! Tests a node in a cluster of newer versions.
 
 use super::*;
 
@@ -41,8 +41,8 @@ async fn an_entry_of_a_kind_that_is_yet_to_come_is_refused_with_a_reason() {
         entries: vec![v1::RaftEntry { log_id: Some(v1::RaftLogId { term: 99, leader: 9, index: 0 }), payload: None }],
         ..Default::default()
     };
-    let mut answers = crate::network::client(channel).stream_append(futures_util::stream::iter([append])).await.unwrap().into_inner();
-    let refused = answers.message().await.unwrap_err();
+    let mut responses = crate::network::client(channel).stream_append(futures_util::stream::iter([append])).await.unwrap().into_inner();
+    let refused = responses.message().await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::InvalidArgument);
     assert!(refused.message().contains("of a kind this version does not know"), "{refused}");
     let after = hosts[0].up().status();

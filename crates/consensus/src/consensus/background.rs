@@ -1,4 +1,4 @@
-//! What runs beside a node for as long as it lives: its status, its members, the place of the leader, and how full its disk is.
+//! The background tasks of a node: status, membership, leader placement and disk space.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Proposals and linearizable reads of a node that takes part.
+//! Proposals and linearizable reads on a node that is a cluster member.
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -74,7 +74,7 @@ impl Running {
         let request = RaftReadIndexRequest { hello: Some(self.links.hello(leader.id)) };
         let timeout = self.links.timing().election_max;
         match tokio::time::timeout(timeout, client.read_index(request)).await {
-            Ok(Ok(answer)) => Ok(answer.into_inner().index),
+            Ok(Ok(response)) => Ok(response.into_inner().index),
             Ok(Err(status)) => Err(ReadError::NoLeader(format!("node {}: {}", leader.id, status.message()))),
             Err(_) => Err(ReadError::NoLeader(format!("node {} has not responded within {timeout:?}", leader.id))),
         }

@@ -1,4 +1,4 @@
-//! The log in a redb file: which tables there are, and how a batch of changes becomes one transaction.
+//! Stores the log in a redb file: its tables, and one transaction for each batch of changes.
 //!
 //! Commits are two-phase. The one-phase commit that redb does by default falls back to the commit before when the newest one does not verify, and so
 //! takes a flipped bit for a torn write: an acknowledged entry would vanish without an error. Two flushes for each group commit are the price; at the

@@ -1,7 +1,6 @@
-//! One value on disk: a format number, a checksum that also covers the key, and a message.
+//! A record on disk: a format number, a checksum that also covers the key, and a message.
 //!
-//! The database has checksums of its own, over its pages. This one says that a record is the one that was written under this very key,
-//! whatever happened to the file meanwhile.
+//! The database's own checksums cover its pages. This checksum proves that a record was written under this key.
 
 use std::io;
 

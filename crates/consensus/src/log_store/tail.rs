@@ -1,4 +1,4 @@
-//! The end of the log in memory: all that is not flushed yet, and as much before it as fits.
+//! An in-memory cache of the end of the log: all unflushed entries, and as many earlier ones as fit.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! The log against openraft's own suite and against disks that fail.
+//! Tests the log with openraft's test suite and with failing disks.
 
 pub(crate) mod disk;
 mod script;
@@ -182,16 +182,16 @@ fn on_memory(limits: TailLimits) -> LogStore<Tokio> {
 #[tokio::test]
 async fn callbacks_come_in_the_order_of_the_appends() {
     let mut log = on_memory(TailLimits::default());
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for index in 0..300 {
-        let (flushed, answer) = Tokio::oneshot();
+        let (flushed, response) = Tokio::oneshot();
         log.append([entry(1, index)], IOFlushed::signal(flushed)).await.unwrap();
-        answers.push(answer);
+        responses.push(response);
     }
     // Looked at from the last to the first: when one is there, all before it must be.
     let mut later_is_there = false;
-    for answer in answers.iter_mut().rev() {
-        let there = answer.try_recv().is_ok();
+    for response in responses.iter_mut().rev() {
+        let there = response.try_recv().is_ok();
         assert!(there || !later_is_there);
         later_is_there |= there;
     }
@@ -206,17 +206,17 @@ async fn many_appends_share_a_transaction() {
     });
     let (mut log, mut writer, mut queue) =
         LogStore::<Tokio>::open_without_writer(InMemoryBackend::new(), TailLimits::default(), on_commit).unwrap();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for index in 0..200 {
-        let (flushed, answer) = Tokio::oneshot();
+        let (flushed, response) = Tokio::oneshot();
         log.append([entry(1, index)], IOFlushed::signal(flushed)).await.unwrap();
-        answers.push(answer);
+        responses.push(response);
     }
     let mut batch = Vec::new();
     queue.recv_many(&mut batch, QUEUE).await;
     writer.execute(&mut batch);
-    for answer in answers {
-        answer.await.unwrap().unwrap();
+    for response in responses {
+        response.await.unwrap().unwrap();
     }
     assert_eq!(commits.load(std::sync::atomic::Ordering::Relaxed), 1);
 }
@@ -237,9 +237,9 @@ async fn a_limited_read_gives_a_message_full_and_never_nothing() {
         payload: EntryPayload::Normal(Command::Application(vec![1; MESSAGE_BYTES / 2 + 1].into())),
     };
     for index in 0..12 {
-        let (flushed, answer) = Tokio::oneshot();
+        let (flushed, response) = Tokio::oneshot();
         log.append([large(index)], IOFlushed::signal(flushed)).await.unwrap();
-        answer.await.unwrap().unwrap();
+        response.await.unwrap().unwrap();
     }
     let mut reader = log.get_log_reader().await;
     let mut next = 0;

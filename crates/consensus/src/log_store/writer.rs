@@ -1,4 +1,4 @@
-//! The one writer: takes what is queued, makes it durable in one transaction, and then tells everyone in the order they came.
+//! The log's only writer. It commits the queued changes in one transaction, and then acknowledges them in order.
 //!
 //! Votes, entries, truncations and purges go through one queue because their order on disk is part of the protocol: a vote that
 //! overtakes an append, or the other way round, can lose committed entries.

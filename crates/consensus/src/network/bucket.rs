@@ -1,4 +1,4 @@
-//! A token bucket for bytes. Pure: the caller brings the time and sleeps.
+//! A token bucket for bytes. Pure: the caller passes the time and sleeps.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! openraft's view of one other node.
+//! openraft's network client for one peer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -63,7 +63,7 @@ pub(crate) struct Connection {
 type Results<'s> = BoxStream<'s, Result<StreamAppendResult<Tokio>, RPCError<Tokio>>>;
 
 impl Connection {
-    /// Waits for an answer on the urgent lane, as long as openraft grants.
+    /// Waits for a response on the urgent lane, as long as openraft grants.
     async fn urgent<T>(
         &self,
         action: RPCTypes,
@@ -71,9 +71,9 @@ impl Connection {
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, RPCError<Tokio>> {
         match tokio::time::timeout(option.soft_ttl(), call).await {
-            Ok(Ok(answer)) => {
-                self.links.report(self.target, Lane::Urgent, Outcome::Answered);
-                Ok(answer.into_inner())
+            Ok(Ok(response)) => {
+                self.links.report(self.target, Lane::Urgent, Outcome::Responded);
+                Ok(response.into_inner())
             }
             Ok(Err(status)) => Err(self.links.error(self.target, Lane::Urgent, &status)),
             Err(_) => Err(self.links.timeout(self.target, Lane::Urgent, action, option.soft_ttl())),
@@ -89,8 +89,8 @@ impl Connection {
         let (hello, quorum_age_ms) = (Some(self.links.hello(self.target)), self.links.quorum_age());
         let message = v1::RaftAppendRequest { hello, quorum_age_ms, ..requests::append(&request) };
         let mut client = self.links.client(self.target, &self.node, Lane::Urgent);
-        let answer = self.urgent(RPCTypes::AppendEntries, option, client.heartbeat(message)).await?;
-        requests::read_appended(answer).map_err(malformed)
+        let response = self.urgent(RPCTypes::AppendEntries, option, client.heartbeat(message)).await?;
+        requests::read_appended(response).map_err(malformed)
     }
 
     /// Entries: one stream as long as there are some, with as many requests under way as the window takes.
@@ -116,23 +116,23 @@ impl Connection {
         });
         let mut client = self.links.client(self.target, &self.node, Lane::Append);
         let opened = tokio::time::timeout(stall, client.stream_append(messages)).await;
-        let answers = match opened {
-            Ok(Ok(answers)) => answers.into_inner(),
+        let responses = match opened {
+            Ok(Ok(responses)) => responses.into_inner(),
             Ok(Err(status)) => return Err(self.links.error(self.target, Lane::Append, &status)),
             Err(_) => return Err(self.links.timeout(self.target, Lane::Append, RPCTypes::AppendEntries, stall)),
         };
-        let results = stream::unfold(Some((answers, guard)), move |answers| {
+        let results = stream::unfold(Some((responses, guard)), move |responses| {
             let under_way = Arc::clone(&under_way);
             async move {
-                let (mut answers, guard) = answers?;
+                let (mut responses, guard) = responses?;
                 loop {
-                    // Dropping the wait loses nothing: an answer that comes later is still in the stream.
-                    let result = match tokio::time::timeout(stall, answers.next()).await {
-                        Ok(Some(Ok(answer))) => {
+                    // Dropping the wait loses nothing: a response that comes later is still in the stream.
+                    let result = match tokio::time::timeout(stall, responses.next()).await {
+                        Ok(Some(Ok(response))) => {
                             under_way.fetch_sub(1, Ordering::Relaxed);
-                            self.links.report(self.target, Lane::Append, Outcome::Answered);
-                            let result = requests::read_appended(answer).map_err(malformed);
-                            return Some((result, Some((answers, guard))));
+                            self.links.report(self.target, Lane::Append, Outcome::Responded);
+                            let result = requests::read_appended(response).map_err(malformed);
+                            return Some((result, Some((responses, guard))));
                         }
                         Ok(Some(Err(status))) => Err(self.links.error(self.target, Lane::Append, &status)),
                         Ok(None) => return None,
@@ -147,7 +147,7 @@ impl Connection {
         Ok(results.boxed())
     }
 
-    /// How long a stream with requests under way may bring no answer. Openraft's own hint, three quarters of a heartbeat, is shorter than
+    /// How long a stream with requests under way may bring no response. Openraft's own hint, three quarters of a heartbeat, is shorter than
     /// the flush of a full batch on a busy disk.
     fn stall(&self) -> Duration {
         self.links.timing().election_min
@@ -181,16 +181,16 @@ impl NetVote<Tokio> for Connection {
     async fn vote(&mut self, request: VoteRequest<Tokio>, option: RPCOption) -> Result<VoteResponse<Tokio>, RPCError<Tokio>> {
         let message = v1::RaftVoteRequest { hello: Some(self.links.hello(self.target)), ..requests::vote(&request) };
         let mut client = self.links.client(self.target, &self.node, Lane::Urgent);
-        let answer = self.urgent(RPCTypes::Vote, &option, client.vote(message)).await?;
-        requests::read_voted(answer).map_err(malformed)
+        let response = self.urgent(RPCTypes::Vote, &option, client.vote(message)).await?;
+        requests::read_voted(response).map_err(malformed)
     }
 
     /// A voter that cannot be asked has not granted anything.
     async fn pre_vote(&mut self, request: VoteRequest<Tokio>, option: RPCOption) -> Result<VoteResponse<Tokio>, RPCError<Tokio>> {
         let message = v1::RaftVoteRequest { hello: Some(self.links.hello(self.target)), ..requests::vote(&request) };
         let mut client = self.links.client(self.target, &self.node, Lane::Urgent);
-        let answer = self.urgent(RPCTypes::Vote, &option, client.pre_vote(message)).await?;
-        requests::read_voted(answer).map_err(malformed)
+        let response = self.urgent(RPCTypes::Vote, &option, client.pre_vote(message)).await?;
+        requests::read_voted(response).map_err(malformed)
     }
 }
 
@@ -202,8 +202,8 @@ impl NetTransferLeader<Tokio> for Connection {
     ) -> Result<TransferLeaderResponse<Tokio>, RPCError<Tokio>> {
         let message = v1::RaftTransferRequest { hello: Some(self.links.hello(self.target)), ..requests::transfer(&request) };
         let mut client = self.links.client(self.target, &self.node, Lane::Urgent);
-        let answer = self.urgent(RPCTypes::TransferLeader, &option, client.transfer_leader(message)).await?;
-        requests::read_transferred(answer).map_err(malformed)
+        let response = self.urgent(RPCTypes::TransferLeader, &option, client.transfer_leader(message)).await?;
+        requests::read_transferred(response).map_err(malformed)
     }
 }
 

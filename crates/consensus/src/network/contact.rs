@@ -1,5 +1,5 @@
-//! Whether a member answers, as the log tells it: one line when it has been silent for as long as a follower waits for its leader, and one when it is
-//! back. A connection that breaks and soon works again is not logged. Pure: the caller brings the time and writes the lines.
+//! Decides when to log that a member is unreachable: once after a follower's election timeout, and once when the member is back. A short
+//! interruption is not logged. Pure: the caller passes the time and writes the log.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl Contact {
     }
 
     /// Notes that a call was answered. Returns how long the member was silent, when its return is to be logged now.
-    pub(super) fn answered(&mut self, lane: Lane, now: Instant, timeout: Duration) -> Option<Duration> {
+    pub(super) fn record_response(&mut self, lane: Lane, now: Instant, timeout: Duration) -> Option<Duration> {
         let silence = self.silence.as_mut()?;
         // A lane that is in use and fails is tried again all the time. A lane that was not tried lately is no longer in use: this node may have led
         // until then.
@@ -62,10 +62,10 @@ mod tests {
     /// What was told, by second: `-` for going, `+` for coming back.
     fn logged(calls: &[(u64, Lane, bool)]) -> Vec<(u64, char)> {
         let (mut contact, start) = (Contact::default(), Instant::now());
-        let line = |(second, lane, answered): &(u64, Lane, bool)| {
+        let line = |(second, lane, responded): &(u64, Lane, bool)| {
             let now = start + Duration::from_secs(*second);
-            match answered {
-                true => contact.answered(*lane, now, TIMEOUT).map(|_| (*second, '+')),
+            match responded {
+                true => contact.record_response(*lane, now, TIMEOUT).map(|_| (*second, '+')),
                 false => contact.failed(*lane, now, TIMEOUT).map(|_| (*second, '-')),
             }
         };
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_answers_on_one_lane_only_is_told_of_once() {
+    fn a_member_that_responds_on_one_lane_only_is_told_of_once() {
         let calls: Vec<_> = (0..60).flat_map(|second| [(second, Lane::Append, false), (second, Lane::Urgent, true)]).collect();
         assert_eq!(logged(&calls), [(2, '-')]);
     }

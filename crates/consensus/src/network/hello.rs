@@ -1,7 +1,7 @@
-//! Who speaks to whom: said first on every stream and in every call, and checked before anything else is looked at.
+//! The identities of caller and callee, which every call and stream sends first and the receiver checks first.
 //!
-//! The same address may come to mean another machine: a pod is rescheduled, a cluster is made anew. A node that is called by mistake must say so
-//! instead of voting.
+//! An address can be reused when a pod is rescheduled or a cluster is recreated. A node that is called by mistake must reject the call and
+//! not vote.
 
 use tidegate_proto::v1::RaftHello;
 use tidegate_runtime::mesh::{Peer, Role};

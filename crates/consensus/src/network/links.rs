@@ -1,4 +1,4 @@
-//! The connections to the other nodes: three for each, made when first needed, and thrown away when they stop answering.
+//! The connections to peers: three for each, opened on first use and dropped when they stop responding.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -122,7 +122,7 @@ impl Links {
             return;
         };
         match outcome {
-            Outcome::Answered => link.timeouts = 0,
+            Outcome::Responded => link.timeouts = 0,
             Outcome::Failed(_) => {}
             Outcome::TimedOut => {
                 link.timeouts += 1;
@@ -141,8 +141,8 @@ impl Links {
         let (now, timeout) = (Instant::now(), self.shared.timing.election_max);
         let (name, address) = (&node.name, &node.address);
         let reason = match outcome {
-            Outcome::Answered => {
-                if let Some(silent) = contact.answered(lane, now, timeout) {
+            Outcome::Responded => {
+                if let Some(silent) = contact.record_response(lane, now, timeout) {
                     tracing::info!(node = target, name, address, silent_s = silent.as_secs(), "the control node responds again");
                 }
                 return;
@@ -188,7 +188,7 @@ impl Links {
 /// How a call went.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Outcome<'a> {
-    Answered,
+    Responded,
     Failed(&'a str),
     TimedOut,
 }

@@ -1,4 +1,4 @@
-//! Ends a stream of requests together with the stream of its answers.
+//! Ends a stream of requests together with the stream of its responses.
 //!
 //! openraft reads the next entries under a lock that belongs to the follower, inside the stream of requests. HTTP/2 lets the two directions of a call
 //! end separately, so a call that was given up could go on holding that lock, and nothing would ever be replicated to that follower again.

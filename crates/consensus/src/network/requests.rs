@@ -1,4 +1,4 @@
-//! openraft's requests and answers as our messages.
+//! Converts openraft's requests and responses to and from our messages.
 
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
@@ -36,7 +36,7 @@ pub(crate) fn read_append<C: Types>(message: v1::RaftAppendRequest) -> Result<Ap
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: optional(message.committed)? })
 }
 
-/// The answer to one append of a stream.
+/// The response to one append of a stream.
 pub(crate) fn appended<C: Types>(result: &StreamAppendResult<C>) -> v1::RaftAppendResponse {
     use v1::raft_append_response::Outcome;
     let outcome = match result {
@@ -47,7 +47,7 @@ pub(crate) fn appended<C: Types>(result: &StreamAppendResult<C>) -> v1::RaftAppe
     v1::RaftAppendResponse { outcome: Some(outcome) }
 }
 
-/// The answer of a message.
+/// The response of a message.
 pub(crate) fn read_appended<C: Types>(message: v1::RaftAppendResponse) -> Result<StreamAppendResult<C>, Malformed> {
     use v1::raft_append_response::Outcome;
     Ok(match message.outcome.ok_or(Malformed("outcome of an append"))? {
@@ -75,7 +75,7 @@ pub(crate) fn read_vote<C: Types>(message: v1::RaftVoteRequest) -> Result<VoteRe
     Ok(request)
 }
 
-/// The answer to a vote request.
+/// The response to a vote request.
 pub(crate) fn voted<C: Types>(response: &VoteResponse<C>) -> v1::RaftVoteResponse {
     v1::RaftVoteResponse {
         vote: Some(response.vote.to_proto()),
@@ -84,7 +84,7 @@ pub(crate) fn voted<C: Types>(response: &VoteResponse<C>) -> v1::RaftVoteRespons
     }
 }
 
-/// The answer of a message.
+/// The response of a message.
 pub(crate) fn read_voted<C: Types>(message: v1::RaftVoteResponse) -> Result<VoteResponse<C>, Malformed> {
     let vote: Vote = required(message.vote, "vote of a voter")?;
     Ok(VoteResponse { vote, vote_granted: message.granted, last_log_id: optional(message.last_log_id)? })
@@ -105,7 +105,7 @@ pub(crate) fn read_transfer<C: Types>(message: v1::RaftTransferRequest) -> Resul
     Ok(TransferLeaderRequest::new(required(message.from, "vote of a leader")?, message.to, optional(message.last_log_id)?))
 }
 
-/// The answer to a transfer.
+/// The response to a transfer.
 pub(crate) fn transferred<C: Types>(response: &TransferLeaderResponse<C>) -> v1::RaftTransferResponse {
     use v1::raft_transfer_response::Outcome;
     let outcome = match response {
@@ -127,7 +127,7 @@ pub(crate) fn owns_snapshot(vote: &Vote, last: Option<&LogId>) -> bool {
     last.is_none_or(|last| last.leader_id <= vote.leader_id)
 }
 
-/// The answer of a message.
+/// The response of a message.
 pub(crate) fn read_transferred<C: Types>(message: v1::RaftTransferResponse) -> Result<TransferLeaderResponse<C>, Malformed> {
     use v1::raft_transfer_response::Outcome;
     Ok(match message.outcome.ok_or(Malformed("outcome of a transfer"))? {

@@ -1,5 +1,5 @@
-//! Snapshots on the wire: sent in frames small enough to let other messages through, resumed where an earlier try has ended, and verified as a whole
-//! before they are used.
+//! Snapshot transfer. Frames are small enough to let other messages through, an interrupted transfer resumes, and the whole snapshot is
+//! verified before use.
 
 use std::time::Duration;
 
@@ -92,7 +92,7 @@ impl Connection {
             let sending = frames.send(frame(v1::raft_snapshot_frame::Body::Chunk(chunk)));
             match tokio::time::timeout(timeout, sending).await {
                 Ok(Ok(())) => {}
-                // The receiver has ended the call; its answer says why.
+                // The receiver has ended the call; its response says why.
                 Ok(Err(_)) => break,
                 Err(_) => return Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, timeout).into()),
             }
@@ -100,7 +100,7 @@ impl Connection {
         drop(frames);
         match self.reply(timeout, &mut replies).await? {
             v1::raft_snapshot_reply::Body::Done(vote) => {
-                self.links.report(self.target, Lane::Snapshot, Outcome::Answered);
+                self.links.report(self.target, Lane::Snapshot, Outcome::Responded);
                 done(vote)
             }
             v1::raft_snapshot_reply::Body::Have(_) => Err(gone()),
@@ -109,7 +109,7 @@ impl Connection {
 
     async fn in_time<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, StreamingError<Tokio>> {
         match tokio::time::timeout(timeout, call).await {
-            Ok(Ok(answer)) => Ok(answer),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(status)) => Err(self.links.error(self.target, Lane::Snapshot, &status).into()),
             Err(_) => Err(self.links.timeout(self.target, Lane::Snapshot, RPCTypes::InstallSnapshot, timeout).into()),
         }
@@ -175,7 +175,7 @@ impl Partial {
         self.data.len() as u64
     }
 
-    /// Takes the next piece. True when it was the last.
+    /// Takes the next chunk. True when it was the last.
     pub(crate) fn push(&mut self, chunk: &v1::RaftSnapshotChunk) -> Result<(), Status> {
         if chunk.offset != self.data.len() as u64 || chunk.offset + chunk.data.len() as u64 > self.length {
             return Err(Status::invalid_argument(format!(

@@ -67,12 +67,12 @@ pub(super) async fn client(world: Arc<World>, history: Arc<History>, number: u64
                 _ => write(&world, &history, target, operation, key).await,
             };
             match tried {
-                Tried::Done(answer) => {
-                    history.add(key, Event { operation, called, returned: Some((now(), answer)) });
+                Tried::Done(response) => {
+                    history.add(key, Event { operation, called, returned: Some((now(), response)) });
                     break;
                 }
                 Tried::Unknown => {
-                    // A read without an answer tells nothing and changes nothing.
+                    // A read without a response tells nothing and changes nothing.
                     if operation != Operation::Get {
                         history.add(key, Event { operation, called, returned: None });
                     }

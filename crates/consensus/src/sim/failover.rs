@@ -1,4 +1,4 @@
-//! What it costs writes to lose a leader, and to change it on purpose, with each timing profile at the distance it is made for.
+//! Measures how long writes stall after a leader failure or a leadership transfer, for each timing profile at its intended latency.
 //!
 //! `TIDEGATE_SEEDS=4 cargo test -p tidegate-consensus costs_writes -- --nocapture` prints the table of `docs/control-plane.md`.
 
@@ -11,7 +11,7 @@ const SEEDS: u64 = 3;
 
 /// Three voters at this distance, with a leader that a quorum has followed for a while and that has committed something.
 async fn settled(seed: u64, timing: Timing, round_trip: u64) -> Arc<World> {
-    let world = founded_with(seed, 3, timing).await;
+    let world = bootstrapped_with(seed, 3, timing).await;
     world.distance(Duration::from_micros(round_trip * 500));
     // Somewhere between two heartbeats.
     let until = timing.election_max + world.draw(|random| timing.heartbeat.mul_f64(random.f64()));

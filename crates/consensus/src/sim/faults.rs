@@ -1,4 +1,4 @@
-//! What goes wrong, at random.
+//! Random fault injection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::Sim;
 use super::world::{World, instance, now};
 
 /// Makes trouble until the virtual time is over.
-pub(super) async fn trouble(world: Arc<World>, until: u64, membership: Membership) {
+pub(super) async fn inject_faults(world: Arc<World>, until: u64, membership: Membership) {
     let mut random = world.draw(fastrand::Rng::fork);
     while now() < until {
         Sim::sleep(Duration::from_millis(random.u64(200..3_000))).await;

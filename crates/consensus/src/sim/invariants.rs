@@ -1,4 +1,4 @@
-//! What must hold at every moment, whatever happens to machines and network.
+//! The invariants that must hold under any machine or network fault.
 
 use std::collections::BTreeMap;
 

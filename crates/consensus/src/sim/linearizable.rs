@@ -1,5 +1,5 @@
-//! Whether a history of one register can be explained by an order in which each operation took effect at one moment between its call and
-//! its return. The search of Wing and Gong with the memory of Lowe ("Testing for linearizability", 2017).
+//! A linearizability checker for the history of one register: the algorithm of Wing and Gong with Lowe's memoization ("Testing for
+//! linearizability", 2017).
 
 use std::collections::HashSet;
 
@@ -34,7 +34,7 @@ impl Search<'_> {
         // What has returned must come before whatever was called later.
         let horizon = self.history.iter().enumerate().filter(|(place, _)| open(&self.done, *place)).filter_map(|(_, event)| event.returned);
         let Some(horizon) = horizon.map(|(at, _)| at).min() else {
-            // Only operations without an answer are left; they need not have happened.
+            // Only operations without a response are left; they need not have happened.
             return true;
         };
         if !self.seen.insert((self.done.clone(), value)) {
@@ -45,8 +45,8 @@ impl Search<'_> {
             if !open(&self.done, place) || event.called > horizon {
                 continue;
             }
-            let (after, answer) = event.operation.on(value);
-            if event.returned.is_some_and(|(_, returned)| returned != answer) {
+            let (after, response) = event.operation.on(value);
+            if event.returned.is_some_and(|(_, returned)| returned != response) {
                 continue;
             }
             self.done[place / 64] |= 1 << (place % 64);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     proptest! {
-        /// A history that was made by taking effect at one moment each is found good, whatever its calls and returns overlap; and with one answer
+        /// A history that was made by taking effect at one moment each is found good, whatever its calls and returns overlap; and with one response
         /// changed to a value that was never written it is found bad.
         #[test]
         fn made_histories_are_good_and_forged_ones_bad(
@@ -150,15 +150,15 @@ mod tests {
                     2 => Operation::Swap(value.filter(|_| number % 2 == 0), *number),
                     _ => Operation::Delete,
                 };
-                let (after, answer) = operation.on(value);
+                let (after, response) = operation.on(value);
                 value = after;
                 let moment = place as u64 * 10 + 100;
-                history.push(Event { operation, called: moment - early, returned: (*known > 0).then_some((moment + late, answer)) });
+                history.push(Event { operation, called: moment - early, returned: (*known > 0).then_some((moment + late, response)) });
             }
             prop_assert!(is_linearizable(&history));
             let place = forged.index(history.len());
-            if let Some((at, answer)) = history[place].returned {
-                history[place].returned = Some((at, CommandResult { before: Some(999), ..answer }));
+            if let Some((at, response)) = history[place].returned {
+                history[place].returned = Some((at, CommandResult { before: Some(999), ..response }));
                 prop_assert!(!is_linearizable(&history));
             }
         }

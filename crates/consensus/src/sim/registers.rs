@@ -1,4 +1,4 @@
-//! The application of the simulator: a few registers, and a chain of digests over all that was ever applied.
+//! The simulator's application: a few registers, and a hash chain over all applied commands.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl Application for Replica {
         }
         registers.last = index;
         let (key, operation) = Operation::read(&payload);
-        let (after, answer) = operation.on(registers.values.get(&key).copied());
+        let (after, response) = operation.on(registers.values.get(&key).copied());
         match after {
             Some(value) => registers.values.insert(key, value),
             None => registers.values.remove(&key),
@@ -137,7 +137,7 @@ impl Application for Replica {
         hasher.update(&registers.chain).update(&index.to_le_bytes()).update(&term.to_le_bytes()).update(&payload);
         registers.chain = *hasher.finalize().as_bytes();
         self.ledger.lock().record(self.node, index, registers.chain);
-        answer.bytes()
+        response.bytes()
     }
 
     fn freeze(&self) -> Box<dyn Frozen> {

@@ -1,4 +1,4 @@
-//! The runs, and how many of them.
+//! The simulation tests, and the number of seeds for each.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use crate::seeds;
 
 /// 60 virtual seconds take about three of a core without optimisation and 0.4 with a little of it (`opt-level = 1` for this crate), which
 /// however takes two more minutes to compile. So a usual run has few, and the nightly one is for many.
-const TROUBLE: u64 = 20;
+const FAULT_SEEDS: u64 = 20;
 const HISTORIES: u64 = 8;
 const SAME: u64 = 20;
 const REJOINS: u64 = 5;
@@ -25,9 +25,9 @@ fn plan(seed: u64) -> Plan {
 }
 
 #[test]
-fn any_trouble_leaves_the_log_and_the_state_right() {
+fn any_faults_leave_the_log_and_the_state_right() {
     let started = Instant::now();
-    let runs = seeds::run("TIDEGATE_SIM_SEEDS", TROUBLE, "any_trouble_leaves_the_log_and_the_state_right", |seed| {
+    let runs = seeds::run("TIDEGATE_SIM_SEEDS", FAULT_SEEDS, "any_trouble_leaves_the_log_and_the_state_right", |seed| {
         let outcome = run(seed, plan(seed))?;
         println!("seed {seed}: {} writes, a commit {:?} after the trouble", outcome.acknowledged, outcome.recovered_after);
         if outcome.acknowledged == 0 { Err("nothing was ever committed: the run shows nothing".to_owned()) } else { Ok(()) }
@@ -36,7 +36,7 @@ fn any_trouble_leaves_the_log_and_the_state_right() {
 }
 
 #[test]
-fn histories_of_clients_are_linearizable_under_any_trouble() {
+fn histories_of_clients_are_linearizable_under_any_faults() {
     seeds::run("TIDEGATE_HISTORY_SEEDS", HISTORIES, "histories_of_clients_are_linearizable_under_any_trouble", |seed| {
         run(seed, Plan { seconds: 30, clients: 8, pause: 300, membership: Membership::Stays, ..plan(seed) }).map(drop)
     });
@@ -77,7 +77,7 @@ async fn longest_gap(world: &Arc<World>, until: u64) -> Duration {
 /// A voter that was cut off has campaigned all the while. When it is back it must not unseat a leader that all others hear.
 fn rejoin(seed: u64) -> Result<(), String> {
     SimRuntime::with_seed(seed).block_on(async {
-        let world = founded(seed, 5).await;
+        let world = bootstrapped(seed, 5).await;
         world.weather(40, 0);
         let leader = world.leader().unwrap();
         let lonely = world.nodes().into_iter().find(|node| *node != leader).unwrap();
@@ -97,7 +97,7 @@ fn a_voter_that_comes_back_does_not_stall_the_others() {
 /// Networks that are broken in part: as long as some majority hears one another there must be commits.
 fn partial(seed: u64) -> Result<(), String> {
     SimRuntime::with_seed(seed).block_on(async {
-        let world = founded(seed, 5).await;
+        let world = bootstrapped(seed, 5).await;
         world.weather(40, 0);
         let leader = world.leader().unwrap();
         let others: Vec<u64> = world.nodes().into_iter().filter(|node| *node != leader).collect();
@@ -144,7 +144,7 @@ fn a_network_broken_in_part_does_not_stop_a_majority_that_is_whole() {
 #[test]
 fn a_planned_change_of_the_leader_costs_less_than_an_election() {
     SimRuntime::with_seed(5).block_on(async {
-        let world = founded(5, 3).await;
+        let world = bootstrapped(5, 3).await;
         world.weather(40, 0);
         let leader = world.leader().unwrap();
         let raft = world.raft(leader).unwrap();

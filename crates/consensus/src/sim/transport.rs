@@ -1,4 +1,4 @@
-//! The network of the simulator: messages go through our protobuf, take their time, get lost and meet cuts.
+//! The simulator's network: messages are encoded as protobuf, delayed, dropped and partitioned.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl RaftNetworkFactory<Sim> for Transport {
     }
 }
 
-/// One direction between two nodes, and the answers on the way back.
+/// One direction between two nodes, and the responses on the way back.
 pub(super) struct Link {
     world: Arc<World>,
     from: u64,
@@ -59,14 +59,14 @@ impl Link {
         self.world.raft(self.to)
     }
 
-    /// The way of an answer. The caller must still be the one that has asked.
+    /// The way of a response. The caller must still be the one that has asked.
     async fn back(&self) -> Option<()> {
         let delay = self.world.returns(self.from, self.incarnation, self.to)?;
         Sim::sleep(delay).await;
         self.world.returns(self.from, self.incarnation, self.to).map(drop)
     }
 
-    /// A call with an answer, or what openraft sees when there is none: sometimes at once, sometimes after its timeout has run out.
+    /// A call with a response, or what openraft sees when there is none: sometimes at once, sometimes after its timeout has run out.
     async fn call<T: Send, F: Future<Output = Option<T>> + Send>(
         &self,
         action: RPCTypes,
@@ -75,14 +75,14 @@ impl Link {
     ) -> Result<T, RPCError<Sim>> {
         let asked = async {
             let raft = self.there().await?;
-            let answer = call(raft).await?;
+            let response = call(raft).await?;
             self.back().await?;
-            Some(answer)
+            Some(response)
         };
         // A dead connection is noticed by its keep-alive, however patient the call is.
         let timeout = option.soft_ttl().min(Duration::from_millis(self.world.config.heartbeat_interval) * 12);
         match Sim::timeout(timeout, asked).await {
-            Ok(Some(answer)) => Ok(answer),
+            Ok(Some(response)) => Ok(response),
             Ok(None) if self.world.chance(50) => Err(self.unreachable()),
             Ok(None) => {
                 Sim::sleep(timeout).await;
@@ -111,7 +111,7 @@ impl RaftNetworkV2<Sim> for Link {
         self.call(RPCTypes::AppendEntries, &option, |raft| async move { raft.append_entries(request).await.ok() }).await
     }
 
-    /// A connection: requests arrive in order, as do the answers, and it breaks when a message cannot pass.
+    /// A connection: requests arrive in order, as do the responses, and it breaks when a message cannot pass.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -144,14 +144,14 @@ impl RaftNetworkV2<Sim> for Link {
                 Some((requests::read_append::<Sim>(message).unwrap(), (input, world)))
             });
             // The two ends do not move in step: a real connection has room for some messages.
-            let answers = raft.stream_append(Box::pin(arriving));
-            let returning = stream::unfold(Some((Box::pin(answers), guard)), move |answers| async move {
-                let (mut answers, guard) = answers?;
-                match answers.next().await {
-                    Some(Ok(answer)) => {
-                        let answer = requests::read_appended::<Sim>(over_the_wire(requests::appended::<Sim>(&answer))).unwrap();
+            let responses = raft.stream_append(Box::pin(arriving));
+            let returning = stream::unfold(Some((Box::pin(responses), guard)), move |responses| async move {
+                let (mut responses, guard) = responses?;
+                match responses.next().await {
+                    Some(Ok(response)) => {
+                        let response = requests::read_appended::<Sim>(over_the_wire(requests::appended::<Sim>(&response))).unwrap();
                         match this.back().await {
-                            Some(()) => Some((Ok(answer), Some((answers, guard)))),
+                            Some(()) => Some((Ok(response), Some((responses, guard)))),
                             None => Some((Err(this.unreachable()), None)),
                         }
                     }
@@ -165,14 +165,14 @@ impl RaftNetworkV2<Sim> for Link {
 
     async fn vote(&mut self, request: VoteRequest<Sim>, option: RPCOption) -> Result<VoteResponse<Sim>, RPCError<Sim>> {
         let request = requests::read_vote(over_the_wire(requests::vote(&request))).unwrap();
-        let answer = self.call(RPCTypes::Vote, &option, |raft| async move { raft.vote(request).await.ok() }).await?;
-        Ok(requests::read_voted(over_the_wire(requests::voted(&answer))).unwrap())
+        let response = self.call(RPCTypes::Vote, &option, |raft| async move { raft.vote(request).await.ok() }).await?;
+        Ok(requests::read_voted(over_the_wire(requests::voted(&response))).unwrap())
     }
 
     async fn pre_vote(&mut self, request: VoteRequest<Sim>, option: RPCOption) -> Result<VoteResponse<Sim>, RPCError<Sim>> {
         let request = requests::read_vote(over_the_wire(requests::vote(&request))).unwrap();
-        let answer = self.call(RPCTypes::Vote, &option, |raft| async move { raft.pre_vote(request).await.ok() }).await?;
-        Ok(requests::read_voted(over_the_wire(requests::voted(&answer))).unwrap())
+        let response = self.call(RPCTypes::Vote, &option, |raft| async move { raft.pre_vote(request).await.ok() }).await?;
+        Ok(requests::read_voted(over_the_wire(requests::voted(&response))).unwrap())
     }
 
     async fn full_snapshot(
@@ -185,9 +185,9 @@ impl RaftNetworkV2<Sim> for Link {
         if !requests::owns_snapshot(&vote, snapshot.meta.last_log_id.as_ref()) {
             return Err(self.unreachable().into());
         }
-        let answer =
+        let response =
             self.call(RPCTypes::InstallSnapshot, &option, |raft| async move { raft.install_full_snapshot(vote, snapshot).await.ok() });
-        Ok(answer.await?)
+        Ok(response.await?)
     }
 
     async fn transfer_leader(
@@ -196,9 +196,9 @@ impl RaftNetworkV2<Sim> for Link {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Sim>, RPCError<Sim>> {
         let request = requests::read_transfer(over_the_wire(requests::transfer(&request))).unwrap();
-        let answer =
+        let response =
             self.call(RPCTypes::TransferLeader, &option, |raft| async move { raft.handle_transfer_leader(request).await.ok() }).await?;
-        Ok(requests::read_transferred(over_the_wire(requests::transferred::<Sim>(&answer))).unwrap())
+        Ok(requests::read_transferred(over_the_wire(requests::transferred::<Sim>(&response))).unwrap())
     }
 
     fn backoff(&self) -> Option<Backoff> {

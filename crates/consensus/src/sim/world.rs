@@ -1,4 +1,4 @@
-//! The machines of the simulator: their disks, what runs on them, and what lies between them.
+//! The simulator's machines: their disks, their nodes, and the network between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -34,7 +34,7 @@ struct State {
     random: fastrand::Rng,
     hosts: BTreeMap<u64, Host>,
     /// Ways that are cut, by direction.
-    cuts: BTreeSet<(u64, u64)>,
+    partitions: BTreeSet<(u64, u64)>,
     /// Shortest and longest time of a message, microseconds.
     delay: (u64, u64),
     /// Messages that are lost, in a thousand.
@@ -91,7 +91,7 @@ impl World {
         let state = State {
             random: fastrand::Rng::with_seed(seed),
             hosts: BTreeMap::new(),
-            cuts: BTreeSet::new(),
+            partitions: BTreeSet::new(),
             delay: (QUICKEST, 20_000),
             loss: 0,
             trace: Vec::new(),
@@ -178,12 +178,12 @@ impl World {
         if alive && state.hosts.contains_key(&to) { state.travel(from, to) } else { None }
     }
 
-    /// The same for the answer to a call.
+    /// The same for the response to a call.
     pub(super) fn returns(&self, from: u64, incarnation: u64, to: u64) -> Option<Duration> {
         let mut state = self.state.lock();
         let alive = state.hosts.get(&from).is_some_and(|host| host.incarnation == incarnation);
-        let answers = state.hosts.get(&to).is_some_and(|host| host.raft.is_some());
-        if alive && answers { state.travel(to, from) } else { None }
+        let responds = state.hosts.get(&to).is_some_and(|host| host.raft.is_some());
+        if alive && responds { state.travel(to, from) } else { None }
     }
 
     /// What runs on a node.
@@ -229,11 +229,11 @@ impl World {
     }
 
     pub(super) fn cut(&self, ways: impl IntoIterator<Item = (u64, u64)>) {
-        self.state.lock().cuts.extend(ways);
+        self.state.lock().partitions.extend(ways);
     }
 
     pub(super) fn heal(&self) {
-        self.state.lock().cuts.clear();
+        self.state.lock().partitions.clear();
     }
 
     /// Messages take up to `delay` milliseconds, and `loss` of a thousand never arrive.
@@ -274,7 +274,7 @@ impl World {
 
 impl State {
     fn travel(&mut self, from: u64, to: u64) -> Option<Duration> {
-        if self.cuts.contains(&(from, to)) || (self.loss > 0 && self.random.u32(0..1_000) < self.loss) {
+        if self.partitions.contains(&(from, to)) || (self.loss > 0 && self.random.u32(0..1_000) < self.loss) {
             return None;
         }
         Some(Duration::from_micros(self.random.u64(self.delay.0..=self.delay.1)))

@@ -1,4 +1,4 @@
-//! Where snapshot files are kept: a directory, written so that a crash leaves the old file or the new one, never a part.
+//! The directory of snapshot files. Writes are atomic: a crash leaves either the old file or the new one.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

@@ -1,4 +1,4 @@
-//! The agreed state: the application's, and the little that consensus itself agrees on.
+//! The replicated state: that of the application, and the metadata of consensus itself.
 
 use std::collections::BTreeMap;
 

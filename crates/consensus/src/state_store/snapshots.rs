@@ -1,4 +1,4 @@
-//! The snapshots of one node on disk: the newest, and the one before until the newest has been read back and found whole.
+//! A node's snapshots on disk. The previous one is kept until the newest has been read back and verified.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! A disk that forgets what was not synced, fails on demand and can be looked into.
+//! A simulated disk that loses unsynced writes, fails on demand and can be inspected.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Random work for the log, and what must be found of it after a crash.
+//! Random operations on the log, and the state that must survive a crash.
 
 use futures_util::FutureExt as _;
 use openraft::EntryPayload;
@@ -98,14 +98,14 @@ impl Script {
                 jobs.push(job);
             }
             writer.execute(&mut jobs);
-            let answers: Vec<bool> = waiting.iter_mut().map(|answer| matches!(answer.now_or_never(), Some(Ok(())))).collect();
-            assert!(answers.is_sorted_by(|a, b| a >= b), "acknowledged out of order: {answers:?}");
-            if answers.iter().any(|answer| !answer) {
+            let responses: Vec<bool> = waiting.iter_mut().map(|response| matches!(response.now_or_never(), Some(Ok(())))).collect();
+            assert!(responses.is_sorted_by(|a, b| a >= b), "acknowledged out of order: {responses:?}");
+            if responses.iter().any(|response| !response) {
                 failed = true;
             } else if !failed {
                 acknowledged = number + 1;
             } else {
-                assert!(answers.is_empty(), "batch {number} was acknowledged after the disk had failed");
+                assert!(responses.is_empty(), "batch {number} was acknowledged after the disk had failed");
             }
         }
         Played { acknowledged, failed }
@@ -162,16 +162,16 @@ impl Step {
     /// Asks the log for the step and gives what tells when it is durable.
     fn ask(&self, log: &mut LogStore<Tokio>) -> Option<PendingWrite> {
         let mut log = log.clone();
-        let mut answer: PendingWrite = match self.clone() {
+        let mut response: PendingWrite = match self.clone() {
             Self::Append(entries) => {
-                let (flushed, answer) = Tokio::oneshot();
+                let (flushed, response) = Tokio::oneshot();
                 let read = async {
                     log.append(entries.clone(), IOFlushed::signal(flushed)).await.unwrap();
                     let mut reader = log.get_log_reader().await;
                     <_ as openraft::RaftLogReader<Tokio>>::try_get_log_entries(&mut reader, entries[0].log_id.index..).await.unwrap()
                 };
                 assert_eq!(read.now_or_never().unwrap(), entries, "entries are readable as soon as they are appended");
-                async move { answer.await.unwrap() }.boxed()
+                async move { response.await.unwrap() }.boxed()
             }
             Self::Committed(committed) => {
                 log.save_committed(Some(committed)).now_or_never().unwrap().unwrap();
@@ -181,8 +181,8 @@ impl Step {
             Self::TruncateAfter(last) => async move { log.truncate_after(last).await }.boxed(),
             Self::Purge(upto) => async move { log.purge(upto).await }.boxed(),
         };
-        assert!((&mut answer).now_or_never().is_none(), "answered before the writer has run");
-        Some(answer)
+        assert!((&mut response).now_or_never().is_none(), "answered before the writer has run");
+        Some(response)
     }
 }
 
