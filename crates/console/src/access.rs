@@ -1,4 +1,4 @@
-//! Who may see and change what. Pure.
+//! RBAC for the console: who may see and change what. Pure.
 //!
 //! A viewer has grants, each a role in a scope. Every page works in one scope, with the rights of the grants that contain it. The scope is part
 //! of every query, so data outside of it is never loaded.
@@ -81,7 +81,7 @@ pub(crate) struct Viewer {
 
 impl Viewer {
     /// The widest scope of any grant.
-    pub(crate) fn home(&self) -> Option<&Scope> {
+    pub(crate) fn default_scope(&self) -> Option<&Scope> {
         self.grants.iter().map(|(_, scope)| scope).min_by_key(|scope| (scope.workspace.is_some(), *scope))
     }
 
@@ -178,7 +178,7 @@ mod tests {
     fn rights_of_one_scope_do_not_leak_into_another() {
         let (acme, search) = (Scope::of(Some("acme"), None), Scope::of(Some("acme"), Some("search")));
         let ann = viewer(vec![(Role::Owner, search.clone()), (Role::Finance, acme.clone())]);
-        assert_eq!(ann.home(), Some(&acme));
+        assert_eq!(ann.default_scope(), Some(&acme));
         assert!(ann.rights(&search).has(Right::ChangeAllKeys));
         assert!(ann.rights(&acme).has(Right::Read) && !ann.rights(&acme).has(Right::Details));
         for elsewhere in [Scope::default(), Scope::of(Some("globex"), None), Scope::of(Some("globex"), Some("search"))] {

@@ -1,4 +1,4 @@
-//! The state of a running console, and who a request comes from.
+//! The state of a running console, and the authentication of its requests.
 
 use std::sync::Arc;
 

@@ -113,9 +113,9 @@ impl<'a> Context<'a> {
     /// Fails unless the viewer has a role in the scope that the request names.
     pub(crate) async fn new(visit: &'a Visit, viewer: Viewer) -> Result<Self> {
         let no_role = || forbidden(format!("{} has no role here. Ask an operator for an entry in `role_bindings`.", viewer.name));
-        let home = viewer.home().ok_or_else(no_role)?;
-        let scope = match visit.query.get("scope").filter(|text| *text != home.parameter()) {
-            None => Some(home.clone()),
+        let default_scope = viewer.default_scope().ok_or_else(no_role)?;
+        let scope = match visit.query.get("scope").filter(|text| *text != default_scope.parameter()) {
+            None => Some(default_scope.clone()),
             Some(text) => scope_named(&visit.app, text)?,
         };
         let rights = scope.as_ref().map(|scope| viewer.rights(scope)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The source with caches in front of it, and with the demo history where that is on.
+//! The console's data access: caches in front of the source, and the demo history if it is enabled.
 //!
 //! Usage is read in ranges of whole hours or days. A range is cached until the source says that its totals have changed, so a page that covers a
 //! year reads only today again, and is still exact.

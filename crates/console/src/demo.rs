@@ -1,4 +1,4 @@
-//! The fictional past of a demo: 13 months of usage and prices, and 90 days of uptime.
+//! Synthetic history for the demo: 13 months of usage and prices, and 90 days of uptime.
 //!
 //! It is a pure function of names and dates, ends when the console starts, and is added to what pages read. It is never stored, so it is in no
 //! bill, export, backup or API response. It is off as soon as any provider is not a simulated one.
@@ -176,11 +176,11 @@ impl Demo {
         let requests = tokens / if is_chat { 5_200.0 } else { 900.0 };
         let prompt = tokens * if is_chat { 0.91 } else { 1.0 };
         let caching = if is_chat { tenant.cached * (1.0 - (self.today() - day) as f64 / 600.0) } else { 0.0 };
-        let trouble = noise(&[offer.provider], salt).powi(8);
+        let disruption = noise(&[offer.provider], salt).powi(8);
         let mut totals = UsageTotals {
             requests: requests.round() as u64,
-            failed: (requests * 0.001 * trouble).round() as u64,
-            saved_by_retry: (requests * (0.001 + 0.03 * trouble)).round() as u64,
+            failed: (requests * 0.001 * disruption).round() as u64,
+            saved_by_retry: (requests * (0.001 + 0.03 * disruption)).round() as u64,
             prompt_tokens: prompt as u64,
             completion_tokens: (tokens - prompt) as u64,
             cached_tokens: (prompt * caching) as u64,
@@ -191,7 +191,7 @@ impl Demo {
         totals.cache_savings = prices.cost(&UsageTotals { cached_tokens: 0, ..totals }) - totals.cost;
         totals.fee = if tenant.organisation == "globex" { totals.cost.share_ppm(50_000) } else { Money::ZERO };
         (totals.upstream, totals.charged) = (totals.cost, totals.cost + totals.fee);
-        let median = 1.6 + 1.4 * noise(&[offer.provider], 4) + 2.0 * trouble;
+        let median = 1.6 + 1.4 * noise(&[offer.provider], 4) + 2.0 * disruption;
         for (count, bucket) in totals.first_token.iter_mut().zip(0..=FIRST_TOKEN_BOUNDS_MS.len()) {
             *count = (requests * 0.3 * (-(bucket as f64 - median).powi(2) / 3.5).exp()) as u64;
         }

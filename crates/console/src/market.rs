@@ -10,7 +10,7 @@ mod ranking;
 use serde::Serialize;
 
 pub(crate) use ranking::LEAST_REQUESTS;
-pub use ranking::{Growth, Measure, Ranked, Sums, WINDOWS, Window, rank};
+pub use ranking::{Growth, MarketTotals, Measure, Ranked, WINDOWS, Window, rank};
 
 /// Models that are ranked against each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]

@@ -1,4 +1,4 @@
-//! Every route, with the right that it needs, and what happens before its handler runs.
+//! The route table: the permission that each route needs, and the checks that run before its handler.
 
 use std::sync::Arc;
 

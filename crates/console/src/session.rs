@@ -1,4 +1,4 @@
-//! Values that the browser keeps for us, encrypted and authenticated: the session, a sign-in in progress, and sign-in links.
+//! Encrypted and authenticated values that the browser holds: the session, a sign-in in progress, and sign-in links.
 //!
 //! Nodes store nothing, so any node that has the key serves any browser.
 

@@ -1,4 +1,4 @@
-//! The cheapest healthy endpoint of the same model that is no worse in any way.
+//! Finds the cheapest healthy endpoint of the same model that is no worse in any respect.
 
 use tidegate_ledger::{Money, UsageTotals};
 use tidegate_routing::{Endpoint, Preferences, Quantization};

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use tidegate_ledger::{Money, UsageTotals};
 
-use super::{Measure, Sums, ratio};
+use super::{MarketTotals, Measure, ratio};
 use crate::catalog::Prices;
 
 /// What was used of each endpoint in one week.
@@ -23,9 +23,9 @@ pub(crate) struct Point {
 /// One point per week. `prices` gives an endpoint's rates on the last day of the week with this position.
 pub(crate) fn chain(weeks: &[Basket<'_>], prices: impl Fn(&str, usize) -> Option<Prices>) -> Vec<Point> {
     let per_token = |basket: &Basket<'_>| {
-        let mut sums = Sums::default();
-        basket.iter().for_each(|(_, used)| sums += Sums::from(*used));
-        ratio(Measure::Spend.of(&sums), Measure::Tokens.of(&sums))
+        let mut totals = MarketTotals::default();
+        basket.iter().for_each(|(_, used)| totals += MarketTotals::from(*used));
+        ratio(Measure::Spend.of(&totals), Measure::Tokens.of(&totals))
     };
     // The cost of a basket at the prices of `week`, divided by its cost at those of the week before.
     let relative = |basket: &Basket<'_>, week: usize| {

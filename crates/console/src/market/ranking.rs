@@ -10,7 +10,7 @@ use super::ratio;
 
 /// What rankings count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Sums {
+pub struct MarketTotals {
     /// Prompt and completion.
     pub tokens: u64,
     /// At list prices, without fees.
@@ -20,13 +20,13 @@ pub struct Sums {
     pub requests: u64,
 }
 
-impl From<&UsageTotals> for Sums {
+impl From<&UsageTotals> for MarketTotals {
     fn from(totals: &UsageTotals) -> Self {
         Self { tokens: totals.prompt_tokens.saturating_add(totals.completion_tokens), spend: totals.cost, requests: totals.requests }
     }
 }
 
-impl AddAssign for Sums {
+impl AddAssign for MarketTotals {
     fn add_assign(&mut self, other: Self) {
         self.tokens = self.tokens.saturating_add(other.tokens);
         self.spend += other.spend;
@@ -37,31 +37,31 @@ impl AddAssign for Sums {
 /// What a ranking is ordered by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Measure {
-    /// See [`Sums::tokens`].
+    /// See [`MarketTotals::tokens`].
     Tokens,
-    /// See [`Sums::spend`].
+    /// See [`MarketTotals::spend`].
     Spend,
-    /// See [`Sums::requests`].
+    /// See [`MarketTotals::requests`].
     Requests,
 }
 
 impl Measure {
-    fn exact(self, sums: &Sums) -> i128 {
+    fn exact(self, totals: &MarketTotals) -> i128 {
         match self {
-            Measure::Tokens => sums.tokens.into(),
-            Measure::Spend => sums.spend.picodollars(),
-            Measure::Requests => sums.requests.into(),
+            Measure::Tokens => totals.tokens.into(),
+            Measure::Spend => totals.spend.picodollars(),
+            Measure::Requests => totals.requests.into(),
         }
     }
 
     /// Tokens, US dollars or requests.
-    pub fn of(self, sums: &Sums) -> f64 {
-        self.exact(sums) as f64 / if self == Measure::Spend { 1e12 } else { 1.0 }
+    pub fn of(self, totals: &MarketTotals) -> f64 {
+        self.exact(totals) as f64 / if self == Measure::Spend { 1e12 } else { 1.0 }
     }
 }
 
 /// The use of one window of whole days, by name.
-pub type Window = BTreeMap<String, Sums>;
+pub type Window = BTreeMap<String, MarketTotals>;
 
 /// The windows that [`rank`] looks at: the ranked one, three for the trend, and one that shows whether the record had begun before them.
 pub const WINDOWS: usize = 5;
@@ -73,7 +73,7 @@ pub struct Ranked {
     pub name: String,
     /// In the window.
     #[serde(flatten)]
-    pub sums: Sums,
+    pub totals: MarketTotals,
     /// Of the measure, 0 to 1.
     pub share: Option<f64>,
     /// Of the tokens.
@@ -104,31 +104,31 @@ pub enum Growth {
 pub fn rank(windows: &[Window], measure: Measure) -> Vec<Ranked> {
     let Some(current) = windows.first() else { return Vec::new() };
     let on_record = windows.iter().rposition(|window| !window.is_empty()).unwrap_or(0);
-    let mut total = Sums::default();
-    current.values().for_each(|sums| total += *sums);
-    let row = |(name, sums): (&String, &Sums)| {
+    let mut total = MarketTotals::default();
+    current.values().for_each(|totals| total += *totals);
+    let row = |(name, totals): (&String, &MarketTotals)| {
         let before = |age: usize| windows[age].get(name).copied().unwrap_or_default();
-        let share = |measure: Measure| ratio(measure.of(sums), measure.of(&total));
+        let share = |measure: Measure| ratio(measure.of(totals), measure.of(&total));
         let (token_share, spend_share) = (share(Measure::Tokens), share(Measure::Spend));
         let mean = || (1..=3).map(|age| measure.of(&before(age))).sum::<f64>() / 3.0;
         Ranked {
             name: name.clone(),
-            sums: *sums,
+            totals: *totals,
             share: share(measure),
             token_share,
             spend_share,
             premium: spend_share.zip(token_share).and_then(|(spend, tokens)| ratio(spend, tokens)),
-            growth: (on_record > 1).then(|| growth(sums, &before(1), measure)).flatten(),
-            trend: (on_record > 3).then(|| measure.of(sums) - mean()).filter(|gain| *gain > 0.0),
+            growth: (on_record > 1).then(|| growth(totals, &before(1), measure)).flatten(),
+            trend: (on_record > 3).then(|| measure.of(totals) - mean()).filter(|gain| *gain > 0.0),
         }
     };
     let mut rows: Vec<Ranked> = current.iter().map(row).collect();
     // The sort is stable, so ties stay in the order of their names.
-    rows.sort_by_key(|row| std::cmp::Reverse(measure.exact(&row.sums)));
+    rows.sort_by_key(|row| std::cmp::Reverse(measure.exact(&row.totals)));
     rows
 }
 
-fn growth(now: &Sums, before: &Sums, measure: Measure) -> Option<Growth> {
+fn growth(now: &MarketTotals, before: &MarketTotals, measure: Measure) -> Option<Growth> {
     match ratio(measure.of(now), measure.of(before)) {
         None => (measure.exact(now) > 0).then_some(Growth::New),
         Some(ratio) => (before.requests >= LEAST_REQUESTS).then_some(Growth::Change(ratio - 1.0)),
@@ -149,7 +149,7 @@ mod tests {
 
     fn window(rows: &[(&str, u64, i128, u64)]) -> Window {
         rows.iter()
-            .map(|&(name, tokens, spend, requests)| (name.into(), Sums { tokens, spend: Money::from_picodollars(spend), requests }))
+            .map(|&(name, tokens, spend, requests)| (name.into(), MarketTotals { tokens, spend: Money::from_picodollars(spend), requests }))
             .collect()
     }
 

@@ -6,7 +6,7 @@ use foldhash::HashMap;
 use tidegate_ledger::{Period, UsageTotals};
 
 use crate::data::{Group, Groups};
-use crate::market::{Sums, WINDOWS, Window};
+use crate::market::{MarketTotals, WINDOWS, Window};
 use crate::ui::charts::{OTHERS, Series};
 
 /// The Monday of a day's ISO week. Day 0 was a Thursday.
@@ -36,13 +36,13 @@ pub(super) fn sum<'a>(groups: impl IntoIterator<Item = &'a Group>) -> UsageTotal
 
 /// Adds up groups by a name. Those without one are left out.
 pub(super) fn window<'a>(groups: &'a [Group], name: impl Fn(&'a Group) -> Option<&'a str>) -> Window {
-    let mut sums: HashMap<&str, Sums> = HashMap::default();
+    let mut totals: HashMap<&str, MarketTotals> = HashMap::default();
     for group in groups {
         if let Some(name) = name(group) {
-            *sums.entry(name).or_default() += Sums::from(&group.totals);
+            *totals.entry(name).or_default() += MarketTotals::from(&group.totals);
         }
     }
-    sums.into_iter().map(|(name, sums)| (name.to_owned(), sums)).collect()
+    totals.into_iter().map(|(name, totals)| (name.to_owned(), totals)).collect()
 }
 
 /// One series for each of the first nine `names`, and one for all others if there are any.

@@ -1,4 +1,4 @@
-//! What is left of each spend limit, and when it will run out.
+//! The Budgets page: what is left of each spend limit, and when it will run out.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

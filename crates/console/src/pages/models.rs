@@ -1,4 +1,4 @@
-//! The shelf: every model, to search, filter, sort and compare.
+//! The Models page: search, filter, sort and compare all models.
 
 pub(crate) mod compare;
 pub(crate) mod detail;

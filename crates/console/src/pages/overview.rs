@@ -1,4 +1,4 @@
-//! Is anything wrong now, is it the gateway or a provider, and what did routing do about it?
+//! The Overview page: current problems, whether the gateway or a provider causes them, and how routing reacted.
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -92,10 +92,12 @@ fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
     let provider = |group: &crate::data::Group| Some(catalog.offer(&group.names[0]).map_or(charts::OTHERS, |offer| offer.provider_name));
     let (mut providers, mut models) = (market::Window::new(), market::Window::new());
     for groups in &traffic.hours {
-        breakdown::window(groups, provider).into_iter().for_each(|(name, sums)| *providers.entry(name).or_default() += sums);
+        breakdown::window(groups, provider)
+            .into_iter()
+            .for_each(|(name, market_totals)| *providers.entry(name).or_default() += market_totals);
         breakdown::window(groups, |group| Some(&group.names[1]))
             .into_iter()
-            .for_each(|(name, sums)| *models.entry(name).or_default() += sums);
+            .for_each(|(name, market_totals)| *models.entry(name).or_default() += market_totals);
     }
     providers.remove(charts::OTHERS);
     let providers = market::rank(&[providers], Measure::Requests);
@@ -156,9 +158,9 @@ fn model_table(cx: &Context<'_>, data: &Overview) -> Markup {
             @for row in &data.models {
                 tr {
                     td { a href=(cx.link_to("/models", &row.name)) { (row.name) } }
-                    td.wide-cell { (charts::meter(row.sums.tokens as f64 / data.models[0].sums.tokens.max(1) as f64, "c0")) }
-                    td.num { (format::compact(row.sums.tokens as f64)) }
-                    td.num { (ui::money(row.sums.spend)) }
+                    td.wide-cell { (charts::meter(row.totals.tokens as f64 / data.models[0].totals.tokens.max(1) as f64, "c0")) }
+                    td.num { (format::compact(row.totals.tokens as f64)) }
+                    td.num { (ui::money(row.totals.spend)) }
                 }
             }
         }

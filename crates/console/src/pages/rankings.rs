@@ -1,4 +1,4 @@
-//! Who gains share, at what price, and where the same tokens would cost less.
+//! The Rankings page: market shares, prices, and where the same tokens would cost less.
 
 mod prices;
 mod savings;
@@ -16,7 +16,7 @@ use crate::catalog::Catalog;
 use crate::context::{Context, Page};
 use crate::csv;
 use crate::data::{Data, Group, Groups, Slice};
-use crate::market::{self, Market, Measure, Ranked, Sums, UNKNOWN, author_of};
+use crate::market::{self, Market, MarketTotals, Measure, Ranked, UNKNOWN, author_of};
 use crate::params::{Choice, choice};
 use crate::ui::charts::{self, Axis, Series};
 use crate::ui::{self, format};
@@ -118,7 +118,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let first = weekly.iter().position(|groups| !groups.is_empty()).unwrap_or(weeks.len()).min(weeks.len() - LEAST_WEEKS);
     let named = |groups: &Groups| breakdown::window(groups, |group| view.name(group));
     let ranking = market::rank(&windowed.iter().map(named).collect::<Vec<_>>(), view.measure.value);
-    let value = |totals: &_| view.measure.value.of(&Sums::from(totals));
+    let value = |totals: &_| view.measure.value.of(&MarketTotals::from(totals));
     let history = cx.data.price_history(&catalog);
     let models = breakdown::window(&windowed[0], |group| view.model(group));
     let data = Rankings {
@@ -182,7 +182,7 @@ fn leaders(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
                 tr {
                     td.narrow.muted { (at + 1) }
                     td.clip { (charts::swatch(at)) (name(cx, view, &row.name)) }
-                    td.num { (text(measure.of(&row.sums))) }
+                    td.num { (text(measure.of(&row.totals))) }
                     td.num.muted { (format::or_dash(row.share, format::percent)) }
                     td.num { (ui::growth(row.growth)) }
                 }
@@ -191,7 +191,7 @@ fn leaders(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
                 tr {
                     td {}
                     td { (charts::swatch(9)) (format::count(rest.len(), "other")) }
-                    td.num { (text(rest.iter().map(|row| measure.of(&row.sums)).sum())) }
+                    td.num { (text(rest.iter().map(|row| measure.of(&row.totals)).sum())) }
                     td.num.muted { (format::percent(rest.iter().filter_map(|row| row.share).sum())) }
                     td {}
                 }
@@ -248,7 +248,7 @@ fn trending(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
 fn as_csv(data: &Rankings) -> String {
     let row = |row: &Ranked| {
         let growth = row.growth.map(|growth| if let market::Growth::Change(ratio) = growth { ratio.to_string() } else { "new".to_owned() });
-        let Sums { tokens, spend, requests } = row.sums;
+        let MarketTotals { tokens, spend, requests } = row.totals;
         [row.name.clone(), tokens.to_string(), spend.to_string(), requests.to_string(), csv::optional(row.share), csv::optional(growth)]
     };
     csv::table(["name", "tokens", "spend_usd", "requests", "share", "growth"], data.ranking.iter().map(row))

@@ -14,7 +14,7 @@ use super::matrix::{self, Present};
 use crate::catalog::{Catalog, ModelInfo, Offer};
 use crate::context::Context;
 use crate::data::{Slice, Uptime};
-use crate::market::{self, Growth, Market, Measure, Sums};
+use crate::market::{self, Growth, Market, MarketTotals, Measure};
 use crate::ui::charts;
 use crate::uptime::{self, Bar, Span};
 
@@ -129,10 +129,10 @@ async fn load_use(cx: &Context<'_>, region: Option<&str>) -> Result<Use> {
     let slice = market_slice(Filter { region: region.map(str::to_owned), ..cx.scope.usage_filter() });
     let windows = cx.data.usage(&slice, &breakdown::windows(cx.today(), 7)).await?;
     let windows: Vec<_> = windows.iter().map(|groups| breakdown::window(groups, |group| Some(&group.names[0]))).collect();
-    let week = market::rank(&windows, Measure::Tokens).into_iter().map(|row| (row.name, (row.sums.tokens, row.growth))).collect();
+    let week = market::rank(&windows, Measure::Tokens).into_iter().map(|row| (row.name, (row.totals.tokens, row.growth))).collect();
     let mut used = Use { week, ..Use::default() };
     for (at, groups) in cx.data.usage(&slice, &breakdown::weeks(cx.today(), TREND_WEEKS as u32)).await?.iter().enumerate() {
-        for (model, Sums { tokens, .. }) in breakdown::window(groups, |group| Some(&group.names[0])) {
+        for (model, MarketTotals { tokens, .. }) in breakdown::window(groups, |group| Some(&group.names[0])) {
             used.weekly.entry(model).or_insert_with(|| vec![Some(0.0); TREND_WEEKS])[at] = Some(tokens as f64);
         }
     }

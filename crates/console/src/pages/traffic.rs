@@ -65,7 +65,7 @@ impl Traffic {
     pub(super) fn shares(&self, catalog: &Catalog) -> impl Fn(&str) -> [Option<f64>; 2] + use<> {
         let hours =
             [22, 23].map(|hour| (breakdown::window(&self.hours[hour], |group| provider_of(catalog, group)), self.by_hour[hour].requests));
-        move |slug| hours.each_ref().map(|(served, all)| ratio(served.get(slug).map_or(0, |sums| sums.requests) as f64, *all as f64))
+        move |slug| hours.each_ref().map(|(served, all)| ratio(served.get(slug).map_or(0, |totals| totals.requests) as f64, *all as f64))
     }
 
     pub(super) fn tiles(&self) -> Markup {

@@ -1,4 +1,4 @@
-//! What was used and charged, by any name and by day.
+//! The Usage page: usage and charges, by day and by any dimension.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -134,9 +134,9 @@ fn periods(days: &Range<u32>, daily: bool) -> Vec<Range<u32>> {
 }
 
 fn by_name(used: &[Groups]) -> Vec<Row> {
-    let mut sums: HashMap<&str, UsageTotals> = HashMap::default();
-    used.iter().flat_map(|groups| groups.iter()).for_each(|group| *sums.entry(&group.names[0]).or_default() += group.totals);
-    let mut rows: Vec<Row> = sums.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, totals }).collect();
+    let mut subtotals: HashMap<&str, UsageTotals> = HashMap::default();
+    used.iter().flat_map(|groups| groups.iter()).for_each(|group| *subtotals.entry(&group.names[0]).or_default() += group.totals);
+    let mut rows: Vec<Row> = subtotals.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, totals }).collect();
     rows.sort_unstable_by(|a, b| b.totals.charged.cmp(&a.totals.charged).then_with(|| a.name.cmp(&b.name)));
     rows
 }
@@ -157,8 +157,8 @@ fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
 }
 
 fn tiles(total: &UsageTotals, used: &[Groups]) -> Markup {
-    let sums: Vec<UsageTotals> = used.iter().map(|groups| breakdown::sum(groups.iter())).collect();
-    let trend = |value: fn(&UsageTotals) -> f64| sums.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
+    let subtotals: Vec<UsageTotals> = used.iter().map(|groups| breakdown::sum(groups.iter())).collect();
+    let trend = |value: fn(&UsageTotals) -> f64| subtotals.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
     let tokens = |totals: &UsageTotals| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
     let cached = format::or_dash(crate::market::ratio(total.cached_tokens as f64, total.prompt_tokens as f64), format::percent);
     html! {

@@ -1,4 +1,4 @@
-//! The files that are built into the binary, and the policy that allows nothing else.
+//! The static files that are built into the binary, and the Content Security Policy that allows only them.
 
 use std::sync::LazyLock;
 

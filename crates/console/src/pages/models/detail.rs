@@ -11,7 +11,7 @@ use super::snippets;
 use crate::catalog::{Catalog, Offer, PriceHistory};
 use crate::context::{Context, Page};
 use crate::data::Uptime;
-use crate::market::{Market, Sums};
+use crate::market::{Market, MarketTotals};
 use crate::pages::breakdown;
 use crate::pages::matrix::{self, Cell, Present};
 use crate::pages::shelf::{self, Item, per_million};
@@ -71,7 +71,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             &used,
             endpoints.iter().map(|row| row.name),
             |group| (*group.names[0] == *model.slug).then(|| &*group.names[1]),
-            |totals| Sums::from(totals).tokens as f64,
+            |totals| MarketTotals::from(totals).tokens as f64,
         ),
         weekly_price_by_endpoint: cx
             .data

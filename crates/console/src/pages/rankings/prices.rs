@@ -36,7 +36,7 @@ impl PriceAgainstShare {
                 .offers_of(&row.name)
                 .filter_map(|offer| history.map_or(Some(offer.prices), |all| all.before(&offer.endpoint.name, end_ms)));
             let shelf_usd_per_million = prices.map(|prices| prices.blended()).reduce(f64::min).filter(|price| *price > 0.0)?;
-            let token_share = row.token_share.filter(|share| *share > 0.0 && row.sums.requests >= LEAST_REQUESTS)?;
+            let token_share = row.token_share.filter(|share| *share > 0.0 && row.totals.requests >= LEAST_REQUESTS)?;
             Some(PricedModel { model: row.name, shelf_usd_per_million, token_share })
         };
         let models: Vec<PricedModel> = market::rank(&[models], Measure::Tokens).into_iter().filter_map(priced).collect();

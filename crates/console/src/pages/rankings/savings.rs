@@ -1,4 +1,4 @@
-//! Where the same model is cheaper, healthy and allowed, and what that would have saved.
+//! Possible savings: endpoints where the same model is cheaper, healthy and allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

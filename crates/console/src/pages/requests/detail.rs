@@ -1,4 +1,4 @@
-//! One request: its attempts on a timeline, its cost by line item, and why it went where it went.
+//! The page of one request: a timeline of its attempts, its cost by line item, and the routing decision.
 
 use axum::response::Response;
 use maud::{Markup, html};
