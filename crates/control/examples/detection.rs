@@ -42,14 +42,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     if let (Some(path), Some(found)) = (arguments.next(), pictured) {
-        std::fs::write(&path, picture(&found))?;
+        std::fs::write(&path, image(&found))?;
         writeln!(out, "drawn to {path}")?;
     }
     Ok(())
 }
 
 /// Share of edges that know, over seconds since the fault, on a logarithmic axis from 0.1 s to 100 s.
-fn picture(found: &Found) -> String {
+fn image(found: &Found) -> String {
     const WIDTH: f64 = 720.0;
     const HEIGHT: f64 = 360.0;
     let (left, right, top, bottom) = (60.0, WIDTH - 20.0, 30.0, HEIGHT - 50.0);

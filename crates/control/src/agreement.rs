@@ -1,4 +1,4 @@
-//! What orders the commands: consensus, or a log of one node in memory.
+//! The log that orders commands: Raft, or an in-memory log of one node.
 
 mod alone;
 

@@ -1,3 +1,3 @@
-//! What other processes can ask of a control node.
+//! The gRPC services that a control node offers to other processes.
 
 pub mod sync;

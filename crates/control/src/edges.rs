@@ -16,7 +16,7 @@ use crate::discovered::Discovered;
 use crate::publisher::Followers;
 use crate::relay::Peers;
 
-/// Longest time for one node's answer.
+/// Longest time for one node's response.
 const ASK: Duration = Duration::from_secs(2);
 /// The same for a query, which that node passes on to its edges.
 const QUERY: Duration = Duration::from_secs(3);
@@ -93,17 +93,17 @@ impl Edges {
         for member in others {
             let mut client = SyncClient::new(self.peers.channel(&member.address));
             asked.spawn(async move {
-                let answer = timeout(ASK, client.edges(EdgesRequest::default())).await;
-                (member, answer.ok().and_then(Result::ok).map(tonic::Response::into_inner))
+                let response = timeout(ASK, client.edges(EdgesRequest::default())).await;
+                (member, response.ok().and_then(Result::ok).map(tonic::Response::into_inner))
             });
         }
-        while let Some(Ok((member, answer))) = asked.join_next().await {
-            match answer {
-                Some(answer) => {
-                    gathered.edges.extend(answer.edges);
-                    gone.extend(answer.gone);
-                    self.disks_full.lock().extend(answer.disk_full.map(|is_full| (member.id, is_full)));
-                    gathered.node_levels.insert(member.id, FeatureLevel::new(answer.max_feature_level));
+        while let Some(Ok((member, response))) = asked.join_next().await {
+            match response {
+                Some(response) => {
+                    gathered.edges.extend(response.edges);
+                    gone.extend(response.gone);
+                    self.disks_full.lock().extend(response.disk_full.map(|is_full| (member.id, is_full)));
+                    gathered.node_levels.insert(member.id, FeatureLevel::new(response.max_feature_level));
                 }
                 None => gathered.unreachable.push(member.name),
             }

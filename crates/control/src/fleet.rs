@@ -1,12 +1,11 @@
-//! What the edges of a region see, merged: soft state of one control node, never in the log.
+//! Merges the health reports of a region's edges. This is soft state of one control node, and is never in the Raft log.
 //!
-//! [`Fleet`] is pure: reports, the agreed health and the time go in, views for edges and digests for the leader come out. Every node of a region gets
-//! every report, its own edges' directly and the others' by exchange, and merges them by addition, so that each of them comes to the same view and
-//! any of them can answer. A node that has missed reports learns from the verdicts of the others (`courses`). [`FleetService`] is the shell around
-//! it.
+//! [`Fleet`] is pure. Its inputs are reports, the replicated health and the time. Its outputs are views for edges and digests for the
+//! leader. Every node of a region gets every report, directly or from its peers, and merges reports by addition, so all nodes compute the
+//! same view. A node that has missed reports catches up from its peers' verdicts (`courses`). [`FleetService`] is the I/O shell.
 
+mod configured;
 mod courses;
-mod declared;
 mod digest;
 mod endpoint;
 mod gauges;
@@ -29,7 +28,7 @@ use tidegate_routing::{
     EndpointId, ObservedState, Outage, RegionOutages, RegionVerdict, Seen, Settings, StateTimes, Timestamp, VerdictRules,
 };
 
-pub use declared::{Declared, DeclaredEndpoint};
+pub use configured::{ConfiguredEndpoint, ConfiguredFleet};
 pub use digest::Digested;
 pub(crate) use digest::{is_urgent, movement};
 pub use service::{FleetConfig, FleetError, FleetPeers, FleetService, Leader, NodesOf, TellGuest};

@@ -1,8 +1,8 @@
-//! The leader's side of shared health: the regions' digests become one entry of the log at a time.
+//! Batches the regions' health digests into Raft log entries, on the leader.
 //!
-//! However many edges there are and whatever they see, the log gets at most two entries in any second, of at most 2,000 cells and 64 KiB
-//! each. What changes choices elsewhere goes at once, everything else together once a second, so that the second entry of a second is free
-//! for what cannot wait. What does not fit waits: changed verdicts go first, then what moved furthest, then what is only kept alive.
+//! The log gets at most two entries per second, each with at most 2,000 cells and 64 KiB, whatever the number of edges. A change that
+//! affects routing is written at once. Other changes are written once a second, which leaves the second entry free for urgent ones. If not
+//! everything fits, changed verdicts go first, then the largest changes, then refreshes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The state as the state machine of consensus: bytes in, bytes out, and each new state is published.
+//! Adapts the state to the state machine trait of consensus: decodes commands, encodes results, and publishes each new state.
 
 use bytes::Bytes;
 use prost::Message;
@@ -51,7 +51,7 @@ impl Machine {
             Ok(Command { body: Some(command::Body::Packed(packed)), .. }) => {
                 packing::plain(&packed).map_or(Ok(()), |plain| Self::understands(&plain))
             }
-            // Every version gives the same answer to an entry that is no command at all.
+            // Every version gives the same response to an entry that is no command at all.
             Ok(_) | Err(_) => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! One control node, put together: consensus, the state, edges, health, the admin API, and the listeners they are reached at.
+//! Assembles a control node: consensus, the state, edge streams, health, the admin API, and their listeners.
 
 mod applied;
 mod archive;

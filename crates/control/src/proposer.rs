@@ -1,4 +1,4 @@
-//! Gets a command agreed on, whichever node it was given to.
+//! Proposes a command from any node, and waits until it is committed.
 //!
 //! The leader stamps the time. A node that does not lead passes the command on; while nobody leads, or the outcome is not known, it tries
 //! again under the same request id, which makes that safe. Every command passes through here on its way to the log, so this is where it is held to
@@ -112,7 +112,7 @@ impl Proposer {
             // A status that changes while we ask is seen below.
             status.mark_unchanged();
             let last = match self.once(command.clone()).await {
-                Outcome::Done(index, reply) => return self.answered(index, reply).await,
+                Outcome::Done(index, reply) => return self.finish(index, reply).await,
                 Outcome::Stopped(why) => return Err(SubmitError::Stopped(why)),
                 Outcome::Removed(cluster) => return Err(SubmitError::Removed(cluster)),
                 Outcome::Outdated(node) => return Err(SubmitError::Outdated(node)),
@@ -134,7 +134,7 @@ impl Proposer {
         }
     }
 
-    async fn answered(&self, index: u64, reply: Reply) -> Result<Applied, SubmitError> {
+    async fn finish(&self, index: u64, reply: Reply) -> Result<Applied, SubmitError> {
         let mut status = self.agreement.watch_status();
         // Both waits are cancel-safe: they are for states that last. A node that stops applies nothing more, and must not keep its caller waiting.
         tokio::select! {

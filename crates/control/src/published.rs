@@ -1,4 +1,4 @@
-//! The newest state, for everyone who reads: sync, health, the admin API.
+//! Publishes the newest state to its readers: sync, health and the admin API.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What to send an edge next: a pure function of the state, of what the edge was sent, and of the time.
+//! Decides what to send an edge next, as a pure function of the state, the edge's cursor and the time.
 //!
 //! There is no queue. A [`Cursor`] remembers the index up to which its edge has everything; when the edge can take a message, what changed since then
 //! is looked up, each resource once and as it is now. An edge that reads slowly costs no memory, and what it gets is fewer and larger steps.

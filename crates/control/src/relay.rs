@@ -1,4 +1,4 @@
-//! Between control nodes, on the Raft listener: commands and changes of the cluster on their way to the leader.
+//! Forwards commands and membership changes from a follower to the leader, over the Raft listener.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Peers {
         request.metadata_mut().insert(COMMAND_BYTES, bytes.into());
         let call = async { RelayClient::new(self.channel(address)).propose(request).await };
         match tokio::time::timeout(CALL, call).await {
-            Ok(answer) => answer.map(Response::into_inner),
+            Ok(response) => response.map(Response::into_inner),
             Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
         }
     }
@@ -64,7 +64,7 @@ impl Peers {
     pub(crate) async fn change_cluster(&self, address: &str, change: ClusterChange) -> Result<ClusterChanged, Status> {
         let call = async { RelayClient::new(self.channel(address)).change_cluster(change).await };
         match tokio::time::timeout(CHANGE, call).await {
-            Ok(answer) => answer.map(Response::into_inner),
+            Ok(response) => response.map(Response::into_inner),
             Err(_elapsed) => Err(Status::deadline_exceeded("no response in time")),
         }
     }

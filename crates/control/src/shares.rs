@@ -1,12 +1,12 @@
-//! Limits that span regions: the leader is home of all of them.
+//! Global limits, which span regions. The Raft leader allocates them.
 //!
-//! Edges report through the control node that they follow, which passes the reports on to the leader and the answers back ([`ShareService`]). What is
-//! declared is read from the agreed state, so an edge says only which limit it means. Shares of rates are leases in the leader's memory: a new leader
-//! waits until the leases of the previous one are over, and meanwhile prolongs the shares that edges prove to hold. Only grants of budgets go through
-//! the log, a quarter of a second's worth in one entry ([`ShareTable`]).
+//! Edges report to their control node, which forwards reports to the leader and returns its responses ([`ShareService`]). A report only
+//! names its limit; the amount comes from the replicated state. Shares of rates are leases in the leader's memory. A new leader waits until
+//! its predecessor's leases have expired, and meanwhile renews the shares that edges prove to hold. Only budget grants go through the log,
+//! batched every 250 ms ([`ShareTable`]).
 //!
-//! Home is the leader, and not a region for each key: every node knows the leader, its term already says who may act, and when its region is lost,
-//! one election moves all homes.
+//! The leader allocates all limits, instead of one region per API key, because every node knows the leader, its term says who may act, and
+//! one election replaces it.
 
 mod metrics;
 mod service;

@@ -1,4 +1,4 @@
-//! The agreed state: a pure function of the commands in the log.
+//! The replicated state: a pure function of the commands in the log.
 //!
 //! [`State::apply`] takes no clock, no randomness and does no I/O, so every node that applied the same entries holds the same state, to the
 //! byte of its snapshot. Everything inside is a persistent map: a clone costs a dozen reference counts, which is how the state is

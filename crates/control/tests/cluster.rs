@@ -35,7 +35,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Far above what any step takes, so that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
     let local: SocketAddr = ([127, 0, 0, 1], 0).into();
@@ -95,7 +95,7 @@ async fn exchange(address: SocketAddr, request: Request<Full<Bytes>>) -> (Status
     };
     tokio::pin!(asking);
     tokio::select! {
-        answer = &mut asking => answer,
+        reply = &mut asking => reply,
         _ = connection => asking.await,
     }
 }
@@ -110,21 +110,21 @@ async fn call(node: &Node, method: Method, path: &str, body: Value) -> (StatusCo
     (status, body)
 }
 
-/// An answer that must be good. On a busy machine a leader may be lost in between, and the API says to ask again.
+/// A response that must be good. On a busy machine a leader may be lost in between, and the API says to ask again.
 async fn good(node: &Node, method: Method, path: &str, body: Value) -> Value {
     let asked = tokio::time::Instant::now();
     loop {
-        let (status, answer) = call(node, method.clone(), path, body.clone()).await;
-        if answer["error"]["code"] == "no_leader" && asked.elapsed() < PATIENCE {
+        let (status, response) = call(node, method.clone(), path, body.clone()).await;
+        if response["error"]["code"] == "no_leader" && asked.elapsed() < TIMEOUT {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         }
-        assert!(status.is_success(), "{path}: {status} {answer}");
-        return answer;
+        assert!(status.is_success(), "{path}: {status} {response}");
+        return response;
     }
 }
 
-/// Waits until an answer is what is wanted; the last one is shown when it never is.
+/// Waits until a response is what is wanted; the last one is shown when it never is.
 async fn until(what: &str, node: &Node, path: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     let mut last = Value::Null;
     let waiting = async {
@@ -136,7 +136,7 @@ async fn until(what: &str, node: &Node, path: &str, wanted: impl Fn(&Value) -> b
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    let done = tokio::time::timeout(PATIENCE, waiting).await.is_ok();
+    let done = tokio::time::timeout(TIMEOUT, waiting).await.is_ok();
     assert!(done, "{what}: {last}");
     last
 }
@@ -189,7 +189,7 @@ async fn stop(nodes: Vec<Node>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_node_takes_commands_and_answers_reads_that_see_them() {
+async fn any_node_takes_commands_and_serves_reads_that_see_them() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = three(directory.path()).await;
     for (number, node) in nodes.iter().enumerate() {
@@ -238,7 +238,7 @@ async fn writes_go_on_without_one_node_and_it_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_founds_another_cluster_with_the_same_state() {
+async fn a_backup_bootstraps_another_cluster_with_the_same_state() {
     let directory = tempfile::tempdir().unwrap();
     let first = start(config(directory.path(), "a", &[])).await;
     let (early, _) = call(&first, Method::POST, "/apply", model(1)).await;
@@ -251,8 +251,8 @@ async fn a_backup_founds_another_cluster_with_the_same_state() {
     assert_eq!(status, StatusCode::OK);
 
     let second = start(config(directory.path(), "b", &[])).await;
-    let (status, answer) = send(second.bound().admin, Method::POST, "/cluster/restore?cluster_id=copy", backup).await;
-    assert_eq!(status, StatusCode::OK, "{answer:?}");
+    let (status, response) = send(second.bound().admin, Method::POST, "/cluster/restore?cluster_id=copy", backup).await;
+    assert_eq!(status, StatusCode::OK, "{response:?}");
     let seen = until("it answers", &second, "/resources?kind=model", |seen| seen["resources"].is_array()).await;
     assert_eq!(seen["resources"][0]["spec"], json!({ "n": 1 }));
     good(&second, Method::POST, "/apply", model(2)).await;
@@ -287,17 +287,17 @@ async fn a_stopping_node_commits_the_writes_of_connections_that_it_has_accepted(
             assert!(response.starts_with("HTTP/1.1 201"), "{response}");
         }
     };
-    tokio::time::timeout(PATIENCE, async { tokio::join!(node.shutdown(PATIENCE), calling) }).await.unwrap();
+    tokio::time::timeout(TIMEOUT, async { tokio::join!(node.shutdown(TIMEOUT), calling) }).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_tells_when_its_certificate_ends() {
     let directory = tempfile::tempdir().unwrap();
     let now = Clock::start().unix_seconds();
-    let authority = MeshCa::create(&directory.path().join("ca"), "mesh.example", false, now).unwrap();
+    let ca = MeshCa::create(&directory.path().join("ca"), "mesh.example", false, now).unwrap();
     let name = MeshName::new("mesh.example", "eu", mesh::Role::Control, "a").unwrap();
     let day = LeafOptions { dns: Vec::new(), ips: Vec::new(), life: Duration::from_secs(86_400) };
-    let issued = authority.issue(&directory.path().join("identity"), &name, &day, now).unwrap();
+    let issued = ca.issue(&directory.path().join("identity"), &name, &day, now).unwrap();
     let operations = Some(OpsAddress::Set(([127, 0, 0, 1], 0).into()));
     let node = start(ControlConfig { identity: Some(issued.files), operations, ..config(directory.path(), "a", &[]) }).await;
     let metrics = String::from_utf8(get(node.bound().operations.unwrap(), "/metrics").await.1.to_vec()).unwrap();
@@ -418,17 +418,17 @@ async fn a_revocation_names_the_edge_that_was_cut_off_and_none_that_stopped() {
         let id = key["id"].as_str().unwrap();
         good(node, Method::POST, &format!("/keys/{id}/revoke?wait=all"), json!({})).await
     };
-    let answer = revoke(&nodes[2]).await;
-    assert_eq!((&answer["confirmed"], &answer["missing"]), (&json!(2), &json!([])), "{answer}");
-    let lost = answer["lost"].as_array().unwrap();
-    assert_eq!((lost.len(), &lost[0]["edge"], &lost[0]["region"]), (1, &json!("cut"), &json!("eu")), "{answer}");
+    let response = revoke(&nodes[2]).await;
+    assert_eq!((&response["confirmed"], &response["missing"]), (&json!(2), &json!([])), "{response}");
+    let lost = response["lost"].as_array().unwrap();
+    assert_eq!((lost.len(), &lost[0]["edge"], &lost[0]["region"]), (1, &json!("cut"), &json!("eu")), "{response}");
 
     // It comes back, wherever, and has it all before anything else; another one stops.
     let back = Follower::start(&nodes[0], "cut").await;
     moved.stop().await;
     until("two are left, none is lost", &nodes[2], "/edges", |seen| count("edges", 2)(seen) && count("lost", 0)(seen)).await;
-    let answer = revoke(&nodes[2]).await;
-    assert_eq!((&answer["confirmed"], &answer["missing"], &answer["lost"]), (&json!(2), &json!([]), &json!([])), "{answer}");
+    let response = revoke(&nodes[2]).await;
+    assert_eq!((&response["confirmed"], &response["missing"], &response["lost"]), (&json!(2), &json!([]), &json!([])), "{response}");
     stays.cut();
     back.cut();
     stop(nodes).await;
@@ -466,19 +466,19 @@ async fn share(nodes: &[Node], region: &str, limit: &LimitName, report: ShareRep
         loop {
             for node in nodes {
                 let mut client = SharesClient::connect(format!("http://{}", node.bound().raft)).await.unwrap();
-                let answer = client.report(reports.clone()).await.unwrap().into_inner();
-                if let Some(share) = answer.assign.and_then(|assign| assign.shares.first().copied()) {
+                let response = client.report(reports.clone()).await.unwrap().into_inner();
+                if let Some(share) = response.assign.and_then(|assign| assign.shares.first().copied()) {
                     return share;
                 }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, asking).await.expect("some node leads and knows the limit")
+    tokio::time::timeout(TIMEOUT, asking).await.expect("some node leads and knows the limit")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_regions_were_lent_and_hold_outlives_the_leader_and_reports_cost_no_entries() {
+async fn what_regions_were_allocated_and_hold_outlives_the_leader_and_reports_cost_no_entries() {
     const BUDGET: u64 = 5_000_000;
     let directory = tempfile::tempdir().unwrap();
     let mut nodes = three(directory.path()).await;
@@ -500,7 +500,7 @@ async fn what_regions_were_lent_and_hold_outlives_the_leader_and_reports_cost_no
     let (budget, rate) = (name("acme", Dimension::Spend(Window::Total)), name("blue", Dimension::RequestsPerMinute));
 
     let asks = ShareReport { id: 1, demand: 100, wanted: 500_000, ..ShareReport::default() };
-    let lent = loop {
+    let allocated = loop {
         let share = share(&nodes, "eu", &budget, asks.clone()).await;
         if share.amount > 0 {
             break share;
@@ -514,13 +514,13 @@ async fn what_regions_were_lent_and_hold_outlives_the_leader_and_reports_cost_no
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    assert_eq!((lent.amount, held.amount), (1_500_000, 570));
+    assert_eq!((allocated.amount, held.amount), (1_500_000, 570));
 
     // Reports that change nothing leave no trace in the log.
     let applied = |nodes: &[Node]| nodes.iter().map(|node| node.consensus().status().applied).max().unwrap();
     let before = applied(&nodes);
     for id in 10..210 {
-        share(&nodes, "eu", &budget, ShareReport { id, holding: lent.sequence, ..asks.clone() }).await;
+        share(&nodes, "eu", &budget, ShareReport { id, holding: allocated.sequence, ..asks.clone() }).await;
         share(&nodes, "eu", &rate, ShareReport { id, demand: id, holding: held.sequence, ..ShareReport::default() }).await;
     }
     let entries = applied(&nodes) - before;
@@ -547,7 +547,7 @@ async fn what_regions_were_lent_and_hold_outlives_the_leader_and_reports_cost_no
             break share;
         }
     };
-    assert_eq!(rest.amount, BUDGET - lent.amount);
+    assert_eq!(rest.amount, BUDGET - allocated.amount);
     stop(nodes).await;
 }
 
@@ -576,7 +576,7 @@ async fn nodes_found_their_cluster_once_and_find_back_to_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_an_edge_remembers_is_not_founded_anew() {
+async fn a_cluster_that_an_edge_remembers_is_not_bootstrapped_again() {
     let directory = tempfile::tempdir().unwrap();
     let raft = free_addresses::<3>().await;
     let b = start(by_itself(directory.path(), 1, &raft, Duration::ZERO)).await;
@@ -597,7 +597,7 @@ async fn a_cluster_that_an_edge_remembers_is_not_founded_anew() {
             probe = String::from_utf8(body.to_vec()).unwrap();
         }
     };
-    tokio::time::timeout(PATIENCE, waits).await.unwrap_or_else(|_| panic!("{probe}"));
+    tokio::time::timeout(TIMEOUT, waits).await.unwrap_or_else(|_| panic!("{probe}"));
     assert_eq!(a.consensus().status().node_id, 0);
     good(&a, Method::POST, "/cluster/init", json!({ "cluster_id": "new" })).await;
     stop(vec![a, b, c]).await;
@@ -614,7 +614,7 @@ async fn edges_get_the_whole_bootstrap_delay_after_the_last_peer_is_up() {
     assert!(tokio::time::timeout(DELAY, status.wait_for(|status| status.node_id != 0)).await.is_err(), "a peer is missing");
     let last_started = tokio::time::Instant::now();
     let c = node(2).await;
-    tokio::time::timeout(PATIENCE, status.wait_for(|status| status.node_id != 0)).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.node_id != 0)).await.unwrap().unwrap();
     assert!(last_started.elapsed() >= DELAY, "bootstrapped after {:?}", last_started.elapsed());
     stop(vec![a, b, c]).await;
 }
@@ -673,12 +673,12 @@ async fn nodes_that_stop_for_good_leave_first_and_the_last_one_stays() {
         // The leader each time: it hands over before it goes.
         let leader = nodes.iter().position(|node| node.consensus().leads()).unwrap_or_default();
         let node = nodes.remove(leader);
-        node.leave(PATIENCE).await;
+        node.leave(TIMEOUT).await;
         node.shutdown(Duration::from_secs(5)).await;
         let left = good(&nodes[0], Method::GET, "/cluster", Value::Null).await;
         assert_eq!((voters(&left), left["members"].as_array().map(Vec::len)), (nodes.len(), Some(nodes.len())), "{left}");
     }
-    nodes[0].leave(PATIENCE).await;
+    nodes[0].leave(TIMEOUT).await;
     good(&nodes[0], Method::POST, "/apply", model(1)).await;
     stop(nodes).await;
 }

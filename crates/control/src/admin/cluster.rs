@@ -1,4 +1,4 @@
-//! Who takes part in the cluster. All of these are idempotent: it is no error when the cluster already is as asked.
+//! Admin routes for cluster membership. All are idempotent.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Providers' credentials: put and counted, never shown. Sealing happens in this node's memory; the log has ciphertext only.
+//! Admin routes for provider credentials, which can be stored and listed but never read. The node seals them in memory, so the log has only
+//! ciphertext.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

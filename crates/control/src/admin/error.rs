@@ -1,4 +1,4 @@
-//! Converts what fails on a control node to an HTTP error.
+//! Converts the errors of a control node to HTTP errors.
 
 use http::StatusCode;
 use tidegate_admin::AdminError;

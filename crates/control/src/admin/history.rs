@@ -1,4 +1,4 @@
-//! What was declared when: revisions, prices, the audit log, and rollbacks.
+//! Admin routes for history: revisions, prices, the audit log and rollbacks.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use super::validation::{RejectingEdge, Secrets};
 use super::views::{ChangeAction, ChangeView, IdView, Spec, Written, hex, unhex};
 use crate::state::{Id, State};
 
-/// Lines in one answer: the default, and the maximum.
+/// Lines in one response: the default, and the maximum.
 const PAGE: u64 = 100;
 const LARGEST_PAGE: u64 = 1_000;
 

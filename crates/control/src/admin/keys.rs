@@ -1,4 +1,4 @@
-//! Callers' keys. A key's text exists in the answer that made it and nowhere else.
+//! Admin routes for API keys. The secret of an API key appears only in the response that creates it.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::upgrade::ResourceChange;
 const OVERLAP_SECONDS: u64 = 24 * 3600;
 /// Longest wait for edges to confirm.
 const CONFIRM: Duration = Duration::from_secs(10);
-/// Keys in one answer: the default, and the maximum.
+/// Keys in one response: the default, and the maximum.
 const PAGE: u64 = 100;
 const LARGEST_PAGE: u64 = 10_000;
 
@@ -345,7 +345,7 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Revoke {
-    /// Cuts running answers too.
+    /// Cuts running responses too.
     #[serde(default)]
     kill_streams: bool,
     /// The reason for the change, for the audit log.

@@ -1,4 +1,4 @@
-//! What management keys may do, for callers of edges: OpenRouter's `/keys`.
+//! OpenRouter's `/keys` API for management keys, whose requests edges forward.
 //!
 //! The caller's key is checked here, by its text, so that an edge can act only for keys that were sent to it. A management key reaches
 //! inference keys only: those of its workspace where it has one, else of its organisation where it has one, else all. The keys that it creates get its policy.
@@ -45,7 +45,7 @@ struct Managing<'a> {
     through: &'a str,
 }
 
-/// An answer, and the revision of what was changed.
+/// A response, and the revision of what was changed.
 struct Done {
     status: StatusCode,
     body: Value,

@@ -1,4 +1,4 @@
-//! What operators force: drain, pin, disable.
+//! Admin routes for overrides: drain, pin and disable.
 
 use prost::Message;
 use schemars::JsonSchema;

@@ -175,8 +175,8 @@ fn model(name: &str, spec: Value) -> Value {
     json!({ "kind": "model", "name": name, "spec": spec })
 }
 
-fn code(answer: &(StatusCode, Value)) -> (u16, &str) {
-    (answer.0.as_u16(), answer.1["error"]["code"].as_str().unwrap_or("none"))
+fn code(response: &(StatusCode, Value)) -> (u16, &str) {
+    (response.0.as_u16(), response.1["error"]["code"].as_str().unwrap_or("none"))
 }
 
 /// `curl` takes the newest version that a listener offers.

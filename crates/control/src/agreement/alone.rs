@@ -1,4 +1,4 @@
-//! A log of one node in memory: every entry is agreed on the moment it is proposed.
+//! An in-memory log of one node, which commits every entry immediately.
 
 use std::sync::Arc;
 

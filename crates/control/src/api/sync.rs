@@ -251,7 +251,7 @@ impl Conversation {
     async fn run(mut self) {
         let followers = self.parts.followers.clone();
         let follower = followers.join(self.introduction.clone(), self.clock.unix_millis());
-        follower.answer(control_message::Body::Welcome(self.welcome()));
+        follower.respond(control_message::Body::Welcome(self.welcome()));
         let mut states = self.parts.published.watch();
         let shutdown = self.parts.tasks.shutdown().clone();
         let outgoing = self.outgoing.clone();
@@ -367,12 +367,12 @@ impl Conversation {
             Some(edge_message::Body::QueryResult(result)) => follower.take_query_result(result),
             // The edge closes the stream then.
             Some(edge_message::Body::Goodbye(_)) => follower.goodbye(),
-            Some(edge_message::Body::RequestCounts(answers)) => follower.answered(answers, now_ms),
+            Some(edge_message::Body::RequestCounts(counts)) => follower.record_counts(counts, now_ms),
             Some(edge_message::Body::KeyMiss(miss)) => {
                 follower.heard(now_ms);
                 let state = self.parts.published.load();
                 let key = state.get(Kind::Key, &miss.public_id).map(|resource| resource.as_ref().clone());
-                follower.answer(control_message::Body::KeyInfo(KeyInfo { public_id: miss.public_id, key, index: state.applied() }));
+                follower.respond(control_message::Body::KeyInfo(KeyInfo { public_id: miss.public_id, key, index: state.applied() }));
             }
             // A second introduction changes nothing; acknowledgements of usage are not for this service.
             Some(edge_message::Body::Hello(_) | edge_message::Body::UsageAck(_)) | None => follower.heard(now_ms),

@@ -1,9 +1,8 @@
-//! Verdicts between the nodes of a region: each node sends how far it is on every endpoint's course, and continues from another node's course where
-//! that is further (`tidegate_routing::Course::join`).
+//! Synchronizes health verdicts between the control nodes of a region. Each node sends the state of every endpoint's outage and recovery
+//! (its course), and adopts a peer's course if that is further along (`tidegate_routing::Course::join`).
 //!
-//! Reports alone would be enough if every node had all of them. But a node that has just started does not judge yet. By the time it does, the
-//! failures that opened breakers are over, because its neighbour's verdict has ended them. Then one node says that the endpoint is out and the other
-//! that it is healthy, until both have seen it work again, and edges and other regions are told one and the other in turn.
+//! Reports alone are not enough, because a node that has just started misses the failures that opened a circuit breaker. It would call the
+//! endpoint healthy while its peer calls it down, and edges and other regions would see the verdict flap.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -61,11 +60,11 @@ impl Fleet {
 
     /// Forgets endpoints that are no longer declared and that nobody has used for ten minutes, whatever their verdict: no request will ever prove
     /// that they work. Call it every minute. The nodes of a region stop telling each other of one before they forget it.
-    pub fn forget_undeclared(&mut self, is_declared: impl Fn(EndpointId) -> bool, now: Timestamp) {
+    pub fn forget_unconfigured(&mut self, is_configured: impl Fn(EndpointId) -> bool, now: Timestamp) {
         let mut gone = Vec::new();
         for (id, state) in &mut self.endpoints {
             let was_abandoned = state.is_abandoned;
-            state.is_abandoned = !is_declared(*id) && state.is_unused(now);
+            state.is_abandoned = !is_configured(*id) && state.is_unused(now);
             if was_abandoned && state.is_abandoned {
                 gone.push((*id, state.version()));
             }

@@ -1,4 +1,4 @@
-//! What a region tells the others: cells that differ materially from the log, and closed minutes for the history.
+//! The health digest that a region sends to the leader: cells that differ materially from the log, and completed minutes for the history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

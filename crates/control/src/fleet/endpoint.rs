@@ -1,4 +1,4 @@
-//! Everything a region knows of one endpoint.
+//! A region's health state of one endpoint.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,9 +33,9 @@ pub(super) struct EndpointState {
     rate_limited: f64,
     /// Results of probes since the last judgement.
     probes: Probes,
-    /// Its last answers to edges that trust themselves.
-    answers: RecentResponses,
-    /// Whether its host answered an edge that asked it after the last of these answers.
+    /// Its last responses to edges that trust themselves.
+    responses: RecentResponses,
+    /// Whether its host answered an edge that asked it after the last of these responses.
     pub(super) host_answers: Option<bool>,
     /// The last observations, without those that [`EndpointState::observed`] adds because they are known at any time.
     seen_by: Observations,
@@ -89,13 +89,13 @@ pub(super) enum Age {
 }
 
 impl EndpointState {
-    /// Counts the answers that an edge which trusts itself has got.
+    /// Counts the responses that an edge which trusts itself has got.
     pub(super) fn heard(&mut self, cell: &ReportCell, now: Timestamp) {
         let (ok, failed) = uptime_of(cell);
         let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
         if ok + failed > 0 {
             self.host_answers = None;
-            self.answers.add(ResponseCounts { ok: count(ok), failed: count(failed) }, now);
+            self.responses.add(ResponseCounts { ok: count(ok), failed: count(failed) }, now);
         } else if cell.host_ok + cell.host_failed > 0 {
             self.host_answers = Some(cell.host_ok > 0);
         }
@@ -174,8 +174,8 @@ impl EndpointState {
 
     fn observe(&self, edges: &Edges, now: Timestamp) -> Observations {
         let mut observations = Observations {
-            answers: self.answers.last(now),
-            failures_in_a_row: self.answers.failures_in_a_row(now),
+            responses: self.responses.last(now),
+            failures_in_a_row: self.responses.failures_in_a_row(now),
             ..Observations::default()
         };
         for (name, reports) in &self.reporters {
@@ -235,7 +235,7 @@ impl EndpointState {
             }
             reports.opening = reports.opening.take().filter(|(opening, _)| opening.at > since);
         }
-        self.answers.clear();
+        self.responses.clear();
     }
 
     /// Collects what each edge saw, by window. Also notes the share of all requests in the longest window that were refused with a 429.

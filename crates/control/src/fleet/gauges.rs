@@ -1,5 +1,5 @@
-//! How providers are, as metrics: every endpoint of every region that this node knows of, so that one scrape of any node shows all. The time in each
-//! state is shown for the node's own region only, because the node observes no other.
+//! Provider health as metrics, for every endpoint of every known region, so that one scrape of any node shows all of them. The time in each
+//! state is exported only for the node's own region.
 
 use std::sync::Weak;
 
@@ -79,9 +79,9 @@ impl Collector for HealthGauges {
                 }
             }
         }
-        for (declared, times) in inner.state_times() {
+        for (configured, times) in inner.state_times() {
             for state in ObservedState::ALL {
-                let labels = [declared.provider.as_str(), declared.name.as_str(), inner.region(), state.label()];
+                let labels = [configured.provider.as_str(), configured.name.as_str(), inner.region(), state.label()];
                 self.state_seconds.with_label_values(&labels).inc_by(times.spent(state).as_secs_f64());
             }
         }

@@ -1,8 +1,7 @@
-//! Edges that follow a node of another region than their own.
+//! Edges that are connected to a control node of another region (guests).
 //!
-//! What they report belongs to their own region: it is passed on to the region's nodes, and one of those, their *host*, answers with what
-//! the edge is to know. There the edge counts as if it were connected to the host. A region without nodes has no host; its edges count where
-//! they are connected.
+//! Their reports are forwarded to the nodes of their own region. One of these nodes, the *host*, counts the edge as its own and returns its
+//! health view. A region without control nodes has no host, so its edges count in the region that they are connected to.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +41,7 @@ pub(super) struct Forward {
 }
 
 impl Guests {
-    /// Keeps a report until it is passed on. The answer whether it is new is used only for the counts of rollouts: the host decides for itself.
+    /// Keeps a report until it is passed on. The response whether it is new is used only for the counts of rollouts: the host decides for itself.
     pub(super) fn take(&mut self, region: &str, edge: &str, mut report: HealthReport, now: Timestamp) -> Taken {
         let region = self.regions.entry(region.to_owned()).or_default();
         if !region.edges.contains_key(edge) && region.edges.len() >= MOST_EDGES {

@@ -1,20 +1,21 @@
-//! In which state every declared endpoint is, seen from the region, and for how long: for the counters of this node, and for the agreed history.
+//! Tracks the state of every configured endpoint in this region, and the time spent in it, for this node's metrics and the replicated
+//! history.
 
 use std::time::Duration;
 
 use tidegate_routing::{EndpointId, ObservedState, Outage, StateTimes, Timestamp, UpTime};
 
 use super::Fleet;
-use super::declared::Declared;
+use super::configured::ConfiguredFleet;
 use super::endpoint::EndpointState;
 
 impl Fleet {
     /// Notes the present state of every endpoint. Call it after each tick.
-    pub fn observe(&mut self, declared: &Declared, unix_ms: u64, now: Timestamp) {
-        self.observed.retain(|id, _| declared.get(*id).is_some());
-        self.pools.retain(|id, _| declared.get(*id).is_some());
+    pub fn observe(&mut self, configured: &ConfiguredFleet, unix_ms: u64, now: Timestamp) {
+        self.observed.retain(|id, _| configured.get(*id).is_some());
+        self.pools.retain(|id, _| configured.get(*id).is_some());
         let mut suspected_for = None;
-        for (id, endpoint) in declared.iter() {
+        for (id, endpoint) in configured.iter() {
             self.pools.insert(id, endpoint.pool);
             let seen = self.endpoints.get_mut(&id).map(|state| {
                 state.drained = endpoint.drained;

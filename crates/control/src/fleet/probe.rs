@@ -1,4 +1,4 @@
-//! One probe per region: who may try an endpoint that was taken out.
+//! Probe tokens: in each region, one edge at a time may try an ejected endpoint.
 //!
 //! A token holds for ten seconds and allows one request at a time. It goes to edges that used the endpoint, in turn, because only a real request can
 //! use it, and an edge that gets no requests for that model would let it expire.

@@ -1,4 +1,4 @@
-//! One cell of a report, read.
+//! One parsed cell of an edge's health report.
 
 use tidegate_proto::v1::ReportCell;
 use tidegate_routing::{Opening, Probes, Timestamp};

@@ -1,4 +1,4 @@
-//! The last seconds: counts in buckets of a quarter of a second for three seconds and of one second for ten, distributions by second.
+//! A ring buffer of recent results: counts per 250 ms for 3 s and per second for 10 s, and distributions per second.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,8 +1,7 @@
-//! The shell around [`Fleet`]: the lock, the ticks, and the calls between control nodes.
+//! The I/O shell around [`Fleet`]: its lock, its timers, and the calls between control nodes.
 //!
-//! Every step runs at regular times, but news that may change a verdict does not wait for them: it is judged, told to the region's other nodes, sent
-//! to the leader and written to the log, each as soon as the step before allows. Each step has a task of its own, so that a neighbour that does not
-//! answer delays no verdict.
+//! Every step runs periodically. A report that may change a verdict is handled at once: it is evaluated, sent to the region's other nodes
+//! and to the leader, and written to the log. Each step has its own task, so an unreachable peer delays no verdict.
 
 mod clients;
 mod grpc;
@@ -22,7 +21,7 @@ use tidegate_routing::{StateTimes, Timestamp};
 use tidegate_runtime::{Clock, Shutdown, Tasks};
 use tokio::sync::{Notify, watch};
 
-use super::declared::{DeclaredEndpoint, Known};
+use super::configured::{ConfiguredEndpoint, Known};
 use super::gauges::HealthGauges;
 use super::guests::Guests;
 use super::{Fleet, HealthTable, Taken, ViewCursor};
@@ -44,7 +43,7 @@ pub(super) struct Inner {
     guests: Mutex<Guests>,
     batcher: Mutex<HealthBatcher>,
     peers: FleetPeers,
-    declared: Known,
+    configured: Known,
     clock: Clock,
     /// Counts up when edges have something new to hear.
     changes: watch::Sender<u64>,
@@ -80,7 +79,7 @@ impl FleetService {
             guests: Mutex::default(),
             fleet: Mutex::new(fleet),
             batcher: Mutex::new(HealthBatcher::default()),
-            declared: Known::new(peers.discovered.clone()),
+            configured: Known::new(peers.discovered.clone()),
             peers,
             clock,
             changes: watch::Sender::new(0),
@@ -193,8 +192,8 @@ impl Inner {
 
     pub(super) fn table(&self) -> HealthTable {
         let agreed = self.peers.published.load();
-        let declared = self.declared.get(&agreed, &self.region);
-        let mut table = self.fleet.lock().table(agreed.health(), &declared, self.now());
+        let configured = self.configured.get(&agreed, &self.region);
+        let mut table = self.fleet.lock().table(agreed.health(), &configured, self.now());
         // Level 1 stores no seconds of uptime. Its release reported the success ratio as uptime, and so does a cluster that stays at that level.
         if agreed.feature_level() < FeatureLevel::V2 {
             for row in &mut table.rows {
@@ -206,10 +205,10 @@ impl Inner {
     }
 
     /// Every declared endpoint of the own region with the time that it has been in each state.
-    pub(super) fn state_times(&self) -> Vec<(DeclaredEndpoint, StateTimes)> {
-        let declared = self.declared.get(&self.peers.published.load(), &self.region);
+    pub(super) fn state_times(&self) -> Vec<(ConfiguredEndpoint, StateTimes)> {
+        let configured = self.configured.get(&self.peers.published.load(), &self.region);
         let fleet = self.fleet.lock();
-        fleet.state_times().filter_map(|(id, times)| Some((declared.get(id)?.clone(), times.clone()))).collect()
+        fleet.state_times().filter_map(|(id, times)| Some((configured.get(id)?.clone(), times.clone()))).collect()
     }
 
     pub(super) fn region(&self) -> &str {

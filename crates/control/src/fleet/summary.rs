@@ -1,4 +1,5 @@
-//! What the public lists show of every endpoint and region: uptime from the agreed history, percentiles from the region's own half hour.
+//! The health summary of each endpoint and region for the public model lists: uptime from the replicated history, and percentiles of the
+//! region's last 30 minutes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Health for people: `GET /admin/v1/health`.
+//! The health table of `GET /admin/v1/health`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +7,16 @@ use tidegate_proto::{region_verdict, state_reason};
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp, UptimeWindow};
 
 use super::Fleet;
-use super::declared::Declared;
+use super::configured::ConfiguredFleet;
 use super::digest::state_at;
 use crate::state::{Health, UptimeCounts};
 
 impl Fleet {
     /// The table: every endpoint that is used, was used in the last 90 days, or is drained.
-    pub fn table(&self, agreed: &Health, declared: &Declared, now: Timestamp) -> HealthTable {
+    pub fn table(&self, agreed: &Health, configured: &ConfiguredFleet, now: Timestamp) -> HealthTable {
         let mut rows = Vec::new();
         let now_ms = self.agreed.now_ms(now);
-        let row = |id, region: &str| row(id, region, agreed, declared, now_ms);
+        let row = |id, region: &str| row(id, region, agreed, configured, now_ms);
         let mut shown: BTreeSet<(EndpointId, &str)> = BTreeSet::new();
         for (id, state) in &self.endpoints {
             let published = state.published();
@@ -58,11 +58,11 @@ impl Fleet {
             row.tokens_per_second_p50 = value(cell.speed_p50);
             rows.push(row);
         }
-        let drained = declared.iter().filter(|(_, endpoint)| endpoint.drained).map(|(id, _)| (id, self.region.as_str()));
-        let remembered = agreed.with_history().filter(|(id, _)| declared.get(*id).is_some());
+        let drained = configured.iter().filter(|(_, endpoint)| endpoint.drained).map(|(id, _)| (id, self.region.as_str()));
+        let remembered = agreed.with_history().filter(|(id, _)| configured.get(*id).is_some());
         for (id, region) in drained.chain(remembered) {
             if shown.insert((id, region)) {
-                let is_drained = region == self.region && declared.get(id).is_some_and(|endpoint| endpoint.drained);
+                let is_drained = region == self.region && configured.get(id).is_some_and(|endpoint| endpoint.drained);
                 let state = if is_drained { ObservedState::Drained } else { ObservedState::Unknown };
                 rows.push(HealthRow { state, ..row(id, region) });
             }
@@ -76,7 +76,7 @@ impl Fleet {
             leader_time_ms: agreed.leader_time_ms(),
             rows,
             credentials_out: self.credentials_out(),
-            refusals: self.refusals(declared),
+            refusals: self.refusals(configured),
         }
     }
 
@@ -94,13 +94,13 @@ impl Fleet {
         edges.into_iter().map(row).collect()
     }
 
-    fn refusals(&self, declared: &Declared) -> Vec<RefusalRow> {
+    fn refusals(&self, configured: &ConfiguredFleet) -> Vec<RefusalRow> {
         let mut edges: BTreeMap<(u64, &str, bool), u32> = BTreeMap::new();
         for refusal in self.edges.known.values().flat_map(|edge| &edge.refusals) {
             *edges.entry((refusal.endpoint, &refusal.field, refusal.left_out)).or_default() += 1;
         }
         let row = |((endpoint, field, left_out), edges): ((u64, &str, bool), u32)| {
-            let (endpoint, provider) = named(EndpointId(endpoint), declared);
+            let (endpoint, provider) = named(EndpointId(endpoint), configured);
             RefusalRow { provider, endpoint, field: field.to_owned(), left_out, edges }
         };
         let mut rows: Vec<RefusalRow> = edges.into_iter().map(row).collect();
@@ -110,15 +110,15 @@ impl Fleet {
 }
 
 /// Name and provider of an endpoint, or its id where it is no longer declared.
-fn named(id: EndpointId, declared: &Declared) -> (String, Option<String>) {
-    match declared.get(id) {
+fn named(id: EndpointId, configured: &ConfiguredFleet) -> (String, Option<String>) {
+    match configured.get(id) {
         Some(endpoint) => (endpoint.name.clone(), Some(endpoint.provider.clone())),
         None => (format!("{:016x}", id.0), None),
     }
 }
 
-fn row(id: EndpointId, region: &str, agreed: &Health, declared: &Declared, now_ms: u64) -> HealthRow {
-    let (endpoint, provider) = named(id, declared);
+fn row(id: EndpointId, region: &str, agreed: &Health, configured: &ConfiguredFleet, now_ms: u64) -> HealthRow {
+    let (endpoint, provider) = named(id, configured);
     let over = |window| {
         let counts = agreed.uptime(id, region, window, now_ms);
         (counts.uptime(), counts.success(LEAST_ATTEMPTS))

@@ -369,14 +369,14 @@ fn uptime_comes_back_from_the_log_as_a_summary() {
     let five = summary.five_minutes.unwrap();
     assert_eq!((five.ok.div_ceil(10), five.failed), (20, 2), "within the precision of a byte");
     assert!((summary.first_token_ms.unwrap().p50 / 500.0 - 1.0).abs() < 0.02);
-    let row = &fleet.table(&agreed, &Declared::default(), at(70_000)).rows[0];
+    let row = &fleet.table(&agreed, &ConfiguredFleet::default(), at(70_000)).rows[0];
     assert_eq!((row.endpoint.as_str(), row.rule), ("000000000000002a", "no evidence"));
     assert!(row.success_5m.is_some_and(|success| (success - 0.99).abs() < 0.002));
 }
 
 /// One endpoint.
-fn declared(drained: bool) -> Declared {
-    Declared::from_iter([DeclaredEndpoint { pool: 0, name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
+fn configured(drained: bool) -> ConfiguredFleet {
+    ConfiguredFleet::from_iter([ConfiguredEndpoint { pool: 0, name: "acme-model".to_owned(), provider: "acme".to_owned(), drained }])
 }
 
 #[test]
@@ -385,8 +385,8 @@ fn every_declared_endpoint_has_a_state_and_time_in_it() {
     let acme = EndpointId::of("acme-model");
     let seen = |fleet: &mut Fleet, drained, millis| {
         fleet.tick(&agreed, at(millis));
-        fleet.observe(&declared(drained), UNIX_MS + millis, at(millis));
-        let row = fleet.table(&agreed, &declared(drained), at(millis)).rows.into_iter().next();
+        fleet.observe(&configured(drained), UNIX_MS + millis, at(millis));
+        let row = fleet.table(&agreed, &configured(drained), at(millis)).rows.into_iter().next();
         (fleet.state_times().next().unwrap().1.state(), row.map(|row| row.state))
     };
     assert_eq!(seen(&mut fleet, false, 0), (ObservedState::Unknown, None));
@@ -413,7 +413,7 @@ fn refused_fields_are_shown_with_how_many_edges_learnt_of_them() {
         fleet.take_report(edge, HealthReport { refusals, ..report(1, Vec::new()) }, UNIX_MS, at(0));
     }
     let shown = |fleet: &Fleet| {
-        let table = fleet.table(&Health::default(), &declared(false), at(0));
+        let table = fleet.table(&Health::default(), &configured(false), at(0));
         table.refusals.into_iter().map(|row| (row.endpoint, row.field, row.edges)).collect::<Vec<_>>()
     };
     let row = |endpoint: &str, edges| (endpoint.to_owned(), "store".to_owned(), edges);
@@ -437,12 +437,12 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
                 ("eu", "host", &["other".to_owned()][..])
             );
             other.take_exchange(&FleetExchange { guests: Vec::new(), ..forward.exchange.clone() }, now);
-            let answer = host.host(forward.exchange, UNIX_MS, now);
+            let response = host.host(forward.exchange, UNIX_MS, now);
             if lost {
                 continue;
             }
-            guests.heard("eu", "host", answer.number);
-            for view in answer.views {
+            guests.heard("eu", "host", response.number);
+            for view in response.views {
                 published.entry(view.edge).or_default().push(view.view.unwrap());
             }
         }
@@ -461,7 +461,7 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
         assert_eq!((from_host.reports.len(), from_other.reports.len()), (1, 1), "guests are not told twice");
         other.take_exchange(&from_host, now);
         host.take_exchange(&from_other, now);
-        // An answer that is lost on its way is made good by the next.
+        // A response that is lost on its way is made good by the next.
         pass_on(&mut guests, &mut host, &mut other, now, step == 5);
         host.tick(&agreed, now);
         other.tick(&agreed, now);
@@ -517,9 +517,9 @@ fn a_guest_may_probe_for_its_region_and_the_next_node_is_its_host_when_one_is_aw
         host.tick(&agreed, at(probing));
     }
     host.tick(&agreed, at(probing + 250));
-    let answer = host.host(guests.forwards(9, nodes_of, at(probing + 250)).remove(0).exchange, UNIX_MS, at(probing + 250));
-    let tokens: usize = answer.views.iter().filter_map(|view| view.view.as_ref()).map(|view| view.probes.len()).sum();
-    assert_eq!(tokens, 1, "one of them has the region's token: {answer:?}");
+    let response = host.host(guests.forwards(9, nodes_of, at(probing + 250)).remove(0).exchange, UNIX_MS, at(probing + 250));
+    let tokens: usize = response.views.iter().filter_map(|view| view.view.as_ref()).map(|view| view.probes.len()).sum();
+    assert_eq!(tokens, 1, "one of them has the region's token: {response:?}");
 }
 
 #[test]

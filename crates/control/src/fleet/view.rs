@@ -1,4 +1,4 @@
-//! What an edge is told: what changed since it was last told.
+//! The health view for an edge: the changes since its last view.
 //!
 //! No queue: the sender keeps a cursor per edge, and a slow edge simply gets a larger difference later.
 

@@ -1,4 +1,4 @@
-//! What has expired: overrides, secrets of rotated keys, expired keys that callers need not be told about any more.
+//! Removes what has expired: overrides, the old secrets of rotated API keys, and API keys that expired long ago.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! The next step of a staged rollout: a pure function of where it is, of the edges, and of the time.
+//! Decides the next step of a staged rollout, as a pure function of its stage, the edges and the time.
 //!
-//! One edge per region, then a tenth of each region, then everyone; each stage lasts until it has baked on edges that use it. A rollout is taken back
-//! when an edge refuses the configuration, or when edges that have it fail noticeably more than those without it. Failed answers to callers count,
-//! and also failed attempts that a retry elsewhere has made good.
+//! The stages are one canary edge per region, 10% of each region, and all edges. Each lasts until it has baked on edges that serve traffic.
+//! A rollout is reverted if an edge rejects the configuration, or if updated edges fail noticeably more often than the others. Failed
+//! attempts count even if a failover saved the request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -81,7 +81,7 @@ pub fn step(rollout: &Rollout, edges: &[EdgeView], now_ms: u64, bake: Duration) 
     }) {
         return revert(rollout, format!("edge `{}` rejected it: {reason}", edge.name));
     }
-    // Requests of callers are compared first, because no retry hides an answer that failed by the edge's own fault. Attempts come second, because
+    // Requests of callers are compared first, because no retry hides a response that failed by the edge's own fault. Attempts come second, because
     // retries elsewhere hide a provider that fails.
     let requests = worse(&with, &without, |edge| edge.requests).map(|worse| (worse, "client requests"));
     if let Some((worse, what)) = requests.or_else(|| Some((worse(&with, &without, |edge| edge.attempts)?, "attempts at providers"))) {

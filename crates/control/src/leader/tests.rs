@@ -1,4 +1,4 @@
-//! Rollouts step by step, and when leadership counts.
+//! Tests the stages of rollouts, and when leadership is valid.
 
 use proptest::prelude::*;
 use tidegate_proto::v1::{AdvanceRollout, Rollout, RolloutStage, command};

@@ -1,4 +1,4 @@
-//! The state as consensus sees it.
+//! The applied state, as consensus accesses it.
 
 use bytes::Bytes;
 use tidegate_consensus::{Application, Frozen, RestoreError};

@@ -1,4 +1,4 @@
-//! What a control node is made from, and why it may not start.
+//! The configuration of a control node, and its start-up errors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn one_file_serves_all_nodes_and_one_of_them_founds() {
+    fn one_file_serves_all_nodes_and_one_of_them_bootstraps() {
         let text =
             "name: c1\ndata_dir: data\nraft: { listen: 127.0.0.1:7201, peers: [c1:7201, c2:7201] }\ncluster: { id: mesh, founder: c1 }\n";
         let founds = |text: &str, environment: &Environment| config(text, environment).auto_join.map(|wish| wish.may_bootstrap);

@@ -1,4 +1,4 @@
-//! A control node's part in its region's health: it starts when the node has an id in its cluster, and gets what edges report.
+//! Runs a control node's part of shared health. It starts once the node has an ID in its cluster, and receives the edges' reports.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,15 +1,15 @@
-//! How a node finds its place by itself: it joins its cluster as soon as another node belongs to it, and founds it when no node ever did.
+//! Automatic cluster formation: a node joins as soon as a peer belongs to the cluster, and bootstraps the cluster if none ever did.
 //!
-//! Two clusters of one name would each serve edges and count limits, so founding needs proof: every peer has answered that it belongs to none.
-//! Silence is no answer, and an empty volume proves nothing: a member, or an edge that has kept its state, remembers the cluster and prevents a new
-//! founding.
+//! Two clusters with the same name would both serve edges and count limits. So a node bootstraps only after every peer has confirmed that
+//! it belongs to no cluster. An unreachable peer or an empty volume is no proof. A member, or an edge with saved state, remembers the
+//! cluster and prevents a second bootstrap.
 //!
-//! A node that was removed from its cluster because its region had become smaller joins again when it is started again: the operator has started it,
-//! so it is wanted. A node that is removed while it runs stays out, because that is what the operator wants.
+//! A node that was removed because its region was scaled down joins again when it is restarted. A node that is removed while it runs stays
+//! out.
 
 use std::time::Duration;
 
-use tidegate_consensus::{Consensus, PeerAnswer, PeerMembership, Role, Status};
+use tidegate_consensus::{Consensus, PeerMembership, PeerResponse, Role, Status};
 use tidegate_runtime::Shutdown;
 use tidegate_runtime::backoff::{Backoff, BackoffBounds};
 use tokio::sync::watch;
@@ -41,9 +41,9 @@ enum NextStep {
 
 /// Decides from what the peers have said. `remembered` is the cluster of an edge that has connected to this node, and `waited` is how long edges have
 /// had time to connect.
-fn next_step(wish: &AutoJoin, answers: &[PeerAnswer], remembered: Option<&str>, waited: Duration) -> NextStep {
+fn next_step(wish: &AutoJoin, responses: &[PeerResponse], remembered: Option<&str>, waited: Duration) -> NextStep {
     let (mut members, mut silent, mut memory) = (Vec::new(), Vec::new(), remembered.map(str::to_owned));
-    for PeerAnswer { address, membership } in answers {
+    for PeerResponse { address, membership } in responses {
         match membership {
             Ok(PeerMembership::Member(cluster)) if *cluster == wish.cluster_id => members.push(address.clone()),
             Ok(PeerMembership::Member(other)) => {
@@ -127,14 +127,14 @@ pub(super) async fn find_place(consensus: Consensus, upgrades: Upgrades, wish: A
     }
 }
 
-/// Asks the peers and does what follows from their answers. When the node has to wait, returns the reason.
+/// Asks the peers and does what follows from their responses. When the node has to wait, returns the reason.
 async fn take_step(consensus: &Consensus, upgrades: &Upgrades, wish: &AutoJoin, all_up_since: &mut Option<Instant>) -> Option<String> {
-    let answers = consensus.ask_peers().await;
-    let all_up = answers.iter().all(|answer| answer.membership.is_ok());
+    let responses = consensus.ask_peers().await;
+    let all_up = responses.iter().all(|response| response.membership.is_ok());
     *all_up_since = all_up.then(|| all_up_since.unwrap_or_else(Instant::now));
     let waited = all_up_since.map_or(Duration::ZERO, |since| since.elapsed());
     let was_removed = consensus.status().role == Role::Removed;
-    let outcome = match next_step(wish, &answers, consensus.remembered_cluster().as_deref(), waited) {
+    let outcome = match next_step(wish, &responses, consensus.remembered_cluster().as_deref(), waited) {
         NextStep::Join(members) => consensus.join_through(&members).await.map(|node_id| {
             tracing::info!(cluster = wish.cluster_id, node_id, "joined the cluster");
         }),
@@ -161,8 +161,8 @@ mod tests {
         AutoJoin { cluster_id: "mesh".into(), may_bootstrap, bootstrap_delay: Duration::from_secs(10) }
     }
 
-    fn says(address: &str, membership: Result<PeerMembership, &str>) -> PeerAnswer {
-        PeerAnswer { address: address.into(), membership: membership.map_err(str::to_owned) }
+    fn says(address: &str, membership: Result<PeerMembership, &str>) -> PeerResponse {
+        PeerResponse { address: address.into(), membership: membership.map_err(str::to_owned) }
     }
 
     fn member(cluster: &str) -> Result<PeerMembership, &'static str> {
@@ -191,14 +191,14 @@ mod tests {
 
     #[test]
     fn whoever_finds_a_member_joins_it() {
-        let answers = [says("a", none()), says("b", member("mesh")), says("c", Err("no answer"))];
+        let responses = [says("a", none()), says("b", member("mesh")), says("c", Err("no answer"))];
         for may_bootstrap in [true, false] {
-            assert_eq!(next_step(&wish(may_bootstrap), &answers, None, Duration::ZERO), NextStep::Join(vec!["b".into()]));
+            assert_eq!(next_step(&wish(may_bootstrap), &responses, None, Duration::ZERO), NextStep::Join(vec!["b".into()]));
         }
     }
 
     #[test]
-    fn the_founder_founds_when_all_have_said_that_there_is_none() {
+    fn the_bootstrap_node_bootstraps_when_all_have_said_that_there_is_none() {
         assert_eq!(next_step(&wish(true), &[says("a", none()), says("b", none())], None, LONG), NextStep::Bootstrap);
         assert_eq!(next_step(&wish(true), &[], None, LONG), NextStep::Bootstrap, "a mesh of one node");
     }
@@ -214,8 +214,8 @@ mod tests {
             ("an edge elsewhere", wish(true), vec![says("a", remembers)], None, LONG, "edges follow cluster `mesh`"),
             ("too early", wish(true), vec![says("a", none())], None, Duration::from_secs(1), "waiting briefly"),
         ];
-        for (what, wish, answers, remembered, waited, reason) in table {
-            match next_step(&wish, &answers, remembered, waited) {
+        for (what, wish, responses, remembered, waited, reason) in table {
+            match next_step(&wish, &responses, remembered, waited) {
                 NextStep::Wait(why) => assert!(why.contains(reason), "{what}: {why}"),
                 other => panic!("{what}: {other:?}"),
             }

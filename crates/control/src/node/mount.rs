@@ -1,4 +1,4 @@
-//! Several gRPC services on one listener, told apart by the first part of the path.
+//! Serves several gRPC services on one listener, routed by the first path segment.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! What operators force, in the metrics of a control node.
+//! Exports the active overrides as metrics of a control node.
 
 use prometheus::Registry;
 use tidegate_proto::{Kind, OVERRIDE_METRICS};

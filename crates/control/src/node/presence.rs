@@ -1,4 +1,4 @@
-//! What a node says of itself: to edges, who it is and how old its data may be; to probes, whether it is ready.
+//! A node's self-description: its identity and the staleness of its data for edges, and its readiness for probes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

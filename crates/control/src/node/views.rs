@@ -1,4 +1,4 @@
-//! Gives each edge that follows this node what it does not know yet of its region's health.
+//! Sends each connected edge the changes in its region's health.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The edges that follow this node: who they are, how far they are, and what they refuse.
+//! The edges that are connected to this node: their identity, their progress, and the configuration that they reject.
 
 mod gone;
 mod queries;
@@ -93,7 +93,7 @@ struct Outbox {
     go_away: Option<GoAway>,
     health: Option<HealthView>,
     assign: Option<Assign>,
-    answers: VecDeque<ControlMessage>,
+    responses: VecDeque<ControlMessage>,
 }
 
 impl Followers {
@@ -287,10 +287,10 @@ impl Follower {
     }
 
     /// Counts what it says its callers were answered.
-    pub(crate) fn answered(&self, answers: RequestCounts, now_ms: u64) {
+    pub(crate) fn record_counts(&self, responses: RequestCounts, now_ms: u64) {
         let mut progress = self.progress.lock();
         progress.heard_ms = now_ms;
-        progress.requests.count(answers.requests, answers.failures.min(answers.requests), now_ms);
+        progress.requests.count(responses.requests, responses.failures.min(responses.requests), now_ms);
     }
 
     /// The edge has said that it stops.
@@ -322,10 +322,10 @@ impl Follower {
     }
 
     /// Queues a response to the edge, or a query. When too many wait already, it is dropped, and whoever asked has to ask again.
-    pub(crate) fn answer(&self, body: control_message::Body) {
+    pub(crate) fn respond(&self, body: control_message::Body) {
         let mut outbox = self.outbox.lock();
-        if outbox.answers.len() < ANSWERS_WAITING {
-            outbox.answers.push_back(ControlMessage { body: Some(body) });
+        if outbox.responses.len() < MAX_QUEUED_RESPONSES {
+            outbox.responses.push_back(ControlMessage { body: Some(body) });
         }
         drop(outbox);
         self.mail.notify_one();
@@ -343,8 +343,8 @@ impl Follower {
         if let Some(assign) = outbox.assign.take() {
             return Some((ControlMessage { body: Some(control_message::Body::Assign(assign)) }, Ends::Nothing));
         }
-        let answer = outbox.answers.pop_front()?;
-        Some((answer, Ends::Nothing))
+        let response = outbox.responses.pop_front()?;
+        Some((response, Ends::Nothing))
     }
 }
 
@@ -360,4 +360,4 @@ pub(crate) enum Ends {
 /// Assignments that wait for an edge that does not read.
 const SHARES_WAITING: usize = 2_000;
 /// Answers that wait for an edge that does not read.
-const ANSWERS_WAITING: usize = 16;
+const MAX_QUEUED_RESPONSES: usize = 16;

@@ -1,4 +1,4 @@
-//! A set of resources, or what changed in it, in parts that each fit a slow connection.
+//! Splits a snapshot or a delta of resources into messages that are small enough for a slow connection.
 //!
 //! The state is held as it was at the beginning, so that the parts fit together. It shares all that has not changed since with the
 //! newest one.

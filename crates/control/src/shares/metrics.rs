@@ -1,4 +1,4 @@
-//! What a node counts of shared limits.
+//! A control node's metrics of global limits.
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
@@ -15,9 +15,9 @@ pub(super) struct ShareMetrics {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Passed {
     /// Home answered.
-    Answered,
+    Responded,
     /// Nobody leads, or the leader did not answer; the edge reports again.
-    Unanswered,
+    NoResponse,
     /// Too many were on their way.
     Dropped,
 }
@@ -45,8 +45,8 @@ impl ShareMetrics {
 
     pub(super) fn passed(&self, passed: Passed) {
         let result = match passed {
-            Passed::Answered => "answered",
-            Passed::Unanswered => "unanswered",
+            Passed::Responded => "answered",
+            Passed::NoResponse => "unanswered",
             Passed::Dropped => "dropped",
         };
         self.reports.with_label_values(&[result]).inc();

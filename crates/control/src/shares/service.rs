@@ -51,7 +51,7 @@ pub struct ShareService {
 struct Inner {
     parts: ShareParts,
     /// The books of the term that this node leads in.
-    books: Mutex<Option<(u64, ShareTable)>>,
+    table: Mutex<Option<(u64, ShareTable)>>,
     on_their_way: Arc<Semaphore>,
     metrics: ShareMetrics,
 }
@@ -64,7 +64,7 @@ impl ShareService {
     pub fn new(parts: ShareParts, registry: &Registry) -> prometheus::Result<Self> {
         let metrics = ShareMetrics::register(registry)?;
         let on_their_way = Arc::new(Semaphore::new(ON_THEIR_WAY));
-        Ok(Self { inner: Arc::new(Inner { parts, books: Mutex::new(None), on_their_way, metrics }) })
+        Ok(Self { inner: Arc::new(Inner { parts, table: Mutex::new(None), on_their_way, metrics }) })
     }
 
     /// Starts the task that keeps the books while this node leads, and gets grants agreed on. It ends with the stop of the tasks.
@@ -83,7 +83,7 @@ impl ShareService {
         });
     }
 
-    /// Passes on what an edge that follows this node reports, and the answer back. What does not fit or gets no answer is lost: the edge
+    /// Passes on what an edge that follows this node reports, and the response back. What does not fit or gets no response is lost: the edge
     /// reports again.
     pub fn take(&self, introduction: &Introduction, reports: ShareReports) {
         let inner = Arc::clone(&self.inner);
@@ -94,12 +94,12 @@ impl ShareService {
         let reports = ShareReports { region: introduction.region.clone(), edge: edge.clone(), instance: introduction.instance, ..reports };
         let tasks = inner.parts.tasks.clone();
         tasks.spawn("share-reports", async move {
-            match inner.ask_home(reports).await {
+            match inner.ask_leader(reports).await {
                 Some(assign) => {
                     inner.parts.followers.offer_shares(&edge, &assign);
-                    inner.metrics.passed(Passed::Answered);
+                    inner.metrics.passed(Passed::Responded);
                 }
-                None => inner.metrics.passed(Passed::Unanswered),
+                None => inner.metrics.passed(Passed::NoResponse),
             }
             drop(permit);
         });
@@ -113,21 +113,21 @@ impl ShareService {
     /// Name, whole, cell and part of every share and grant, while this node leads.
     pub fn shown(&self) -> Vec<(String, u64, String, u64)> {
         let now = self.inner.parts.clock.micros();
-        self.inner.books.lock().as_ref().map_or_else(Vec::new, |(_, table)| table.shown(now))
+        self.inner.table.lock().as_ref().map_or_else(Vec::new, |(_, table)| table.shown(now))
     }
 }
 
 impl Inner {
-    /// The leader's answer, from here or from where it is.
-    async fn ask_home(&self, reports: ShareReports) -> Option<Assign> {
+    /// The leader's response, from here or from where it is.
+    async fn ask_leader(&self, reports: ShareReports) -> Option<Assign> {
         let status = self.parts.proposer.agreement().status();
         if status.role == RaftRole::Leader {
-            return self.answer(&reports);
+            return self.respond(&reports);
         }
         let address = status.leader_member()?.instance.address;
         let call = async { SharesClient::new(self.parts.peers.channel(&address)).report(reports).await };
         match tokio::time::timeout(TIMEOUT, call).await {
-            Ok(Ok(answer)) => Some(answer.into_inner()).filter(|answer| answer.leads).and_then(|answer| answer.assign),
+            Ok(Ok(response)) => Some(response.into_inner()).filter(|response| response.leads).and_then(|response| response.assign),
             Ok(Err(status)) => {
                 tracing::debug!(%address, %status, "pass reports about shared limits on to the leader");
                 None
@@ -136,15 +136,15 @@ impl Inner {
         }
     }
 
-    /// The answer of this node, if it leads, its books are open, and a quorum has said so lately. The status is read now, after the report came. An
+    /// The response of this node, if it leads, its books are open, and a quorum has said so lately. The status is read now, after the report came. An
     /// assignment's lease runs from when the report was sent, which is earlier than this check.
-    fn answer(&self, reports: &ShareReports) -> Option<Assign> {
+    fn respond(&self, reports: &ShareReports) -> Option<Assign> {
         let status = self.parts.proposer.agreement().status();
         if !leads(&status, self.parts.lease) {
             return None;
         }
-        let mut books = self.books.lock();
-        let (term, table) = books.as_mut()?;
+        let mut current = self.table.lock();
+        let (term, table) = current.as_mut()?;
         if *term != status.term {
             return None;
         }
@@ -156,7 +156,7 @@ impl Inner {
     async fn lead(&self) {
         let status = self.parts.proposer.agreement().status();
         if status.role != RaftRole::Leader {
-            if self.books.lock().take().is_some() {
+            if self.table.lock().take().is_some() {
                 self.metrics.in_use(0, 0);
             }
             return;
@@ -164,12 +164,12 @@ impl Inner {
         if !leads(&status, self.parts.lease) {
             return;
         }
-        let is_open = self.books.lock().as_ref().is_some_and(|(term, _)| *term == status.term);
+        let is_open = self.table.lock().as_ref().is_some_and(|(term, _)| *term == status.term);
         if !is_open {
             return self.open(&status).await;
         }
         let now = self.parts.clock.micros();
-        let batch = self.books.lock().as_mut().and_then(|(_, table)| {
+        let batch = self.table.lock().as_mut().and_then(|(_, table)| {
             let (rates, budgets) = table.len();
             self.metrics.in_use(rates, budgets);
             table.pending(now)
@@ -189,7 +189,7 @@ impl Inner {
         let overlap = u64::try_from(self.parts.lease.as_micros()).unwrap_or(u64::MAX);
         // The barrier also proves that no other node has led meanwhile, because a term has one leader.
         let table = ShareTable::new(Arc::clone(&self.parts.read), status.term, overlap, now);
-        *self.books.lock() = Some((status.term, table));
+        *self.table.lock() = Some((status.term, table));
     }
 
     async fn agree(&self, term: u64, batch: GrantBatch) {
@@ -201,7 +201,7 @@ impl Inner {
                 self.metrics.entries.inc();
                 self.metrics.grants.inc_by(batch.grants.len() as u64);
                 let state = self.parts.published.load();
-                if let Some((_, table)) = self.books.lock().as_mut().filter(|(open, _)| *open == term) {
+                if let Some((_, table)) = self.table.lock().as_mut().filter(|(open, _)| *open == term) {
                     table.agreed(&batch, &state);
                 }
             }
@@ -220,7 +220,7 @@ impl Shares for ShareService {
         {
             return Err(Status::permission_denied(format!("{name} is not a control node")));
         }
-        let assign = self.inner.answer(request.get_ref());
+        let assign = self.inner.respond(request.get_ref());
         Ok(Response::new(ShareAnswers { leads: assign.is_some(), assign }))
     }
 }

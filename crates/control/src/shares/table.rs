@@ -1,4 +1,4 @@
-//! The books of a leader: one allocator per limit that is in use. Pure, except that it reads declarations.
+//! The leader's allocation table: one allocator for each global limit in use. Pure, except that it reads the configured limits.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct ShareTable {
     rates: HashMap<String, Allocator>,
     budgets: HashMap<String, Budget>,
     /// By kind and name, at a revision.
-    declared: HashMap<(Kind, String), (u64, Arc<Declared>)>,
+    configured: HashMap<(Kind, String), (u64, Arc<Declared>)>,
     swept: Micros,
 }
 
@@ -59,7 +59,7 @@ impl ShareTable {
             quiet: if term <= 1 { Quiet::NONE } else { Quiet::after(now, overlap) },
             rates: HashMap::new(),
             budgets: HashMap::new(),
-            declared: HashMap::new(),
+            configured: HashMap::new(),
             swept: now,
         }
     }
@@ -68,17 +68,17 @@ impl ShareTable {
     pub fn report(&mut self, state: &State, who: &Reporter, reports: &[ShareReport], now: Micros, unix_us: u64) -> Assign {
         self.sweep(now);
         let regions = self.regions(state);
-        let mut answer = Assign::default();
+        let mut response = Assign::default();
         for wire in reports.iter().take(MOST_REPORTS) {
-            match self.answer(state, &regions, who, wire, now, unix_us) {
-                Some(assign) => answer.shares.push(assign.into()),
-                None => answer.unknown.push(wire.id),
+            match self.respond(state, &regions, who, wire, now, unix_us) {
+                Some(assign) => response.shares.push(assign.into()),
+                None => response.unknown.push(wire.id),
             }
         }
-        answer
+        response
     }
 
-    fn answer(
+    fn respond(
         &mut self,
         state: &State,
         regions: &[Arc<str>],
@@ -98,7 +98,7 @@ impl ShareTable {
                 }
                 let new = || Allocator::new(limit.amount, regions.iter().cloned(), self.sequence, self.quiet);
                 let allocator = self.rates.entry(key).or_insert_with(new);
-                allocator.declare(limit.amount, regions, now);
+                allocator.set_amount(limit.amount, regions, now);
                 Some(allocator.report(&member, &wire.report(), now))
             }
             Shared::Budget => {
@@ -114,7 +114,7 @@ impl ShareTable {
                 };
                 let budget = self.budgets.entry(key).or_insert_with(new);
                 budget.amount = limit.amount;
-                budget.allocator.declare(limit.amount);
+                budget.allocator.set_amount(limit.amount);
                 Some(budget.allocator.report(&member, &wire.report(), now))
             }
         }
@@ -178,26 +178,26 @@ impl ShareTable {
             Scope::Workspace => Kind::Workspace,
             Scope::Organisation => Kind::Organisation,
         };
-        let declared = self.declared(state, kind, &name.owner)?;
-        declared.limits.iter().find(|limit| limit.global && name.is_of(limit)).cloned()
+        let configured = self.configured(state, kind, &name.owner)?;
+        configured.limits.iter().find(|limit| limit.global && name.is_of(limit)).cloned()
     }
 
     fn regions(&mut self, state: &State) -> Vec<Arc<str>> {
-        let declared = self.declared(state, Kind::Defaults, "mesh");
-        declared.map_or_else(Vec::new, |declared| declared.regions.iter().map(|region| region.as_str().into()).collect())
+        let configured = self.configured(state, Kind::Defaults, "mesh");
+        configured.map_or_else(Vec::new, |configured| configured.regions.iter().map(|region| region.as_str().into()).collect())
     }
 
-    fn declared(&mut self, state: &State, kind: Kind, name: &str) -> Option<Arc<Declared>> {
+    fn configured(&mut self, state: &State, kind: Kind, name: &str) -> Option<Arc<Declared>> {
         let resource = state.get(kind, name)?;
         let key = (kind, name.to_owned());
-        if let Some((revision, declared)) = self.declared.get(&key)
+        if let Some((revision, configured)) = self.configured.get(&key)
             && *revision == resource.revision
         {
-            return Some(Arc::clone(declared));
+            return Some(Arc::clone(configured));
         }
-        let declared = Arc::new((self.read)(kind, &resource.body));
-        self.declared.insert(key, (resource.revision, Arc::clone(&declared)));
-        Some(declared)
+        let configured = Arc::new((self.read)(kind, &resource.body));
+        self.configured.insert(key, (resource.revision, Arc::clone(&configured)));
+        Some(configured)
     }
 
     /// Once a minute, forgets limits that nobody uses, and what was read of declarations.
@@ -206,7 +206,7 @@ impl ShareTable {
             return;
         }
         self.swept = now;
-        self.declared.clear();
+        self.configured.clear();
         self.rates.retain(|_, allocator| !allocator.is_idle(now));
         self.budgets.retain(|_, budget| !budget.allocator.is_idle(now));
     }

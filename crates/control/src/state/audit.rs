@@ -1,4 +1,4 @@
-//! Who did what and why, as a chain: a line that is changed or left out breaks every hash after it.
+//! The audit log, as a hash chain: changing or removing an entry invalidates every later hash.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which ids changed with which entry: what an edge that comes back has missed, without the log.
+//! Records which resources each log entry changed, so that a reconnecting edge can get a delta.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct Changed {
     pub ids: Vec<Id>,
     /// After the entry.
     pub digests: Digests,
-    /// Keys among the ids were revoked, and their running answers are to be cut.
+    /// Keys among the ids were revoked, and their running responses are to be cut.
     pub kill_streams: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Sealed secrets of providers.
+//! Sealed provider credentials.
 
 use bytes::Bytes;
 use prost::Message;

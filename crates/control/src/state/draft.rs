@@ -1,4 +1,4 @@
-//! A change of the state while it is made: what was touched, to be entered into history, audit log and change records at the end.
+//! A state change in progress. It tracks what was modified, for the history, the audit log and the change records.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

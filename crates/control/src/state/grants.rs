@@ -1,7 +1,7 @@
-//! The grants of budgets that span regions. Pure.
+//! Grants of global budgets to regions. Pure.
 //!
-//! Of all that concerns shares, only this must be agreed on: what a region was granted stays granted when the leader that granted it is gone. The
-//! state itself never lets more be lent than the budget has, whatever is proposed.
+//! Grants are the only part of global limits that is replicated, because they must survive a change of leader. The state rejects any
+//! proposal that would allocate more than the budget.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_ever_lent_than_the_budget_has() {
+    fn no_more_is_ever_allocated_than_the_budget_has() {
         let mut grants = Grants::default();
         grants.apply(&GrantBatch { grants: vec![grant("eu", 60), grant("us", 60)] }, 1_000);
         let name = grant("", 0).budget;

@@ -1,5 +1,4 @@
-//! What regions said about endpoints, as agreed: the newest cell per endpoint and region, and how often each worked and how long it was up over
-//! 90 days.
+//! The replicated health of endpoints: the newest cell per endpoint and region, and 90 days of success counts and uptime.
 //!
 //! Bounded: one cell per endpoint and region, four bytes per minute and hour of history, and caps on both numbers. Time is the leader's, as
 //! stamped on the entry; nothing here asks a clock.

@@ -1,4 +1,5 @@
-//! Revisions of what operators declare, each with what it replaced: enough to say what was declared at any time, and to roll back.
+//! Revisions of the configuration, each with the values that it replaced. They are enough to reconstruct any earlier configuration and to
+//! roll back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What names a resource in the agreed state.
+//! The ID of a resource in the replicated state.
 
 use std::fmt;
 use std::sync::Arc;

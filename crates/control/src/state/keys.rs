@@ -1,4 +1,4 @@
-//! Callers' keys. Each command works on the key as it is when it is applied, so that two operators cannot undo each other.
+//! Commands for API keys. Each changes the current value of its key, so that concurrent operators do not overwrite each other.
 
 use prost::Message;
 use tidegate_proto::Kind;

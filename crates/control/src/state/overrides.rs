@@ -1,4 +1,4 @@
-//! What operators force, beside what is declared.
+//! Overrides (drain, pin, disable), which are stored apart from the configuration.
 
 use prost::Message;
 use tidegate_proto::Kind;

@@ -1,4 +1,4 @@
-//! Organisations and workspaces: who pays for keys.
+//! Organizations and workspaces, which own API keys and pay for them.
 //!
 //! They reach every edge at once, because keys that every edge has refer to them. So a staged rollout does not hold them back, and taking a rollout
 //! back has to restore them as well. An owner that keys belong to is not removed as a side effect of a prune or a rollback.

@@ -1,4 +1,5 @@
-//! What endpoints have cost, and since when. It outlives the history of revisions, because bills are asked about later than configurations.
+//! The price history of endpoints. It is kept longer than revisions, because questions about bills come later than those about
+//! configuration.
 
 use bytes::Bytes;
 use imbl::Vector;

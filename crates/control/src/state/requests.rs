@@ -1,4 +1,4 @@
-//! Admin requests that were answered, so that a request that is sent again gets the same answer and is not done twice.
+//! Idempotency records: a repeated admin request gets its first response and is not executed twice.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub const REQUESTS_KEPT: usize = 10_000;
 /// Answers by request id, and their age.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Requests {
-    answers: OrdMap<Arc<str>, Arc<AnsweredRequest>>,
+    responses: OrdMap<Arc<str>, Arc<AnsweredRequest>>,
     order: Vector<Arc<str>>,
 }
 
@@ -27,26 +27,26 @@ pub(super) enum Seen {
 
 impl Requests {
     pub(super) fn look(&self, request_id: &str, digest: &Bytes) -> Seen {
-        match self.answers.get(request_id) {
+        match self.responses.get(request_id) {
             None => Seen::Never,
-            Some(answered) if answered.request_digest != *digest => Seen::Other,
-            Some(answered) => Seen::Same(answered.reply.clone().unwrap_or_default()),
+            Some(responded) if responded.request_digest != *digest => Seen::Other,
+            Some(responded) => Seen::Same(responded.reply.clone().unwrap_or_default()),
         }
     }
 
-    pub(super) fn push(&mut self, answered: AnsweredRequest) {
-        let id: Arc<str> = answered.request_id.as_str().into();
-        if self.answers.insert(id.clone(), Arc::new(answered)).is_none() {
+    pub(super) fn push(&mut self, responded: AnsweredRequest) {
+        let id: Arc<str> = responded.request_id.as_str().into();
+        if self.responses.insert(id.clone(), Arc::new(responded)).is_none() {
             self.order.push_back(id);
         }
         while self.order.len() > REQUESTS_KEPT {
             let Some(oldest) = self.order.pop_front() else { break };
-            self.answers.remove(&oldest);
+            self.responses.remove(&oldest);
         }
     }
 
     /// Oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<AnsweredRequest>> {
-        self.order.iter().filter_map(|id| self.answers.get(id))
+        self.order.iter().filter_map(|id| self.responses.get(id))
     }
 }

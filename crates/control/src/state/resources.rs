@@ -1,4 +1,4 @@
-//! The declared resources in two versions: the newest, and the one of edges that a staged rollout has not reached.
+//! The configured resources in two versions: the newest, and the one for edges that a staged rollout has not reached.
 //!
 //! Both sides are persistent maps, so that they share everything but what differs, and a copy of the state costs nothing.
 

@@ -1,4 +1,4 @@
-//! Staged rollouts: what is risky reaches one edge per region first, then a tenth, then everyone.
+//! Staged rollouts: a risky change reaches one canary edge per region, then 10% of the edges, then all.
 //!
 //! At most one runs. While it does, the state holds two sides (see [`super::resources`]): edges that the leader named have the newest, all
 //! others what was there before. Another risky change takes over what the running rollout has not finished and begins anew.

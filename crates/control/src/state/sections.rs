@@ -1,4 +1,4 @@
-//! The state as named sections of a snapshot, and back.
+//! Converts the state to and from the named sections of a snapshot.
 //!
 //! A section is one protobuf message. Sections that this build does not know are refused: a state that is read in part is another state.
 
@@ -133,8 +133,8 @@ impl State {
         if meta.settled != resources.settled().digest().to_bytes().as_slice() {
             return Err(SectionError::Digest(ROLLOUTS));
         }
-        let mut answered = Requests::default();
-        requests.requests.into_iter().for_each(|request| answered.push(request));
+        let mut completed = Requests::default();
+        requests.requests.into_iter().for_each(|request| completed.push(request));
         let mut state = State {
             applied: meta.applied,
             term: meta.term,
@@ -148,7 +148,7 @@ impl State {
             history: History::restored(history.revisions, meta.history_floor),
             prices: Prices::restored(prices.changes),
             audit: Audit::restored(audit.entries, meta.audit_anchor.to_vec(), meta.audit_dropped)?,
-            requests: answered,
+            requests: completed,
             members: members.members.into_iter().map(|member| (member.node_id, member)).collect(),
             changes: Changes::from_wire(&meta.change_floor.unwrap_or_default(), &changes.records).ok_or(SectionError::Digest(CHANGES))?,
             health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,

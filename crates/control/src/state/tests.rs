@@ -1,4 +1,4 @@
-//! What each command does.
+//! Tests the effect of each command.
 
 mod feature_level;
 mod keys;
@@ -113,7 +113,7 @@ fn a_change_that_expects_another_revision_changes_nothing() {
 }
 
 #[test]
-fn a_request_sent_again_is_answered_again_and_not_done_again() {
+fn a_request_sent_again_gets_its_response_again_and_not_done_again() {
     let mut cluster = Cluster::default();
     let mut create = command(command::Body::CreateKey(CreateKey { key: Some(key("k1")), expected_revision: None }));
     create.request_id = "r-1".into();

@@ -1,4 +1,4 @@
-//! What the usage store counts about itself.
+//! The metrics of the usage store.
 
 use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
 

@@ -1,4 +1,4 @@
-//! What edges and other control nodes call.
+//! The usage gRPC service, for edges and other control nodes.
 
 use std::time::Duration;
 
@@ -81,8 +81,8 @@ impl UsageStore for MeshUsage {
         self.require_current().await?;
         let (questions, now_ms): (Vec<_>, _) = (questions.iter().map(question).collect(), self.0.parts.clock.unix_millis());
         let found = self.blocking(move |store| {
-            let (answers, included) = store.query(&questions, &source, now_ms)?;
-            let results = answers.iter().map(|rows| UsageResult { rows: rows.iter().map(RollupRow::from).collect() }).collect();
+            let (rows_by_question, included) = store.query(&questions, &source, now_ms)?;
+            let results = rows_by_question.iter().map(|rows| UsageResult { rows: rows.iter().map(RollupRow::from).collect() }).collect();
             let region_in_flux = !region.is_empty() && progress::is_in_flux(&store.edges()?, &region, now_ms);
             Ok(UsageFound { results, included: Some(included), region_in_flux })
         });

@@ -89,8 +89,8 @@ impl Store {
             let scans: io::Result<Vec<_>> = questions.iter().map(|question| question.begin(open, &table, now_ms)).collect();
             Ok((table, scans?))
         })?;
-        let answers = scans.into_iter().map(|scan| scan.finish(&table)).collect::<io::Result<_>>()?;
-        Ok((answers, layout::source(&table, source)?.stored.unwrap_or_default()))
+        let results = scans.into_iter().map(|scan| scan.finish(&table)).collect::<io::Result<_>>()?;
+        Ok((results, layout::source(&table, source)?.stored.unwrap_or_default()))
     }
 
     /// For each range of periods, a number that changes whenever its totals do.

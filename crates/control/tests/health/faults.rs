@@ -1,4 +1,4 @@
-//! Provider faults under real plans: what callers notice, what is left out, and how gently an endpoint comes back.
+//! Tests provider faults with real routing plans: the errors that clients see, ejection, and gradual recovery.
 
 use tidegate_routing::AttemptEnd;
 
@@ -95,7 +95,7 @@ fn bursts_of_429_eject_nobody_and_reach_no_caller() {
 
 /// What breaks off after the first byte cannot be sent elsewhere, so that every one of them is a caller's error: few there must be.
 #[test]
-fn an_endpoint_that_cuts_answers_off_is_avoided_soon() {
+fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
     let (mut sum, mut count) = (0.0, 0.0);
     each_seed("an_endpoint_that_cuts_answers_off_is_avoided_soon", 4, |seed| {
         let mut world = world(3, seed);

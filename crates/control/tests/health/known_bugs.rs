@@ -1,4 +1,4 @@
-//! Bugs put back on purpose: each is caught by what the real code passes, so those checks are worth something.
+//! Reintroduces known bugs, to prove that the checks detect them.
 
 use tidegate_control::fleet::KnownBug;
 

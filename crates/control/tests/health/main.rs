@@ -1,4 +1,4 @@
-//! Shared health, simulated whole: how fast faults are seen, what faulty reporters can do, what enters the log.
+//! Simulation tests of shared health: detection time, the effect of faulty reporters, and what enters the log.
 //!
 //! Every test runs over seeds. `TIDEGATE_SEEDS` multiplies their number for nightly runs, `TIDEGATE_SEED` runs one; a failure prints the
 //! command that replays it.

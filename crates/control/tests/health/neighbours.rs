@@ -1,4 +1,4 @@
-//! Two control nodes in a region, one of which starts when it matters: they agree all the same, and edges see no step back.
+//! Tests two control nodes in a region, one of which starts during an outage. They must agree, and edges must see no stale verdict.
 
 use tidegate_routing::RegionVerdict;
 

@@ -1,4 +1,4 @@
-//! Which seeds a test runs, and how one is run again.
+//! Chooses the seeds of a test, and replays one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -1,4 +1,4 @@
-//! Uptime held against faults of known length: two minutes of five are 60 %, whatever breakers keep away.
+//! Tests uptime against faults of known length. Two minutes down out of five is 60%, however many requests the circuit breakers divert.
 
 use tidegate_routing::ObservedState;
 

@@ -70,7 +70,7 @@ pub(crate) struct Fault {
     pub(crate) endpoint: Option<usize>,
     pub(crate) probability: f64,
     pub(crate) end: AttemptEnd,
-    /// How much longer an answer takes that comes all the same.
+    /// How much longer a response takes that comes all the same.
     pub(crate) slower: u32,
     /// It comes and goes with this period, milliseconds; there all the time without.
     pub(crate) period_ms: Option<u64>,

@@ -1,4 +1,4 @@
-//! What callers may write into a request, in OpenRouter's words.
+//! The request bodies of `/keys`, with OpenRouter's field names.
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Number;

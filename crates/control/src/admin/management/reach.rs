@@ -1,4 +1,4 @@
-//! Which keys a management key reaches.
+//! Which API keys a management key may manage.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! A key as callers see it.
+//! An API key as `/keys` returns it.
 
 use serde_json::{Value, json};
 use tidegate_proto::v1::Key;

@@ -1,8 +1,8 @@
-//! Compares answers with the document, for tests of the API here and over real clusters.
+//! Validates responses against the OpenAPI document, for the tests here and those with real clusters.
 
 use serde_json::Value;
 
-/// Panics when a successful answer does not match the document.
+/// Panics when a successful response does not match the document.
 #[track_caller]
 pub(crate) fn check(document: &Value, method: &str, path: &str, status: u16, body: &Value) {
     let path =

@@ -1,4 +1,4 @@
-//! How many edges, and how many new ones per second.
+//! Limits the number of connected edges and the rate of new connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! How much of what is sent to an edge may wait in this node's memory.
+//! Limits the memory that unsent messages to one edge may take.
 
 use prost::Message;
 use tidegate_proto::v1::ControlMessage;

@@ -1,4 +1,4 @@
-//! What other control nodes call.
+//! The gRPC service that other control nodes call.
 
 use tidegate_proto::v1::{FleetExchange, FleetExchanged, RegionDigest, RegionDigested, fleet_server};
 use tidegate_runtime::mesh::{Peer, Role};
@@ -22,20 +22,20 @@ impl fleet_server::Fleet for FleetService {
         from_control(&request)?;
         let (now, exchange) = (self.inner.now(), request.into_inner());
         let hosts = !exchange.guests.is_empty();
-        let (answer, has_unjudged) = {
+        let (response, has_unjudged) = {
             let mut fleet = self.inner.fleet.lock();
-            let answer = if hosts {
+            let response = if hosts {
                 fleet.host(exchange, self.inner.clock.unix_millis(), now)
             } else {
                 fleet.take_exchange(&exchange, now);
                 FleetExchanged::default()
             };
-            (answer, fleet.has_unjudged())
+            (response, fleet.has_unjudged())
         };
         if has_unjudged {
             self.inner.signals.unjudged.notify_one();
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn digest(&self, request: Request<RegionDigest>) -> Result<Response<RegionDigested>, Status> {

@@ -1,4 +1,4 @@
-//! When verdicts are looked at: four times a second, and soon after there is news that may change them.
+//! Schedules the evaluation of verdicts: four times a second, and soon after a report that may change one.
 
 use std::time::{Duration, Instant};
 
@@ -29,8 +29,8 @@ impl Inner {
                     self.tick();
                     if swept.elapsed() >= SWEEP_EVERY {
                         swept = ticked;
-                        let declared = self.declared.get(&self.peers.published.load(), &self.region);
-                        self.fleet.lock().forget_undeclared(|id| declared.get(id).is_some(), self.now());
+                        let configured = self.configured.get(&self.peers.published.load(), &self.region);
+                        self.fleet.lock().forget_unconfigured(|id| configured.get(id).is_some(), self.now());
                     }
                     ticked
                 }
@@ -70,12 +70,12 @@ impl Inner {
 
     fn tick(&self) {
         let agreed = self.peers.published.load();
-        let declared = self.declared.get(&agreed, &self.region);
+        let configured = self.configured.get(&agreed, &self.region);
         let (changed, has_moved, (active, suspects)) = {
             let (mut fleet, now) = (self.fleet.lock(), self.now());
             fleet.set_feature_level(agreed.feature_level());
             let changed = fleet.tick(agreed.health(), now);
-            fleet.observe(&declared, self.clock.unix_millis(), now);
+            fleet.observe(&configured, self.clock.unix_millis(), now);
             (changed, fleet.has_moved(), fleet.edges())
         };
         if has_moved {

@@ -1,4 +1,4 @@
-//! What a node counts of its share in shared health.
+//! A control node's metrics of shared health.
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 

@@ -1,4 +1,4 @@
-//! Who a node is, and what its fleet needs from the rest of the node.
+//! A node's identity, and the interface that the fleet service needs from the rest of the node.
 
 use std::sync::Arc;
 

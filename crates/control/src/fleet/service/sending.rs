@@ -1,4 +1,4 @@
-//! What a node tells others: its neighbours, the regions of guests, the leader, and as the leader the log.
+//! Sends health to the region's other nodes, to the regions of guest edges and to the leader. The leader writes it to the log.
 
 use std::time::{Duration, Instant};
 
@@ -49,16 +49,16 @@ impl Inner {
                         }
                     },
                 ));
-                let (answer, ()) = tokio::join!(to_host, telling);
-                match answer {
-                    Ok(answer) => {
-                        let answer = answer.into_inner();
-                        for view in &answer.views {
+                let (response, ()) = tokio::join!(to_host, telling);
+                match response {
+                    Ok(response) => {
+                        let response = response.into_inner();
+                        for view in &response.views {
                             if let Some(news) = &view.view {
                                 (self.peers.tell_guest)(&view.edge, news);
                             }
                         }
-                        self.guests.lock().heard(&region, &host, answer.number);
+                        self.guests.lock().heard(&region, &host, response.number);
                     }
                     Err(status) => {
                         tracing::debug!(%region, %host, %status, "ask a region for what its edges here are to know");
@@ -80,7 +80,7 @@ impl Inner {
             Leader::At(address) => {
                 let mut client = clients.get(&address, &self.peers.dial);
                 match client.digest(digested.digest).await {
-                    Ok(answer) if answer.get_ref().accepted => {}
+                    Ok(response) if response.get_ref().accepted => {}
                     Ok(_) => tracing::debug!(%address, "the node that led does not lead; the next digest goes to who does"),
                     Err(status) => tracing::debug!(%address, %status, "send the region's digest to the leader"),
                 }

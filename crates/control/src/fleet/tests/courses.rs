@@ -1,4 +1,4 @@
-//! Two nodes of one region, of which one knows less.
+//! Tests two nodes of one region, one of which has missed reports.
 
 use super::*;
 
@@ -226,10 +226,10 @@ fn what_is_no_longer_declared_is_forgotten_by_both_though_it_was_out() {
         two.tick(&agreed, at(second * 1_000));
         // Each in its own minute.
         if second % 60 == 0 {
-            one.forget_undeclared(|_| second < 300, at(second * 1_000));
+            one.forget_unconfigured(|_| second < 300, at(second * 1_000));
         }
         if second % 60 == 30 {
-            two.forget_undeclared(|_| second < 300, at(second * 1_000));
+            two.forget_unconfigured(|_| second < 300, at(second * 1_000));
         }
         assert!(second > 600 || (one.endpoints.len(), two.endpoints.len()) == (1, 1));
     }

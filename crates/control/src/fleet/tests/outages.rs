@@ -1,4 +1,4 @@
-//! What a region's outages mean to other regions and to the history.
+//! Tests how a region's outages affect other regions and the history.
 
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{Elsewhere, FailedAttempt, HealthBatch, RegionCells, ScopeEvidence, StateReason};
@@ -8,15 +8,15 @@ use super::*;
 const POOL: u64 = 7;
 
 /// `busy` is used in the region with the outage, and `quiet` is not. `other` has another provider.
-fn declared() -> Declared {
+fn configured() -> ConfiguredFleet {
     let endpoint =
-        |(name, pool): (&str, u64)| DeclaredEndpoint { pool, name: name.to_owned(), provider: "acme".to_owned(), drained: false };
+        |(name, pool): (&str, u64)| ConfiguredEndpoint { pool, name: name.to_owned(), provider: "acme".to_owned(), drained: false };
     [("busy", POOL), ("quiet", POOL), ("other", 8)].into_iter().map(endpoint).collect()
 }
 
 fn step(fleet: &mut Fleet, agreed: &Health, millis: u64) {
     fleet.tick(agreed, at(millis));
-    fleet.observe(&declared(), UNIX_MS + millis, at(millis));
+    fleet.observe(&configured(), UNIX_MS + millis, at(millis));
 }
 
 fn publish(fleet: &mut Fleet, region: &str, agreed: &mut Health, millis: u64) {

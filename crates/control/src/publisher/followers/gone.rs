@@ -1,4 +1,4 @@
-//! Edges that were here: one that did not say goodbye may be cut off and serve on.
+//! Edges that disconnected without announcing a shutdown. They may be partitioned and still serving.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -54,7 +54,7 @@ impl Follower {
             let id = pending.last_id;
             pending.waiting.insert(id, sender);
             drop(pending);
-            self.answer(control_message::Body::Query(EdgeQuery { id, json: json.clone() }));
+            self.respond(control_message::Body::Query(EdgeQuery { id, json: json.clone() }));
         }
         result
     }

@@ -1,4 +1,4 @@
-//! How often something failed lately.
+//! Counts recent failures.
 
 /// Counts of the last 30 to 60 seconds, in two buckets, so that old counts are dropped without a timer.
 #[derive(Debug, Clone, Copy, Default)]

@@ -75,20 +75,20 @@ fn a_rate_is_what_the_agreed_state_says_and_unknown_limits_are_named() {
     let mut world = World::new();
     let report = tidegate_quota::ShareReport { id: 7, demand: 10, ..Default::default() };
     let rate = name("acme", Dimension::RequestsPerMinute);
-    let answer = world.report("eu", &rate, &report, SECOND);
-    assert_eq!((answer.shares[0].amount, answer.shares[0].floor), (570, 30), "all but the other region's floor");
+    let response = world.report("eu", &rate, &report, SECOND);
+    assert_eq!((response.shares[0].amount, response.shares[0].floor), (570, 30), "all but the other region's floor");
     for unknown in [name("nobody", Dimension::RequestsPerMinute), name("acme", Dimension::Concurrent)] {
         assert_eq!(world.report("eu", &unknown, &report, SECOND).unknown, [7]);
     }
     world.put(Kind::Organisation, "acme", "rpm=60");
-    let answer = world.report("eu", &rate, &report, 2 * SECOND);
-    assert_eq!((answer.shares[0].amount, answer.shares[0].floor), (57, 3));
+    let response = world.report("eu", &rate, &report, 2 * SECOND);
+    assert_eq!((response.shares[0].amount, response.shares[0].floor), (57, 3));
     // A message that names a limit in words of another version.
     let mut strange = ShareReport::of(&rate, &report);
     strange.limit = Some(tidegate_proto::v1::LimitRef { dimension: "rps".into(), ..limit_ref(&rate) });
     let from = ShareReports { region: "eu".into(), ..ShareReports::default() };
-    let answer = world.table.report(&world.state, &Reporter::of(&from), &[strange], SECOND, NOW_US);
-    assert_eq!(answer.unknown, [7]);
+    let response = world.table.report(&world.state, &Reporter::of(&from), &[strange], SECOND, NOW_US);
+    assert_eq!(response.unknown, [7]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! How often an endpoint worked and how long it was up, seen from one region: minutes of a day, hours of 90 days.
+//! The success counts and uptime of one endpoint in one region: by minute for a day, and by hour for 90 days.
 //!
 //! Two bytes each for attempts and two for time, in chunks that exist only when there was something to tell: an hour of minutes, a day of
 //! hours. Full, that is 14.7 KB, so 2,000 endpoints in 8 regions take 235 MB after 90 days of traffic everywhere. Chunks are shared between

@@ -1,4 +1,4 @@
-//! Counts in one byte.
+//! A one-byte floating-point format for counts.
 //!
 //! Four bits of exponent and four of mantissa, exact up to 31, off by at most 1/33 (3.1 %) up to 507,904, which also stands for every larger count. A
 //! ratio of two of them is good to a few percent of the *failures*: 99.90 % may read 99.89 or 99.91.

@@ -1,4 +1,4 @@
-//! Callers' keys and providers' credentials.
+//! Tests API keys and provider credentials.
 
 use prost::Message as _;
 use tidegate_proto::v1::{EditKey, PutCredential, RewrapCredentials, RewrappedKey, RotateKey, SealedCredential};

@@ -1,4 +1,4 @@
-//! Owners when a rollout is taken back, and when keys belong to them.
+//! Tests organizations and workspaces that have API keys, and their restoration when a rollout is reverted.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Changes that go out in stages, and leaders that are late.
+//! Tests staged rollouts, and proposals of a former leader.
 
 use tidegate_proto::v1::RevertRollout;
 

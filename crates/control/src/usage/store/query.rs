@@ -1,4 +1,4 @@
-//! Reading totals: which ranges of keys a question needs, and adding their rows up.
+//! Queries usage totals: finds the key ranges that a query needs, and adds up their rows.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;

@@ -1,4 +1,4 @@
-//! What keeps the store small: trimming the log, and deleting old rows.
+//! Compacts the store: trims the log and deletes old rows.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Transactions: how a batch changes the store.
+//! Applies a batch to the store in one transaction.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! What an edge does beside sending requests: it reports, doubts itself, and hears what its region says.
+//! A simulated edge's part in shared health: it reports, runs its self-test, and receives its region's view.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

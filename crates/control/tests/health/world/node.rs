@@ -1,6 +1,6 @@
-//! The control nodes of a region: they judge, tell each other, their edges and the leader, and may start and stop.
+//! A region's simulated control nodes. They compute verdicts, send them to peers, edges and the leader, and can start and stop.
 
-use tidegate_control::fleet::{Declared, DeclaredEndpoint, Fleet, HealthRow, ViewCursor};
+use tidegate_control::fleet::{ConfiguredEndpoint, ConfiguredFleet, Fleet, HealthRow, ViewCursor};
 use tidegate_control::state::Health as Agreed;
 use tidegate_proto::v1::{FleetExchange, HealthReport};
 use tidegate_routing::RegionVerdict;
@@ -12,7 +12,7 @@ const LOOK_AFTER_MS: u64 = 20;
 
 pub(crate) struct Node {
     pub(crate) fleet: Fleet,
-    declared: Declared,
+    configured: ConfiguredFleet,
     name: (String, u64),
     cursors: Vec<ViewCursor>,
     pub(crate) agreed: Agreed,
@@ -28,7 +28,7 @@ pub(crate) struct Node {
 impl Node {
     pub(super) fn new(region: usize, number: usize, shape: &Shape, rng: &mut fastrand::Rng) -> Node {
         let name = (format!("region-{region}"), (region * shape.nodes + number) as u64 + 1);
-        let endpoint = |number| DeclaredEndpoint {
+        let endpoint = |number| ConfiguredEndpoint {
             pool: 0,
             name: format!("endpoint-{number}"),
             provider: format!("provider-{number}"),
@@ -36,7 +36,7 @@ impl Node {
         };
         Node {
             fleet: Fleet::new(name.0.clone(), name.1, 1),
-            declared: (0..shape.endpoints).map(endpoint).collect(),
+            configured: (0..shape.endpoints).map(endpoint).collect(),
             name,
             cursors: (0..shape.edges).map(|_| ViewCursor::default()).collect(),
             agreed: Agreed::default(),
@@ -97,8 +97,8 @@ impl World {
 
     /// What everybody is told of an endpoint by one node: the row of `tidegate health`.
     pub(crate) fn row(&self, region: usize, node: usize, endpoint: usize) -> HealthRow {
-        let Node { fleet, agreed, declared, .. } = &self.regions[region].nodes[node];
-        let table = fleet.table(agreed, declared, at(self.now_ms));
+        let Node { fleet, agreed, configured, .. } = &self.regions[region].nodes[node];
+        let table = fleet.table(agreed, configured, at(self.now_ms));
         let (name, region) = (format!("endpoint-{endpoint}"), format!("region-{region}"));
         table.rows.into_iter().find(|row| row.endpoint == name && row.region == region).expect("an endpoint that was used")
     }
@@ -117,7 +117,7 @@ impl World {
         let mut changed = false;
         if is_turn {
             node.fleet.tick(&node.agreed, at(now_ms));
-            node.fleet.observe(&node.declared, UNIX_MS + now_ms, at(now_ms));
+            node.fleet.observe(&node.configured, UNIX_MS + now_ms, at(now_ms));
         } else if node.look_ms.is_some_and(|look| look <= now_ms) {
             changed = node.fleet.look_again(at(now_ms));
         }

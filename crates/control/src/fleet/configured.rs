@@ -1,4 +1,4 @@
-//! The endpoints that are declared for a region: their names, and which of them operators have drained there.
+//! The endpoints that are configured for a region, and which of them are drained there.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::state::State;
 
 /// An endpoint as it is declared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeclaredEndpoint {
+pub struct ConfiguredEndpoint {
     /// Its name.
     pub name: String,
     /// Slug of its provider.
@@ -28,20 +28,20 @@ pub struct DeclaredEndpoint {
 
 /// Every endpoint that edges of one region may use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Declared {
-    endpoints: HashMap<EndpointId, DeclaredEndpoint>,
+pub struct ConfiguredFleet {
+    endpoints: HashMap<EndpointId, ConfiguredEndpoint>,
 }
 
-impl FromIterator<DeclaredEndpoint> for Declared {
-    fn from_iter<T: IntoIterator<Item = DeclaredEndpoint>>(endpoints: T) -> Declared {
-        Declared { endpoints: endpoints.into_iter().map(|endpoint| (EndpointId::of(&endpoint.name), endpoint)).collect() }
+impl FromIterator<ConfiguredEndpoint> for ConfiguredFleet {
+    fn from_iter<T: IntoIterator<Item = ConfiguredEndpoint>>(endpoints: T) -> ConfiguredFleet {
+        ConfiguredFleet { endpoints: endpoints.into_iter().map(|endpoint| (EndpointId::of(&endpoint.name), endpoint)).collect() }
     }
 }
 
-impl Declared {
+impl ConfiguredFleet {
     /// The configured and the `discovered` endpoints, with the overrides of a region.
     #[must_use]
-    pub fn of(state: &State, discovered: &[Resource], region: &str) -> Declared {
+    pub fn of(state: &State, discovered: &[Resource], region: &str) -> ConfiguredFleet {
         let forced: Vec<Override> =
             state.newest().of_kind(Kind::Override).filter_map(|(_, resource)| Override::decode(resource.body.clone()).ok()).collect();
         let here = || forced.iter().filter(|forced| forced.region.is_empty() || forced.region == region);
@@ -59,7 +59,7 @@ impl Declared {
             };
             let drained = body.drained || is_forced(OverrideAction::Drain);
             let pool = pool_id(&body.provider, body.region.as_deref());
-            (!is_forced(OverrideAction::Disable)).then(|| DeclaredEndpoint {
+            (!is_forced(OverrideAction::Disable)).then(|| ConfiguredEndpoint {
                 name: name.to_owned(),
                 provider: body.provider,
                 pool,
@@ -71,12 +71,12 @@ impl Declared {
 
     /// One endpoint.
     #[must_use]
-    pub fn get(&self, endpoint: EndpointId) -> Option<&DeclaredEndpoint> {
+    pub fn get(&self, endpoint: EndpointId) -> Option<&ConfiguredEndpoint> {
         self.endpoints.get(&endpoint)
     }
 
     /// All of them.
-    pub fn iter(&self) -> impl Iterator<Item = (EndpointId, &DeclaredEndpoint)> {
+    pub fn iter(&self) -> impl Iterator<Item = (EndpointId, &ConfiguredEndpoint)> {
         self.endpoints.iter().map(|(id, endpoint)| (*id, endpoint))
     }
 }
@@ -93,7 +93,7 @@ struct Body {
 /// What is declared, read anew when it has changed.
 pub(super) struct Known {
     discovered: Discovered,
-    last: Mutex<Option<(Version, Arc<Declared>)>>,
+    last: Mutex<Option<(Version, Arc<ConfiguredFleet>)>>,
 }
 
 /// The revision of the state, and the version of what was discovered.
@@ -104,14 +104,14 @@ impl Known {
         Self { discovered, last: Mutex::default() }
     }
 
-    pub(super) fn get(&self, state: &State, region: &str) -> Arc<Declared> {
+    pub(super) fn get(&self, state: &State, region: &str) -> Arc<ConfiguredFleet> {
         let (mut last, version) = (self.last.lock(), (state.revision(), self.discovered.version()));
         match &*last {
-            Some((known, declared)) if *known == version => Arc::clone(declared),
+            Some((known, configured)) if *known == version => Arc::clone(configured),
             Some(_) | None => {
-                let declared = Arc::new(Declared::of(state, &self.discovered.resources(state), region));
-                *last = Some((version, Arc::clone(&declared)));
-                declared
+                let configured = Arc::new(ConfiguredFleet::of(state, &self.discovered.resources(state), region));
+                *last = Some((version, Arc::clone(&configured)));
+                configured
             }
         }
     }
@@ -145,8 +145,8 @@ mod tests {
             let reply = state.apply(index, 1, &Command { actor: "ann".into(), body: Some(body), ..Command::default() });
             assert!(matches!(reply.outcome, Some(tidegate_proto::v1::reply::Outcome::Applied(_))), "{reply:?}");
             ["eu", "us"].map(|region| {
-                let declared = Declared::of(&state, &[], region);
-                ["a", "b", "c"].map(|name| declared.get(EndpointId::of(name)).map(|endpoint| endpoint.drained))
+                let configured = ConfiguredFleet::of(&state, &[], region);
+                ["a", "b", "c"].map(|name| configured.get(EndpointId::of(name)).map(|endpoint| endpoint.drained))
             })
         };
         let [eu, us] = apply(command::Body::Change(Change { upserts, immediate: true, ..Change::default() }));
