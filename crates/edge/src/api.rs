@@ -1,4 +1,4 @@
-//! What callers and operators can ask an edge: routes and their descriptions, status and gauges.
+//! The edge's HTTP APIs for clients and operators: routes, their descriptions, status and gauges.
 
 pub(crate) mod alarms;
 pub(crate) mod gauges;

@@ -1,4 +1,4 @@
-//! What stays true of one request from its head to its end.
+//! The context of a request: values that do not change after its headers are read.
 
 mod live;
 
@@ -20,7 +20,7 @@ pub(crate) struct RequestContext {
     pub(crate) caller: Arc<Caller>,
     /// What the request asks for beyond tokens at the standard price.
     pub(crate) paid: Option<Box<PaidOptions>>,
-    /// How far the answer has come, for the journal.
+    /// How far the response has come, for the journal.
     pub(crate) live: Live,
     /// What its head says.
     pub(crate) arrived: Arrived,
@@ -36,7 +36,7 @@ pub(crate) struct RequestContext {
     pub(crate) preset: Option<Arc<str>>,
     /// Bytes of the request body.
     pub(crate) request_bytes: usize,
-    /// A probe of the edge itself: no caller waits for the answer.
+    /// A probe of the edge itself: no caller waits for the response.
     pub(crate) is_probe: bool,
 }
 

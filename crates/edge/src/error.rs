@@ -1,7 +1,7 @@
-//! Everything that can go wrong with a request, and how callers learn of it.
+//! The errors of a request, and how they are reported to the client.
 //!
-//! [`EdgeError`] says what happened, [`Fault`] what the caller reads: status, `error_type`, message, and whether asking again helps. An error is
-//! made into a `Fault` once, where it is answered.
+//! [`EdgeError`] says what happened. [`Fault`] is what the client gets: status, `error_type`, message, and whether a retry can help. An
+//! error is converted to a `Fault` once, where the response is written.
 
 mod attempts;
 mod fault;
@@ -130,7 +130,7 @@ pub(crate) enum EdgeError {
         name: &'static str,
         reason: &'static str,
     },
-    /// The control plane gives no answer to a management key.
+    /// The control plane gives no response to a management key.
     Management(ManageError),
     /// What a management key asks is refused.
     ManagementRefused {

@@ -1,4 +1,4 @@
-//! What is known of providers: what failed and what it means for routing, what they refuse, what they have in their caches, and what the region says.
+//! Provider health at the edge: failure classification, learned quirks, prompt cache affinity, and the region's verdicts.
 
 pub(crate) mod affinity;
 pub(crate) mod failure;

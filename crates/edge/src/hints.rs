@@ -1,4 +1,4 @@
-//! What a request's headers say besides who is calling, read in one pass.
+//! The request headers other than authentication, read in one pass.
 //!
 //! Looking a dozen optional names up, one by one, costs more than walking over the handful of headers that a request has.
 

@@ -52,7 +52,7 @@ use crate::worker::Worker;
 use tidegate_wire::mcp::message::{INVALID_REQUEST, Message};
 
 /// Serves a request to `/mcp` or below it. Errors are JSON-RPC responses.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     worker: &Arc<Worker>,
     connection: &ConnectionInfo,
     arrived: Arrived,

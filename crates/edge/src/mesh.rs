@@ -1,4 +1,4 @@
-//! This edge as a member of the mesh: what it takes from control nodes and tells them, and what keeps its region's knowledge fresh.
+//! The edge's part in a mesh: the link to control nodes, shared health, global limits and usage reports.
 
 pub mod control_link;
 pub(crate) mod observing;

@@ -261,8 +261,8 @@ impl Metrics {
     }
 
     /// Counts a probe of a provider's host.
-    pub(crate) fn host_probe(&self, provider: &str, answers: bool) {
-        self.host_probes.with_label_values(&[provider, if answers { "answers" } else { "silent" }]).inc();
+    pub(crate) fn host_probe(&self, provider: &str, is_reachable: bool) {
+        self.host_probes.with_label_values(&[provider, if is_reachable { "answers" } else { "silent" }]).inc();
     }
 
     /// Counts a request of the edge itself to an endpoint that was down.
@@ -317,15 +317,15 @@ impl Metrics {
 
     /// The handles of one model.
     pub(crate) fn model(&self, model: &str) -> ModelMetrics {
-        let metrics = ModelMetrics { answered: std::array::from_fn(|_| OnceLock::new()) };
-        // The counter exists from the beginning, so that a rate can be computed for the first answers.
-        let _ = self.answers(&metrics, Api::Chat, model);
+        let metrics = ModelMetrics { responses: std::array::from_fn(|_| OnceLock::new()) };
+        // The counter exists from the beginning, so that a rate can be computed for the first responses.
+        let _ = self.responses(&metrics, Api::Chat, model);
         metrics
     }
 
-    /// Counts the good answers of a model to callers of an API.
-    pub(crate) fn answers<'m>(&self, metrics: &'m ModelMetrics, api: Api, model: &str) -> &'m IntCounter {
-        metrics.answered[api.index()].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
+    /// Counts the good responses of a model to callers of an API.
+    pub(crate) fn responses<'m>(&self, metrics: &'m ModelMetrics, api: Api, model: &str) -> &'m IntCounter {
+        metrics.responses[api.index()].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
     }
 }
 
@@ -342,22 +342,22 @@ impl EndpointMetrics {
         self.own.attempt(end);
     }
 
-    /// Counts an answer whose tool calls were judged.
+    /// Counts a response whose tool calls were judged.
     pub(crate) fn tool_calls(&self, verdict: ToolVerdict) {
         self.own.tool_calls(verdict);
     }
 
-    /// Counts what an answer used.
+    /// Counts what a response used.
     pub(crate) fn used(&self, usage: &tidegate_ledger::Usage, microdollars: u64, elapsed: Duration) {
         self.pair.used(usage, microdollars, elapsed);
     }
 
-    /// The first token (or the whole answer) came so long after the request was sent.
+    /// The first token (or the whole response) came so long after the request was sent.
     pub(crate) fn first_token(&self, after: Duration) {
         self.pair.first_token(after);
     }
 
-    /// Time between two pieces of a stream.
+    /// Time between two chunks of a stream.
     pub(crate) fn inter_chunk(&self, gap: Duration) {
         self.pair.inter_chunk(gap);
     }
@@ -366,7 +366,7 @@ impl EndpointMetrics {
 /// Handles of one model, resolved once.
 pub(crate) struct ModelMetrics {
     /// One counter for each API, made when it is first needed.
-    answered: [OnceLock<IntCounter>; Api::COUNT],
+    responses: [OnceLock<IntCounter>; Api::COUNT],
 }
 
 fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> prometheus::Result<C> {

@@ -1,4 +1,4 @@
-//! Bytes on connections: with callers over TLS, HTTP/1.1 and HTTP/2, and with providers. Nothing here knows what a request asks for.
+//! Connections to clients (TLS, HTTP/1.1 and HTTP/2) and to providers. Nothing here interprets a request.
 
 pub(crate) mod body;
 pub(crate) mod coding;

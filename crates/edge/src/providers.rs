@@ -1,4 +1,4 @@
-//! What the edge asks of providers outside of requests: tokens, the models and load of inference servers, and `tidegate check --probe`.
+//! Background calls to providers: tokens, the models and load of inference servers, and `tidegate check --probe`.
 
 mod engines;
 mod issuer_keys;

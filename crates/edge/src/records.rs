@@ -1,4 +1,4 @@
-//! What is kept of requests that have ended.
+//! Logs and records of finished requests.
 
 pub(crate) mod access_log;
 pub(crate) mod content;

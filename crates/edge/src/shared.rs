@@ -1,4 +1,4 @@
-//! What all requests of an edge share, on whatever worker they run.
+//! The state that all workers of an edge share.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -50,7 +50,7 @@ pub(crate) struct Shared {
     pub(crate) limits_changed: Notify,
     /// How fresh the keys are.
     pub(crate) contact: Freshness,
-    /// Keys whose running answers end.
+    /// Keys whose running responses end.
     pub(crate) revoked_keys: RevokedKeys,
     /// Passes the calls of management keys on to the control plane.
     pub(crate) management: Management,
@@ -73,9 +73,9 @@ pub(crate) struct Shared {
     pub(crate) totals: TotalsSource,
     /// The totals on control nodes; `None` on a standalone edge.
     pub(crate) mesh_totals: Option<MeshTotals>,
-    /// Judges the tool calls of answers.
+    /// Judges the tool calls of responses.
     pub(crate) tool_judge: Judge,
-    /// Prompts and answers of keys that opted in.
+    /// Prompts and responses of keys that opted in.
     pub(crate) content: ContentSink,
     pub(crate) affinity: AffinityTable,
     /// What endpoints were seen to refuse.

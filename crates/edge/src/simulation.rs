@@ -50,7 +50,7 @@ use crate::spend::totals::TotalsSource;
 use crate::storage::Storage;
 use crate::worker::Workers;
 
-/// The answer that a caller would get.
+/// The response that a caller would get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     /// The request would be sent to an endpoint.

@@ -1,4 +1,4 @@
-//! What requests may use, what they used and what it cost: limits, bills, the ledger and its sums.
+//! Limits, billing and the ledger with its usage totals.
 
 pub(crate) mod alerts;
 pub(crate) mod bill;

@@ -1,4 +1,4 @@
-//! Who is calling: API keys, known only by their digests.
+//! Authenticates clients by API key. Only digests of the keys are stored.
 //!
 //! A key is found by its BLAKE3 digest, keyed with the mesh's pepper when there is one. A digest of 256 random bits cannot be guessed
 //! or steered, so looking it up in a hash map leaks nothing; a slow password hash would only be a self-made denial of service. An
@@ -61,7 +61,7 @@ pub(crate) struct Caller {
     pub(crate) management: bool,
     /// A key that has a `person`.
     pub(crate) is_personal_key: bool,
-    /// A spend budget is near its end, so that the most an answer can cost is reserved.
+    /// A spend budget is near its end, so that the most a response can cost is reserved.
     pub(crate) near_end: AtomicBool,
     pub(crate) policy: Arc<Policy>,
     /// See [`Caller::resolve`].
@@ -383,7 +383,7 @@ impl Caller {
         self.account.load_full().unwrap_or_else(|| self.resolve(&Arc::default()))
     }
 
-    /// Whether the prompts and answers of this key may be stored.
+    /// Whether the prompts and responses of this key may be stored.
     pub(crate) fn stores_content(&self) -> bool {
         self.policy.own.store_content || self.is_personal_key && self.account().person.as_ref().is_some_and(|person| person.stores_content)
     }

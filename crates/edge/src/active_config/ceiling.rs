@@ -1,4 +1,4 @@
-//! The most that an answer of a model can cost, whichever endpoint gives it.
+//! The maximum cost of a model's response, over all of its endpoints.
 
 use tidegate_ledger::{Metered, PriceOptions, PriceTable, Rate};
 
@@ -9,7 +9,7 @@ pub(crate) struct Ceiling {
     pub(crate) completion: u64,
     pub(crate) request: u64,
     pub(crate) image: u64,
-    /// Longest answer of any endpoint, tokens.
+    /// Longest response of any endpoint, tokens.
     pub(crate) longest: u32,
     /// Every endpoint is free.
     pub(crate) free: bool,

@@ -51,10 +51,10 @@ impl Server {
         let is_provider = |target: &ResourceId| target.kind == Kind::Provider.as_str() && target.name == provider;
         let has = |action| mesh.overrides.iter().any(|one| one.action() == action && one.target.as_ref().is_some_and(is_provider));
         let (drained, pinned) = (has(OverrideAction::Drain), has(OverrideAction::Pin));
-        let declared = mesh.endpoints.iter().filter(|endpoint| endpoint.provider == provider);
-        let declared: HashSet<String> = declared.map(|endpoint| endpoint.upstream_model.clone()).collect();
+        let configured = mesh.endpoints.iter().filter(|endpoint| endpoint.provider == provider);
+        let configured: HashSet<String> = configured.map(|endpoint| endpoint.upstream_model.clone()).collect();
         let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
-        for served in self.compiled.iter().filter(|served| !declared.contains(&served.name)) {
+        for served in self.compiled.iter().filter(|served| !configured.contains(&served.name)) {
             let mapped = self.config.models.iter().find(|(name, _)| *name == served.name).map(|(_, slug)| slug.clone());
             let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", plain_name(&served.name)));
             let name = format!("{slug}@{provider}");

@@ -5,7 +5,7 @@ pub(crate) fn of(parts: &[&[u8]]) -> u64 {
     let length = parts.iter().map(|part| LENGTH + part.len()).sum();
     let mut short = [0; SHORT];
     let hash = match short.get_mut(..length) {
-        // Put together first: hashing one short text costs half of feeding a hasher piece by piece.
+        // Put together first: hashing one short text costs half of feeding a hasher incrementally.
         Some(text) => {
             let mut rest = &mut *text;
             for part in parts {

@@ -1,4 +1,4 @@
-//! Requests to a provider that are not for a model: its list of models, its metrics, a token count, a message of MCP.
+//! Requests to a provider other than inference: its model list, its metrics, a token count, or an MCP message.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -21,7 +21,7 @@ pub(crate) struct Management {
     taken: watch::Sender<u64>,
 }
 
-/// Why a call has no answer.
+/// Why a call has no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum ManageError {
     /// The edge is configured by a file.
@@ -85,7 +85,7 @@ impl Management {
             Err(_elapsed) => return Err(ManageError::Unknown),
         };
         let mut taken = self.taken.subscribe();
-        // A timeout is no error: the edge then takes the change in a moment after the answer.
+        // A timeout is no error: the edge then takes the change in a moment after the response.
         let _ = timeout(TAKE_IN, taken.wait_for(|taken| *taken >= reply.revision)).await;
         Ok(reply)
     }

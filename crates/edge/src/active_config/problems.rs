@@ -1,4 +1,4 @@
-//! What is not as it should be with this edge, and since when.
+//! The current problems of this edge, and when each began.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

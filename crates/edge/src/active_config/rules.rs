@@ -39,20 +39,20 @@ pub(crate) struct Guardrails {
 
 /// Compiles rules, each combination once: many keys have the same.
 #[derive(Debug, Default)]
-pub(crate) struct RuleBook {
+pub(crate) struct RuleCompiler {
     mesh: Rules,
     guardrails: Vec<GuardrailConfig>,
     combined: Mutex<HashMap<[Rules; 4], Arc<ActiveRules>>>,
     compiled: Mutex<HashMap<Vec<String>, Arc<Guardrails>>>,
 }
 
-impl PartialEq for RuleBook {
+impl PartialEq for RuleCompiler {
     fn eq(&self, other: &Self) -> bool {
         (&self.mesh, &self.guardrails) == (&other.mesh, &other.guardrails)
     }
 }
 
-impl RuleBook {
+impl RuleCompiler {
     pub(crate) fn new(mesh: &Rules, guardrails: &[GuardrailConfig]) -> Self {
         Self { mesh: mesh.clone(), guardrails: guardrails.to_vec(), ..Self::default() }
     }
@@ -154,8 +154,8 @@ mod tests {
     fn a_key_cannot_switch_on_what_its_organization_switched_off() {
         let off = Rules { cache: Some(CacheMode::Off), trust_user: Some(false), ..Rules::default() };
         let on = Rules { cache: Some(CacheMode::Always), trust_user: Some(true), store_responses: Some(true), ..Rules::default() };
-        let book = RuleBook::default();
-        let summary = |own| book.combine(own).unwrap().map(|rules| (rules.cache, rules.trusted_users, rules.store_responses));
+        let compiler = RuleCompiler::default();
+        let summary = |own| compiler.combine(own).unwrap().map(|rules| (rules.cache, rules.trusted_users, rules.store_responses));
         assert_eq!(summary([Some(&off), None, None, Some(&on)]), Some((CacheMode::Off, None, true)));
         assert_eq!(summary([None, Some(&on), None, None]), Some((CacheMode::Always, Some(MAX_USERS), true)));
         assert_eq!(summary([None, None, None, Some(&Rules::default())]), None);
@@ -164,6 +164,6 @@ mod tests {
     #[test]
     fn an_unknown_guardrail_is_an_error() {
         let rules = Rules { guardrails: vec!["gone".to_owned()], ..Rules::default() };
-        assert_eq!(RuleBook::default().combine([None, None, None, Some(&rules)]).unwrap_err(), "there is no guardrail `gone`");
+        assert_eq!(RuleCompiler::default().combine([None, None, None, Some(&rules)]).unwrap_err(), "there is no guardrail `gone`");
     }
 }

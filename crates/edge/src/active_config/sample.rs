@@ -1,16 +1,16 @@
-//! Which answers of an endpoint are looked at more closely.
+//! Samples the responses of an endpoint for closer inspection.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tidegate_routing::Timestamp;
 
-/// A rate limit for the sampled answers of one endpoint: now and then one, after a pause several. Holds the time until which places are taken, in
+/// A rate limit for the sampled responses of one endpoint: now and then one, after a pause several. Holds the time until which places are taken, in
 /// microseconds; a place takes one [`INTERVAL`], as in the generic cell rate algorithm.
 #[derive(Default)]
 pub(crate) struct Sample(AtomicU64);
 
 impl Sample {
-    /// Takes an answer into the sample, if there is room.
+    /// Takes a response into the sample, if there is room.
     pub(crate) fn takes(&self, now: Timestamp) -> bool {
         let now = now.micros();
         let next = |until: u64| {
@@ -21,7 +21,7 @@ impl Sample {
     }
 }
 
-/// Microseconds: two answers a second. The rate of bad calls needs a few hundred in two hours, and what is sampled holds a copy of its tools.
+/// Microseconds: two responses a second. The rate of bad calls needs a few hundred in two hours, and what is sampled holds a copy of its tools.
 const INTERVAL: u64 = 500_000;
 /// Answers at once, so that an endpoint with little traffic has all of them judged.
 const BURST: u64 = 20;

@@ -1,4 +1,4 @@
-//! Gauges that exist for alerts; nobody needs them while all is well.
+//! Gauges that only alerts use.
 
 use std::sync::{Arc, Weak};
 

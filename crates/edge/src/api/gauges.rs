@@ -1,4 +1,4 @@
-//! Gauges that are computed when they are scraped: what health says of each endpoint now, and what is open.
+//! Gauges that are computed at scrape time: the current health of each endpoint, and counts of what is open.
 //!
 //! All of them belong to this collector: a registry asks its collectors in any order, so a gauge of another collector could still show its value
 //! from the scrape before.

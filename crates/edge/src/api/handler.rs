@@ -95,7 +95,7 @@ impl Service for Worker {
         self.shared.metrics.tls_handshake(listener, end);
     }
 
-    fn answer(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send {
+    fn respond(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send {
         handle(self, connection, request)
     }
 
@@ -119,7 +119,7 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
     let from_a_page = request.head.fields.get("origin").is_some();
     let mut reply =
-        answer(worker, connection, arrived, request).await.unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
+        respond(worker, connection, arrived, request).await.unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
     // Not where callers need no key: there, any web page that somebody visits could read answers.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
@@ -142,7 +142,7 @@ fn refusal(shared: &Shared, api: Option<Api>, error: &EdgeError, id: &Arc<str>, 
     fault.into_reply(api.unwrap_or_default()).with_id(id)
 }
 
-async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: Arrived, request: Request) -> Result<Reply, EdgeError> {
+async fn respond(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: Arrived, request: Request) -> Result<Reply, EdgeError> {
     let (method, path) = (&request.head.method, request.head.path());
     let below = below(path);
     if below == Some(arrived.api.path()) && method == Method::POST {
@@ -150,7 +150,7 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
     }
     let shared = &worker.shared;
     if path.strip_prefix(Api::Mcp.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
-        return Box::pin(mcp::answer(worker, connection, Arrived { api: Api::Mcp, ..arrived }, request)).await;
+        return Box::pin(mcp::respond(worker, connection, Arrived { api: Api::Mcp, ..arrived }, request)).await;
     }
     let Some(below) = below else {
         let reply = root(shared, &request.head)?;
@@ -169,13 +169,13 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
         }
         Action::CountTokens => {
             let (id, created_ms) = (Arc::clone(&arrived.id), arrived.created_ms);
-            let reply = Box::pin(count_tokens::answer(worker, connection, arrived, request)).await?;
+            let reply = Box::pin(count_tokens::respond(worker, connection, arrived, request)).await?;
             account(shared, &id, created_ms, reply.status.as_u16(), "");
             Ok(reply)
         }
         Action::Keys(operation) => {
             let handle = segments.first().map(|segment| decoded(segment)).unwrap_or_default();
-            let reply = Box::pin(keys::answer(operation, handle, shared, connection, request)).await?;
+            let reply = Box::pin(keys::respond(operation, handle, shared, connection, request)).await?;
             account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
             Ok(reply)
         }
@@ -198,8 +198,8 @@ async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived: 
                     }
                     reply
                 }
-                Action::Stored(asked) => Box::pin(responses::answer(asked, &reading)).await?,
-                Action::Account(which) => Box::pin(account::answer(which, &reading)).await?,
+                Action::Stored(asked) => Box::pin(responses::respond(asked, &reading)).await?,
+                Action::Account(which) => Box::pin(account::respond(which, &reading)).await?,
                 Action::Call | Action::Generate { .. } | Action::CountTokens | Action::Keys(_) | Action::Preflight(_) => {
                     return Err(no_route(method, path));
                 }
@@ -326,7 +326,7 @@ impl<'a> Query<'a> {
     }
 }
 
-pub(crate) fn value_answer(value: &Value) -> Reply {
+pub(crate) fn json_response(value: &Value) -> Reply {
     Reply::json(value.to_string())
 }
 
@@ -345,7 +345,7 @@ fn preflight(allowed: &'static str, asked: &Fields) -> Reply {
 
 /// The header in which SDKs made by Stainless count their own retries.
 const STAINLESS_RETRIES: &str = "x-stainless-retry-count";
-/// Headers of an answer that scripts of a page may read, besides the few that they may always read.
+/// Headers of a response that scripts of a page may read, besides the few that they may always read.
 const EXPOSED: &str = "x-generation-id, retry-after, retry-after-ms, x-should-retry, x-ratelimit-limit, x-ratelimit-remaining, \
     x-ratelimit-reset, x-tidegate-changed, x-tidegate-unknown, x-tidegate-guardrails, x-tidegate-fallback, \
     x-openrouter-cache-status, x-openrouter-cache-age, x-openrouter-cache-ttl, x-openrouter-cache-source-id, \
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_names_every_method_it_answers() {
+    fn a_path_names_every_method_it_serves() {
         for route in ROUTES {
             let allowed = allowed(&route.path.replace(['{', '}'], "")).expect("a route of the table");
             assert!(allowed.contains(route.method.as_str()), "{} {}: {allowed}", route.method, route.path);

@@ -1,4 +1,4 @@
-//! Since when something is not as it should be, for `/status` and the metrics.
+//! Tracks when a problem began, for `/status` and the metrics.
 
 use std::sync::Arc;
 

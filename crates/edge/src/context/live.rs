@@ -1,4 +1,4 @@
-//! How far an answer has come, as the journal's thread may see it at any time.
+//! The progress of a running response, which the journal's thread can read at any time.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tidegate_ledger::Usage;
 use tidegate_routing::{CredentialIndex, EndpointIndex, ReplicaHealth, Timestamp};
 
-/// Written by the request's own thread, read by the journal's. The values are independent: a reader may see one that is a piece newer than
+/// Written by the request's own thread, read by the journal's. The values are independent: a reader may see one that is a chunk newer than
 /// another, which is no more than what a crash may lose anyway.
 #[derive(Debug, Default)]
 pub(crate) struct Live {

@@ -142,7 +142,7 @@ async fn settle_unfinished(gate: Arc<Gate>, mut left: Vec<Settlement>) {
     tracing::warn!(settlements = left.len(), "what an earlier process held was left to expire as consumed");
 }
 
-/// Settles from the end of `left` on, until the store gives no answer; what is not settled stays in `left`.
+/// Settles from the end of `left` on, until the store gives no response; what is not settled stays in `left`.
 async fn settle_all(gate: &Gate, left: &mut Vec<Settlement>) -> Result<(), StoreError> {
     while !left.is_empty() {
         let some = left.len().saturating_sub(UNFINISHED_AT_ONCE);
@@ -150,8 +150,8 @@ async fn settle_all(gate: &Gate, left: &mut Vec<Settlement>) -> Result<(), Store
         for settlement in &left[some..] {
             telling.push(gate.settle_journalled(settlement));
         }
-        while let Some(answer) = telling.next().await {
-            answer?;
+        while let Some(response) = telling.next().await {
+            response?;
         }
         drop(telling);
         left.truncate(some);

@@ -1,4 +1,4 @@
-//! How the attempts of one request failed, and what its caller reads when none gave an answer.
+//! Collects the failed attempts of a request, and chooses the client's error if all of them fail.
 
 use std::time::Duration;
 
@@ -156,7 +156,7 @@ impl FailedAttempts {
             Some(Reason::Deadline) => {
                 Fault::of(ErrorType::Timeout, "The time granted for this request was up before a provider could be asked.")
             }
-            // No provider was asked, because the answer is known: it is the one that the last request got.
+            // No provider was asked, because the response is known: it is the one that the last request got.
             _ if self.blocked_by == Some(BlockReason::RateLimited) => self.rate_limited(retry_after),
             _ => Fault {
                 retry_after: retry_after.or(Some(OUTAGE_WAIT)),

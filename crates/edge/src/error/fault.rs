@@ -1,4 +1,4 @@
-//! What a caller reads: status, `error_type`, message, and whether asking again helps.
+//! An error as the client gets it: status, `error_type`, message, and whether a retry can help.
 
 use std::time::Duration;
 
@@ -110,7 +110,7 @@ impl Fault {
         })
     }
 
-    /// The answer to a caller of this API, before any byte was sent.
+    /// The response to a caller of this API, before any byte was sent.
     pub(crate) fn into_reply(self, api: Api) -> Reply {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut reply = Reply::whole(status, Content::Json, self.with_body(|body| body.to_json(api)));

@@ -1,6 +1,6 @@
 //! Which endpoint has a conversation's prompt in its cache.
 //!
-//! An entry is armed by an answer that showed cache use (or by any success of a request with a session id), lives as long as the
+//! An entry is armed by a response that showed cache use (or by any success of a request with a session id), lives as long as the
 //! endpoint's cache does after its last use, and is dropped when that endpoint fails. Memory is bounded; losing an entry costs a cache
 //! miss at the provider, nothing else. Conversations without an entry, and all of them where a region has several edges, are placed by their hash.
 

@@ -1,4 +1,4 @@
-//! Attempts that failed: what is known of them, and what that means for routing.
+//! Classifies failed attempts for routing.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! What this edge learnt of endpoints that refuse a field although the table of quirks says that they take it.
+//! Learned quirks: request fields that an endpoint rejects although the table of quirks lists them as supported.
 //!
-//! `tidegate_wire` decides what is a lesson; this module keeps the lessons, by endpoint. They survive reloads and are lost with the process.
-//! While nothing was learnt, a request reads only one number.
+//! `tidegate_wire` decides what is learned, and this module stores it by endpoint. Learned quirks survive a reload but not a restart. While
+//! there are none, a request reads only one counter.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(crate) struct LearnedQuirks {
 
 struct Known {
     endpoint: Arc<str>,
-    lessons: RefusedFields,
+    refusals: RefusedFields,
 }
 
 impl LearnedQuirks {
@@ -33,11 +33,11 @@ impl LearnedQuirks {
         let Some(field) = refused_field(call, failure) else { return };
         let mut endpoints = self.endpoints.lock();
         let known =
-            endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), lessons: RefusedFields::default() });
-        let Some(lesson) = known.lessons.hear(field, key, now) else { return };
+            endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), refusals: RefusedFields::default() });
+        let Some(refusal) = known.refusals.hear(field, key, now) else { return };
         self.learnt.fetch_add(1, Ordering::Relaxed);
         drop(endpoints);
-        let instead = if lesson.left_out { "left out for a day" } else { "such requests go elsewhere for a day" };
+        let instead = if refusal.left_out { "left out for a day" } else { "such requests go elsewhere for a day" };
         tracing::warn!(endpoint = %target.name, field, instead, "an endpoint rejects a field that it should accept");
     }
 
@@ -50,10 +50,10 @@ impl LearnedQuirks {
         let endpoints = self.endpoints.lock();
         let fields: Vec<String> = endpoints
             .get(&target.id)?
-            .lessons
+            .refusals
             .holding(now)
-            .filter(|lesson| lesson.left_out)
-            .map(|lesson| lesson.field.to_owned())
+            .filter(|refusal| refusal.left_out)
+            .map(|refusal| refusal.field.to_owned())
             .collect();
         drop(endpoints);
         if fields.is_empty() {
@@ -67,8 +67,8 @@ impl LearnedQuirks {
     /// The field of `call` because of which `target` must not get it.
     pub(crate) fn keeps_away(&self, target: &Target, call: &Call, now: u64) -> Option<&'static str> {
         let endpoints = self.endpoints.lock();
-        let mut away = endpoints.get(&target.id)?.lessons.holding(now).filter(|lesson| !lesson.left_out);
-        away.find(|lesson| call.field(lesson.field).is_some()).map(|lesson| lesson.field)
+        let mut away = endpoints.get(&target.id)?.refusals.holding(now).filter(|refusal| !refusal.left_out);
+        away.find(|refusal| call.field(refusal.field).is_some()).map(|refusal| refusal.field)
     }
 
     /// Nothing was ever learnt.
@@ -79,8 +79,9 @@ impl LearnedQuirks {
     /// The lessons in force, sorted by endpoint name and field.
     pub(crate) fn current(&self, now: u64) -> Vec<(Arc<str>, RefusedField)> {
         let endpoints = self.endpoints.lock();
-        let lessons = endpoints.values().flat_map(|known| known.lessons.holding(now).map(|lesson| (Arc::clone(&known.endpoint), *lesson)));
-        let mut current: Vec<_> = lessons.collect();
+        let refusals =
+            endpoints.values().flat_map(|known| known.refusals.holding(now).map(|refusal| (Arc::clone(&known.endpoint), *refusal)));
+        let mut current: Vec<_> = refusals.collect();
         current.sort_by(|a, b| (&a.0, a.1.field).cmp(&(&b.0, b.1.field)));
         current
     }
@@ -91,16 +92,16 @@ impl LearnedQuirks {
             return Vec::new();
         }
         let endpoints = self.endpoints.lock();
-        let declared = endpoints.iter().filter_map(|(id, known)| Some((state.endpoint(state.endpoint_by_id(*id)?).id().0, known)));
-        let lessons = declared.flat_map(|(endpoint, known)| known.lessons.holding(now).map(move |lesson| (endpoint, lesson)));
+        let configured = endpoints.iter().filter_map(|(id, known)| Some((state.endpoint(state.endpoint_by_id(*id)?).id().0, known)));
+        let fields = configured.flat_map(|(endpoint, known)| known.refusals.holding(now).map(move |refusal| (endpoint, refusal)));
         let refusals =
-            lessons.map(|(endpoint, lesson)| FieldRefusal { endpoint, field: lesson.field.to_owned(), left_out: lesson.left_out });
+            fields.map(|(endpoint, refusal)| FieldRefusal { endpoint, field: refusal.field.to_owned(), left_out: refusal.left_out });
         refusals.take(MOST_REPORTED).collect()
     }
 
     /// How many lessons of each endpoint hold.
     pub(crate) fn counts(&self, now: u64) -> Vec<(u64, usize)> {
-        self.endpoints.lock().iter().map(|(endpoint, known)| (*endpoint, known.lessons.holding(now).count())).collect()
+        self.endpoints.lock().iter().map(|(endpoint, known)| (*endpoint, known.refusals.holding(now).count())).collect()
     }
 }
 

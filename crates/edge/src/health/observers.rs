@@ -48,9 +48,9 @@ impl Observers {
     }
 
     /// Notes whether the host of an endpoint that gets no requests answers.
-    pub(crate) fn host_probed(&self, endpoint: EndpointId, answers: bool) {
+    pub(crate) fn host_probed(&self, endpoint: EndpointId, is_reachable: bool) {
         if let Some(observer) = self.known.lock().get_mut(&endpoint) {
-            observer.host_probed(answers);
+            observer.host_probed(is_reachable);
         }
     }
 

@@ -1,7 +1,7 @@
-//! Whether providers make tool calls that callers can carry out: a sample of the answers is judged once the callers have them.
+//! Validates the tool calls in a sample of responses, after the client has received them.
 //!
-//! While an answer is relayed, sampling it costs a copy of the request's tools and of the pieces of its calls; any other answer costs only the
-//! check of a flag. The judging happens in a task beside the workers, one answer after the other; when it falls behind, answers are left out, not
+//! While a response is relayed, sampling it costs a copy of the request's tools and of the chunks of its calls; any other response costs only the
+//! check of a flag. The judging happens in a task beside the workers, one response after the other; when it falls behind, responses are left out, not
 //! kept.
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
 
-/// Whether the calls of an answer to this request, which has tools, are to be judged. To be asked once per answer.
+/// Whether the calls of a response to this request, which has tools, are to be judged. To be asked once per response.
 pub(crate) fn is_sampled(call: &Call, target: &Target, now: Timestamp) -> bool {
     target.tool_sample.takes(now)
         && call.tools_bytes() <= MOST_TOOLS
@@ -24,7 +24,7 @@ pub(crate) fn is_sampled(call: &Call, target: &Target, now: Timestamp) -> bool {
         && matches!(call.field("n"), None | Some("1"))
 }
 
-/// What a sampled answer will be judged by.
+/// What a sampled response will be judged by.
 pub(crate) struct Sampled {
     pub(crate) endpoint: EndpointIndex,
     /// The request's `tools`.
@@ -33,21 +33,21 @@ pub(crate) struct Sampled {
     pub(crate) is_comparable: bool,
 }
 
-/// The calls of an answer that was given to its caller.
+/// The calls of a response that was given to its caller.
 pub(crate) enum ResponseToolCalls {
-    /// Somewhere in a whole answer.
+    /// Somewhere in a whole response.
     Within(Bytes),
     Gathered(Box<ToolCalls>),
 }
 
-/// An answer to be judged.
+/// A response to be judged.
 pub(crate) struct Case {
     pub(crate) context: Arc<RequestContext>,
     pub(crate) sampled: Sampled,
     pub(crate) made: ResponseToolCalls,
 }
 
-/// The queue of answers to be judged.
+/// The queue of responses to be judged.
 pub(crate) struct Judge(Sender<Case>);
 
 impl Judge {
@@ -57,10 +57,10 @@ impl Judge {
         (Self(cases), judged)
     }
 
-    /// Hands an answer over. An answer that ended before its calls were complete says nothing about them, and one that finds no room is left out.
+    /// Hands a response over. A response that ended before its calls were complete says nothing about them, and one that finds no room is left out.
     pub(crate) fn submit(&self, facts: &Facts, case: Case) {
         let is_whole = matches!(facts.finish_reason, Some(FinishReason::ToolCalls | FinishReason::Stop));
-        let is_short = !matches!(&case.made, ResponseToolCalls::Within(answer) if answer.len() > MOST_ANSWER);
+        let is_short = !matches!(&case.made, ResponseToolCalls::Within(response) if response.len() > MAX_RESPONSE_BYTES);
         if is_whole && is_short && facts.tool_calls > 0 {
             let _ = self.0.try_send(case);
         }
@@ -85,7 +85,7 @@ fn judge(case: &Case, now: Timestamp) {
     let Case { context, sampled, made } = case;
     let Some(tools) = sampled.tools.as_chat() else { return };
     let verdict = match made {
-        ResponseToolCalls::Within(answer) => ToolVerdict::of(&tools, &ToolCalls::of_answer(context.arrived.api, answer)),
+        ResponseToolCalls::Within(response) => ToolVerdict::of(&tools, &ToolCalls::of_response(context.arrived.api, response)),
         ResponseToolCalls::Gathered(calls) => ToolVerdict::of(&tools, calls),
     };
     let Some(verdict) = verdict else { return };
@@ -97,7 +97,7 @@ fn judge(case: &Case, now: Timestamp) {
 
 /// Bytes of `tools`. Agents with dozens of tools send 20 to 60 KB.
 const MOST_TOOLS: u64 = 128 * 1024;
-/// Bytes of a whole answer.
-const MOST_ANSWER: usize = 256 * 1024;
+/// Bytes of a whole response.
+const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 /// A few milliseconds of judging.
 const MOST_WAITING: usize = 256;

@@ -1,4 +1,4 @@
-//! One try at a server, as health, limits and records see it. There is never a second one.
+//! One attempt at an MCP server, with its health, limits and record. MCP messages are never retried.
 
 use std::sync::Arc;
 
@@ -122,7 +122,7 @@ impl Attempt {
                 };
                 if outcome.is_ok() {
                     let now = generation.now();
-                    generation.answered(now);
+                    generation.record_first_response(now);
                     generation.committed();
                 }
                 let upstream_status = if let AttemptEnd::Server(status) = end { Some(status) } else { None };

@@ -1,4 +1,4 @@
-//! A client's message on its way to a server: its part in each step of [`admit`].
+//! Implements each step of [`admit`] for a client's MCP message.
 
 use std::sync::Arc;
 

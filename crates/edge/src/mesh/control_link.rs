@@ -1,9 +1,11 @@
-//! Following the control plane: one stream to any control node, and what is done with what comes.
+//! The edge's link to the control plane: one stream to any control node.
 //!
-//! The control plane is never between a caller and an answer. Requests read what is in memory; this task, off their path, replaces it when
-//! something newer has proven itself. While no control node can be reached everything goes on as it was, and a restarted edge begins with what it
-//! kept ([`last_good`](self)). The parts: `nodes` says where to connect, [`Replica`] holds what was received, `trial` compiles it without
-//! trusting it, `guard` keeps a configuration that killed the process from killing the next one.
+//! The control plane is never on the request path. Requests read the configuration in memory, and this task replaces it after a newer one
+//! has been validated. While no control node is reachable, the edge keeps serving, and after a restart it loads its saved state
+//! ([`last_good`](self)).
+//!
+//! `nodes` chooses a control node. [`Replica`] holds the received state. `trial` compiles and tests it. `guard` prevents a configuration
+//! that crashed the process from crashing the next one.
 
 mod follow;
 mod guard;

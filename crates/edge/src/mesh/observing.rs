@@ -1,4 +1,4 @@
-//! Keeps what is known of every endpoint up to date while nobody asks for it.
+//! Updates the health state of every endpoint periodically, also without traffic.
 
 use std::sync::Arc;
 use std::time::Duration;

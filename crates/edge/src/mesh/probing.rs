@@ -1,9 +1,9 @@
-//! Probes endpoints that are down and that no caller asks for, so that the end of an outage is noticed without callers.
+//! Probes endpoints that are down and get no traffic, to detect the end of an outage.
 //!
-//! Callers' requests go first. Where none comes for a few seconds, the provider is asked for its list of models: that is free, but shows only
-//! that the host answers, so it closes no breaker. Where the owner of the mesh has set money aside for it, a small request of the edge's own is
-//! sent instead, which counts as a caller's would. Only the edge with the region's token probes; an edge that does not hear from its region
-//! probes by itself.
+//! Client requests have priority. After a few seconds without one, the edge asks the provider for its model list. That is free, but shows
+//! only that the host is reachable, so it closes no circuit breaker. If the operator has set a probe budget, the edge sends a small
+//! inference request instead, which counts like a client's. Only the edge with the region's probe token probes. An edge without contact to
+//! its region probes on its own.
 
 mod host;
 mod paid;
@@ -29,7 +29,7 @@ pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdo
     let pool = Pool::new(Tasks::new());
     let (mut turns, mut paid) = (Turns::default(), Paid::default());
     loop {
-        // Dropping the second branch is safe: what is due is looked up anew each time, and an answer counts when it is there.
+        // Dropping the second branch is safe: what is due is looked up anew each time, and a response counts when it is there.
         tokio::select! {
             biased;
             () = stop.requested() => return,

@@ -1,4 +1,4 @@
-//! This edge's part in shared health: what it reports, and what it makes of what the region says.
+//! The edge's part in shared health: it reports its results, and applies the region's view.
 //!
 //! The control link owns the connection and calls in here: [`HealthLink::report`] every [`HealthLink::interval`], [`HealthLink::resend`] first
 //! thing on a new connection, [`HealthLink::heard`] for each view. No sockets here, and no work on the path of a request: routing only reads the

@@ -1,5 +1,4 @@
-//! Keeps the store of counters in line with the ledger: new limits begin with what was spent before, and a store that has lost something gets it
-//! again.
+//! Restores the quota store from the ledger: for new limits, which start with the earlier spend, and after the store has lost data.
 
 use std::collections::HashSet;
 use std::future::pending;
@@ -205,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_doubt_is_answered_several_times_and_ever_more_slowly() {
+    fn a_doubt_is_probed_several_times_and_ever_more_slowly() {
         let mut rounds = Rounds::default();
         assert!(rounds.heeds_doubt());
         rounds.doubted();

@@ -1,8 +1,7 @@
-//! Limits that span regions, on this edge: a task that reports what is used and takes over what home answers.
+//! The edge's task for global limits: it reports usage, and applies the shares that the leader allocates.
 //!
-//! The reporter decides what is reported when (`quota`); here it is given the time, the counters of the store, and the way to home, which is
-//! the stream of the control link. Without a control plane, or while fewer than two regions are declared, nothing is shared and a limit is
-//! what it says.
+//! The reporter in `quota` decides what to report and when. This module gives it the time, the quota store's counters, and the control
+//! link. Without a control plane, or with fewer than two regions, each limit applies in full.
 
 mod gauges;
 
@@ -32,7 +31,7 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
             () = shares.leader().needed() => {}
             () = tokio::time::sleep(TICK) => {}
         }
-        for assign in shared.share_link.answers() {
+        for assign in shared.share_link.responses() {
             take(&mut reporter, &shares, assign, store_now(&shared));
         }
         if !shared.share_link.is_linked() || !shared.state.load().owners.is_shared() {
@@ -53,7 +52,7 @@ fn store_now(shared: &Shared) -> u64 {
     shared.clock.unix_micros().saturating_add_signed(shared.quotas.gate().store().ahead())
 }
 
-/// Adds to each report what was spent. A budget whose counter gives no answer is not reported: without it nothing can be said.
+/// Adds to each report what was spent. A budget whose counter gives no response is not reported: without it nothing can be said.
 async fn counted(shared: &Shared, reporter: &mut ShareReporter, due: Vec<Due>) -> Vec<ShareReport> {
     let mut reports = Vec::with_capacity(due.len());
     let mut reading = FuturesUnordered::new();
@@ -89,7 +88,7 @@ async fn spent(shared: &Shared, due: &Due) -> Option<u64> {
 
 fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64) {
     let now = monotonic();
-    // Also an empty answer says that home is there.
+    // Also an empty response says that home is there.
     shares.leader().heard(now);
     if !assign.unknown.is_empty() {
         tracing::debug!(count = assign.unknown.len(), "home does not know some shared limits yet, or any more");
@@ -101,7 +100,7 @@ fn take(reporter: &mut ShareReporter, shares: &Shares, assign: Assign, wall: u64
 
 /// How often the reporter is asked what is due.
 const TICK: Duration = Duration::from_millis(250);
-/// Microseconds after which a message goes out though there is nothing to report: the answer says whether home is there.
+/// Microseconds after which a message goes out though there is nothing to report: the response says whether home is there.
 const HEARTBEAT: u64 = 3_000_000;
 /// Counters that are read at once.
 const READ_AT_ONCE: usize = 32;

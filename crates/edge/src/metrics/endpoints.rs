@@ -1,4 +1,4 @@
-//! What is counted of each endpoint: how attempts ended, and what became of tool calls.
+//! Metrics per endpoint: the results of attempts and of tool calls.
 //!
 //! A counter of the registry has its name, its help text and its labels beside its number, a kilobyte in all. There are tens of thousands of
 //! endpoints, nearly all of which only ever succeed, so an endpoint has only its numbers, and they become counters when metrics are gathered.
@@ -63,7 +63,7 @@ impl Counts {
         self.attempts.count(&ATTEMPTS, end.label());
     }
 
-    /// Counts an answer whose tool calls were judged.
+    /// Counts a response whose tool calls were judged.
     pub(super) fn tool_calls(&self, verdict: ToolVerdict) {
         self.tool_calls.count(&TOOL_CALLS, verdict.as_str());
     }

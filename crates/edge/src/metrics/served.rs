@@ -1,7 +1,7 @@
-//! What is counted of each model at each provider.
+//! Metrics per model and provider.
 //!
-//! Every answer adds to a dozen numbers of the pair that served it, of which there may be thousands. As metrics of their own, these numbers and
-//! histograms would be scattered in memory: one answer would touch seventeen cache lines; here a pair takes three. They become metrics of the
+//! Every response adds to a dozen numbers of the pair that served it, of which there may be thousands. As metrics of their own, these numbers and
+//! histograms would be scattered in memory: one response would touch seventeen cache lines; here a pair takes three. They become metrics of the
 //! registry when metrics are gathered.
 
 use std::collections::{BTreeMap, HashMap};
@@ -45,7 +45,7 @@ impl Deref for Handle {
     }
 }
 
-/// The numbers of one pair. What every whole answer adds to comes first.
+/// The numbers of one pair. What every whole response adds to comes first.
 #[derive(Default)]
 #[repr(C, align(64))]
 pub(crate) struct Pair {
@@ -87,7 +87,7 @@ impl Served {
 }
 
 impl Pair {
-    /// Counts what an answer used.
+    /// Counts what a response used.
     pub(super) fn used(&self, usage: &tidegate_ledger::Usage, microdollars: u64, elapsed: Duration) {
         let add = |to: &AtomicU64, more: u64| {
             if more > 0 {
@@ -104,12 +104,12 @@ impl Pair {
         }
     }
 
-    /// The first token (or the whole answer) came so long after the request was sent.
+    /// The first token (or the whole response) came so long after the request was sent.
     pub(super) fn first_token(&self, after: Duration) {
         self.first_token.observe(LONG, after.as_secs_f64());
     }
 
-    /// Time between two pieces of a stream.
+    /// Time between two chunks of a stream.
     pub(super) fn inter_chunk(&self, gap: Duration) {
         self.inter_chunk.observe(CHUNK, gap.as_secs_f64());
     }
@@ -281,7 +281,7 @@ const FAMILIES: &[Family] = &[
 
 /// Seconds: answers take from a cached millisecond to the ten minutes of the default deadline.
 pub(super) const LONG: &[f64; 16] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
-/// Seconds between pieces of a stream.
+/// Seconds between chunks of a stream.
 const CHUNK: &[f64; 12] = &[0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
 /// Tokens per second.
 const RATE: &[f64; 11] = &[1.0, 5.0, 10.0, 20.0, 40.0, 80.0, 160.0, 320.0, 640.0, 1280.0, 2560.0];

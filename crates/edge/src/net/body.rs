@@ -1,4 +1,4 @@
-//! The body of every answer to a caller: bytes at hand, or a relayed stream.
+//! The body of a response to a client: complete bytes, or a relayed stream.
 
 use std::io;
 use std::pin::Pin;
@@ -10,9 +10,9 @@ use http_body::{Body, Frame, SizeHint};
 
 use crate::net::stall::Awaits;
 
-/// A body that comes piece by piece.
+/// A body that comes incrementally.
 pub(crate) trait ChunkStream: Send {
-    /// A piece may be about to come: see [`tidegate_wire::prefetch`].
+    /// A chunk may be about to come: see [`tidegate_wire::prefetch`].
     fn prefetch(&mut self);
 
     /// The next bytes for the caller; `None` at the end.

@@ -1,7 +1,7 @@
-//! Request bodies that come compressed (`Content-Encoding`).
+//! Decompresses request bodies (`Content-Encoding`).
 //!
-//! A few bytes can stand for gigabytes, so what comes out is bounded by the size of a body and by what honest text shrinks to, and other requests
-//! on the same core are served in between.
+//! To stop decompression bombs, the output is limited by the maximum body size and by a maximum compression ratio. The decoder yields to
+//! other requests on the same core.
 
 use std::io::Read;
 

@@ -89,11 +89,11 @@ where
 {
     let limits = service.limits();
     let io = TokioIo::new(GuardedIo::new(stream, limits.write_stall));
-    let answering = service_fn(|request: http::Request<Incoming>| {
+    let handler = service_fn(|request: http::Request<Incoming>| {
         let service = Arc::clone(service);
         async move {
             let reply = match request_of(request) {
-                Ok(request) => service.answer(&info, request).await,
+                Ok(request) => service.respond(&info, request).await,
                 Err(error) => service.refuse(error),
             };
             Awaits::Caller.tell();
@@ -107,7 +107,7 @@ where
             .initial_stream_window_size(HTTP2_WINDOW)
             .max_header_list_size(u32::try_from(limits.header_bytes).unwrap_or(u32::MAX))
             .keep_alive_interval(limits.idle)
-            .serve_connection(io, answering)
+            .serve_connection(io, handler)
     );
     let ended = match service.draining().or(connection.as_mut()).await {
         Some(ended) => ended,

@@ -1,4 +1,4 @@
-//! Waiting, but not past a moment.
+//! Runs a future with a deadline.
 
 use std::future::Future;
 use std::pin::Pin;

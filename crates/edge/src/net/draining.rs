@@ -1,4 +1,4 @@
-//! The request to drain, which is made once in a process, as connections see it: each checks for it whenever it is polled.
+//! The process-wide drain signal, which each connection checks whenever it is polled.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};

@@ -1,13 +1,13 @@
-//! HTTP/1.1 with a caller, in the one task of its connection.
+//! The HTTP/1.1 server for clients. It runs entirely in the task of its connection.
 //!
 //! It replaces hyper's server because a relay on tokio and `httparse` alone takes 0.54 of the CPU of a hyper relay (`docs/performance.md`).
 //!
 //! The counterpart of [`crate::net::upstream`]: no task and no channel lies between a socket and the request that is served on it, and a
 //! connection that waits holds next to nothing. A head is parsed in the buffer into which the thread reads all of its sockets, and a small body
-//! with it. An answer is one write; so is every piece of a stream, the head with the first piece when that is there. While a request is served
+//! with it. A response is one write; so is every chunk of a stream, the head with the first chunk when that is there. While a request is served
 //! its socket is watched, so that a caller who leaves is noticed at once, and the request to the provider ends too.
 //!
-//! Requests may be sent ahead of answers (RFC 9112, 9.3.2); they are served one after the other. Nothing is upgraded.
+//! Requests may be sent ahead of responses (RFC 9112, 9.3.2); they are served one after the other. Nothing is upgraded.
 
 mod response;
 mod upload;
@@ -45,7 +45,7 @@ where
 {
     let mut requests = pin!(requests(service, stream, info));
     if service.draining().or(requests.as_mut()).await.is_none() {
-        // When it is polled again, an idle connection ends; any other ends with its answer.
+        // When it is polled again, an idle connection ends; any other ends with its response.
         requests.await;
     }
 }
@@ -62,7 +62,7 @@ where
             Ok(None) => return connection.end(Leftover::Nothing).await,
             Err(error) => {
                 let reply = service.refuse(error);
-                if connection.answer(reply, &ConnectionOptions::last(), true, now()).await.is_ok() {
+                if connection.send_reply(reply, &ConnectionOptions::last(), true, now()).await.is_ok() {
                     connection.end(Leftover::Body).await;
                 }
                 return;
@@ -74,7 +74,7 @@ where
             _ => None,
         };
         let reply = {
-            let mut handled = pin!(service.answer(info, request));
+            let mut handled = pin!(service.respond(info, request));
             poll_fn(|context| connection.poll_handled(context, handled.as_mut(), upload.as_deref())).await
         };
         let Some(reply) = reply else {
@@ -84,7 +84,7 @@ where
         let leftover = if upload.is_some_and(|upload| !upload.is_done()) { Leftover::Body } else { Leftover::Nothing };
         let last = options.close || reply.close || leftover == Leftover::Body || service.draining().is_announced();
         next_stage().await;
-        if let Err(error) = connection.answer(reply, &options, last, now()).await {
+        if let Err(error) = connection.send_reply(reply, &options, last, now()).await {
             tracing::debug!(%error, "downstream connection ended");
             return;
         }
@@ -98,11 +98,11 @@ where
 /// Longer than a round trip between continents, so that a request that follows a response at once still arrives.
 const REUSE_WINDOW: Duration = Duration::from_secs(1);
 
-/// What is still unread of the last request when its answer has been sent.
+/// What is still unread of the last request when its response has been sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Leftover {
     Nothing,
-    /// Some of its body. A caller who is still sending may read the answer only afterwards, and loses it if the connection is reset.
+    /// Some of its body. A caller who is still sending may read the response only afterwards, and loses it if the connection is reset.
     Body,
 }
 
@@ -124,7 +124,7 @@ struct Connection<'a, S> {
     idle_since: Instant,
     /// Fires within the limit on an idle connection; it is not reset while requests come and go.
     idle_timer: Option<Pin<Box<Sleep>>>,
-    /// Limits the time for a head that did not come in one piece.
+    /// Limits the time for a head that did not come at once.
     head_timer: Option<Pin<Box<Sleep>>>,
     /// Keeps the connection open during a drain, after a response whose head went out before the drain was announced. Its client may reuse the
     /// connection at once.
@@ -152,7 +152,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// An answer has been sent, and another request may come. Until then the connection keeps no buffer: the next answer on this thread, whoever
+    /// A response has been sent, and another request may come. Until then the connection keeps no buffer: the next response on this thread, whoever
     /// it is for, is written into the same memory while it is still in the core's cache.
     fn rest(&mut self, draining: &Draining) {
         self.out = Vec::new();
@@ -241,7 +241,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// The answer to a request. Its body is read when the request asks for it. `None` when the caller has left.
+    /// The response to a request. Its body is read when the request asks for it. `None` when the caller has left.
     fn poll_handled<F>(&mut self, context: &mut Context<'_>, mut handled: Pin<&mut F>, upload: Option<&Upload>) -> Poll<Option<Reply>>
     where
         F: Future<Output = Reply>,
@@ -283,8 +283,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         })
     }
 
-    /// Sends an answer to its end. After the last one no other request is read here, which the caller is told.
-    async fn answer(&mut self, reply: Reply, options: &ConnectionOptions, last: bool, now: u64) -> io::Result<()> {
+    /// Sends a response to its end. After the last one no other request is read here, which the caller is told.
+    async fn send_reply(&mut self, reply: Reply, options: &ConnectionOptions, last: bool, now: u64) -> io::Result<()> {
         let frame = Frame::of(&reply, options);
         response::write_head(&reply, frame, options, last, now, &mut self.out);
         match reply.body.kind {
@@ -346,7 +346,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             chunks.prefetch();
         }
         loop {
-            // The next piece is asked for only after this one has been sent (backpressure): a caller who reads slowly slows the provider down.
+            // The next chunk is asked for only after this one has been sent (backpressure): a caller who reads slowly slows the provider down.
             if relayed.due {
                 ready!(self.poll_send(context))?;
                 relayed.due = false;
@@ -375,7 +375,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                     }
                     relayed.written = Written::Over;
                 }
-                // The head goes alone when the first piece takes time.
+                // The head goes alone when the first chunk takes time.
                 Poll::Pending if !self.out.is_empty() => {}
                 // The caller has everything, and may leave.
                 Poll::Pending if relayed.written == Written::All => return Poll::Pending,
@@ -409,7 +409,7 @@ struct Relayed {
     written: Written,
     /// What is written has to be sent before anything else.
     due: bool,
-    /// All so far has been sent, and the next piece has not come.
+    /// All so far has been sent, and the next chunk has not come.
     waits: bool,
 }
 
@@ -440,9 +440,9 @@ fn poll_read<S: AsyncRead + Unpin>(stream: &mut S, context: &mut Context<'_>, in
     Poll::Ready(Ok(buffer.filled().len()))
 }
 
-/// A body or piece up to this size, bytes, is copied behind what goes before it: cheaper than a write in parts.
+/// A body or chunk up to this size, bytes, is copied behind what goes before it: cheaper than a write in parts.
 const COPIED: usize = 2 * 1024;
 /// Bytes that are read together with a head. What they have of a long body is copied twice; the rest of it is read straight into its buffer.
 const FIRST_READ: usize = 32 * 1024;
-/// Time for a caller who is still sending to read its answer.
+/// Time for a caller who is still sending to read its response.
 const LINGER: Duration = Duration::from_secs(2);

@@ -1,6 +1,6 @@
-//! Refuses new requests before the kernel kills the process because of the memory that all of them take.
+//! Sheds new requests under memory pressure, before the kernel's OOM killer ends the process.
 //!
-//! The files of the control group are looked at four times a second by one task; a request reads one flag.
+//! One task reads the cgroup's memory files four times a second. A request reads one flag.
 
 mod uploads;
 

@@ -1,4 +1,4 @@
-//! Connections that callers have open: where each came in, and how many there are.
+//! Counts the open client connections, and records the listener of each.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

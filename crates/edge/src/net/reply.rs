@@ -1,6 +1,6 @@
-//! An answer, independent of the version of HTTP that carries it.
+//! A response, independent of the version of HTTP that carries it.
 //!
-//! What nearly every answer says has a field of its own here: a map of two headers costs more than the rest of a head.
+//! What nearly every response says has a field of its own here: a map of two headers costs more than the rest of a head.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ pub(crate) enum Content {
 }
 
 impl Reply {
-    /// A whole answer.
+    /// A whole response.
     pub(crate) fn whole(status: StatusCode, content: Content, body: impl Into<Bytes>) -> Self {
         Self { status, content, id: None, close: false, headers: HeaderMap::new(), body: EdgeBody::full(body) }
     }

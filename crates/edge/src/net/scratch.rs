@@ -1,4 +1,4 @@
-//! The buffer into which a thread reads all of its sockets.
+//! The per-thread read buffer, which all sockets of a thread share.
 //!
 //! One buffer for all sockets is always in the cache, and an open connection that waits has no buffer of its own. Of each read, exactly the bytes
 //! that are kept are copied out.

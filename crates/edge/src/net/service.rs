@@ -1,4 +1,4 @@
-//! What a connection needs from the service that answers its requests.
+//! The trait for the service that handles a connection's requests.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// Asks connections to end.
     fn draining(&self) -> &Draining;
 
-    /// The time, for the head of an answer.
+    /// The time, for the head of a response.
     fn unix_seconds(&self) -> u64;
 
     /// A TLS handshake at this listener has ended: `full`, `resumed`, `failed` or `timeout`.
     fn count_handshake(&self, listener: &str, end: &'static str);
 
     /// Answers a request.
-    fn answer(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send;
+    fn respond(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send;
 
     /// Answers what came in place of a request.
     fn refuse(&self, error: Unreadable) -> Reply;

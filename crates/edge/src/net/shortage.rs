@@ -1,4 +1,4 @@
-//! Resources of this machine that a connection needs. Running out of one says nothing about a provider.
+//! Detects exhausted local resources. Such a failure does not count against a provider.
 
 use std::io;
 

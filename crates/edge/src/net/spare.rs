@@ -1,4 +1,4 @@
-//! Large buffers that are used again.
+//! A pool of large buffers.
 //!
 //! A body of a megabyte in fresh memory costs the kernel 256 pages, which is more than reading it. The buffers of a worker's large bodies are
 //! therefore kept for the next ones: a few buffers, and none for longer than it is needed.
@@ -42,7 +42,7 @@ impl Spares {
     }
 
     /// The buffer as [`Bytes`]. It comes back here when the last reference to them is dropped.
-    pub(crate) fn lend(self: &Arc<Self>, buffer: Vec<u8>) -> Bytes {
+    pub(crate) fn into_bytes(self: &Arc<Self>, buffer: Vec<u8>) -> Bytes {
         Bytes::from_owner(PooledBuffer { buffer, pool: Arc::clone(self) })
     }
 
@@ -100,7 +100,7 @@ mod tests {
         let mut buffer = spares.take(100_000);
         let address = buffer.as_ptr();
         buffer.extend_from_slice(b"hello");
-        let bytes = spares.lend(buffer);
+        let bytes = spares.into_bytes(buffer);
         let part = bytes.slice(1..3);
         drop(bytes);
         let other = spares.take(1);
@@ -115,12 +115,12 @@ mod tests {
     #[test]
     fn what_nobody_needs_is_freed_and_no_more_than_the_bound_is_kept() {
         let spares = Arc::new(Spares::default());
-        let many: Vec<_> = (0..20).map(|_| spares.lend(Vec::with_capacity(1024 * 1024))).collect();
+        let many: Vec<_> = (0..20).map(|_| spares.into_bytes(Vec::with_capacity(1024 * 1024))).collect();
         drop(many);
         assert_eq!(spares.kept.lock().buffers.len(), 12);
         // Two are used between sweeps, so that two stay.
         spares.sweep();
-        let two = [spares.take(1), spares.take(1)].map(|buffer| spares.lend(buffer));
+        let two = [spares.take(1), spares.take(1)].map(|buffer| spares.into_bytes(buffer));
         drop(two);
         spares.sweep();
         assert_eq!(spares.kept.lock().buffers.len(), 2);

@@ -1,11 +1,11 @@
-//! Requests that are ready together are served stage by stage, not one after the other.
+//! Cohort scheduling: requests that are ready at the same time pass each stage together.
 //!
 //! A request passes through ten times as much code as a core's first cache holds. Served from end to end, each request would find that cache full
 //! of the code with which the one before it ended. So a request steps back between two stages, and the others that are ready pass through the
 //! same code while it is still in the cache (Larus and Parkes, "Using Cohort Scheduling to Enhance Server Performance", 2002). With 64
 //! connections a request takes a tenth less CPU; alone on its thread it goes on at once.
 //!
-//! It also goes on at once on a thread that relays more pieces of streams than it serves stages. What is ready there is mostly pieces, which need
+//! It also goes on at once on a thread that relays more chunks of streams than it serves stages. What is ready there is mostly chunks, which need
 //! other code, and the request would wait for all of them at each of its stages.
 
 use std::cell::Cell;
@@ -13,16 +13,16 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 thread_local! {
-    /// How many more pieces than stages this thread has served, up to 255, so that old pieces soon do not count.
+    /// How many more chunks than stages this thread has served, up to 255, so that old chunks soon do not count.
     static CHUNKS_AHEAD: Cell<u8> = const { Cell::new(0) };
 }
 
-/// Notes that this thread relays a piece of a stream.
+/// Notes that this thread relays a chunk of a stream.
 pub(crate) fn note_chunk() {
     CHUNKS_AHEAD.set(CHUNKS_AHEAD.get().saturating_add(1));
 }
 
-/// Lets every other task that is ready on this thread go first, once, unless these are mostly pieces.
+/// Lets every other task that is ready on this thread go first, once, unless these are mostly chunks.
 ///
 /// Unlike [`tokio::task::yield_now`] it does not make the runtime check the sockets in between, which is a system call.
 pub(crate) async fn next_stage() {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn among_pieces_a_request_goes_on_at_once_until_stages_are_the_most_again() {
+    async fn among_chunks_a_request_goes_on_at_once_until_stages_are_the_most_again() {
         (0..6).for_each(|_| note_chunk());
         assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 a2 a3 b1 b2 b3");
         assert_eq!(order(&[("a", 0), ("b", 0)]).await, "a1 b1 a2 b2 a3 b3");

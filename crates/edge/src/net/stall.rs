@@ -1,4 +1,4 @@
-//! HTTP/2 streams whose callers open no window.
+//! Times out HTTP/2 streams whose client opens no flow-control window.
 //!
 //! A caller can keep an HTTP/2 connection lively and yet take nothing of one stream. hyper then polls neither the socket's writes nor the
 //! response body, so no guard there can notice, and a provider would work for nobody. Here each stream's task is watched instead: after a body

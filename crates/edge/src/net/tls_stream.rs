@@ -3,7 +3,7 @@
 //! It replaces `tokio-rustls` to save two TCP segments, one system call and a 4 KB buffer per connection.
 //!
 //! rustls speaks the protocol; this module decides when bytes are sent. They are sent when somebody waits for them. Nobody waits for the last
-//! message of a TLS 1.3 handshake: the server's is a ticket, which goes out with the first bytes of an answer, or with the end; the client's goes
+//! message of a TLS 1.3 handshake: the server's is a ticket, which goes out with the first bytes of a response, or with the end; the client's goes
 //! out with the first request. In the same way, the end of a session goes out with the end of the connection. That is two segments fewer per
 //! connection, each of which costs the other side a wake-up.
 //!
@@ -411,7 +411,7 @@ const WITH_THE_END: SendFlags = SendFlags::empty();
 const MAX_WRITE: usize = 64 * 1024;
 /// Most bytes in one record (RFC 8446, 5.1).
 const RECORD: usize = 16 * 1024;
-/// Room for the records of a piece: four, each of which may be 256 bytes longer than what is in it (RFC 8446, 5.2). Two of it hold the
+/// Room for the records of a chunk: four, each of which may be 256 bytes longer than what is in it (RFC 8446, 5.2). Two of it hold the
 /// longest message of a handshake that rustls accepts, 64 KiB, and a record behind it.
 const HALF: usize = MAX_WRITE + 4 * (5 + 256);
 /// Bytes that are received at least, if there are so many.

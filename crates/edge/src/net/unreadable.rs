@@ -1,4 +1,4 @@
-//! Why a request could not be read from its connection.
+//! Errors in reading a request from its connection.
 
 use thiserror::Error;
 use tidegate_http::BadHead;

@@ -1,4 +1,4 @@
-//! What a line of the access log says. Fields by allow-list: no key, no prompt, no header value that a caller chose.
+//! The fields of an access log line. They are an allow list, without API keys, prompts or header values that a client chose.
 
 use std::io::Write;
 use std::time::Duration;
@@ -41,8 +41,8 @@ pub(crate) fn generation(line: &mut Vec<u8>, generation: &Generation, end: End, 
         fields.text(key!("credential"), generation.context.state.credential_name(last.plan.credential));
     }
     let times = generation.times();
-    if let Some(answered) = times.answered {
-        fields.micros(key!("first_token_ms"), answered - times.received);
+    if let Some(first_response_at) = times.first_response_at {
+        fields.micros(key!("first_token_ms"), first_response_at - times.received);
     }
     fields.micros(key!("duration_ms"), elapsed);
     fields.micros(key!("overhead_ms"), times.overhead());
@@ -59,7 +59,7 @@ pub(crate) fn generation(line: &mut Vec<u8>, generation: &Generation, end: End, 
     fields.end();
 }
 
-/// Appends the line of a request that never became a generation: refused, or only a question about the catalogue or a key. `nowhere` is the
+/// Appends the line of a request that never became a generation: refused, or only a question about the catalog or a key. `nowhere` is the
 /// method and the path of a request for something that does not exist.
 pub(crate) fn plain(
     line: &mut Vec<u8>,

@@ -1,4 +1,4 @@
-//! One attempt at an endpoint: encode, send, wait for the first token, or say what went wrong.
+//! One attempt at an endpoint: encodes and sends the request, and waits for the first token or an error.
 //!
 //! No retry here: the plan decides whether there is a next attempt and where.
 
@@ -59,9 +59,9 @@ pub(crate) struct AttemptInput {
     pub(crate) without_reasoning: AtomicBool,
 }
 
-/// The answer of a successful attempt.
+/// The response of a successful attempt.
 pub(crate) enum UpstreamResponse {
-    /// A whole answer, read and understood.
+    /// A whole response, read and understood.
     Complete(Box<(Completion, AttemptDetails)>),
     /// A stream whose first token is here.
     Stream(Box<OpenStream>),
@@ -70,12 +70,12 @@ pub(crate) enum UpstreamResponse {
 /// What remains of the attempts once one has succeeded.
 pub(crate) struct Committed {
     pub(crate) generation: Box<Generation>,
-    pub(crate) answer: UpstreamResponse,
+    pub(crate) response: UpstreamResponse,
 }
 
-/// An answer and the moment of its first token.
+/// A response and the moment of its first token.
 pub(crate) struct Found {
-    pub(crate) answer: UpstreamResponse,
+    pub(crate) response: UpstreamResponse,
     pub(crate) at: Timestamp,
 }
 
@@ -168,8 +168,8 @@ pub(crate) fn settle(
 ) -> Result<UpstreamResponse, Failed> {
     match outcome {
         Ok(found) => {
-            generation.answered(found.at);
-            Ok(found.answer)
+            generation.record_first_response(found.at);
+            Ok(found.response)
         }
         Err(failed) => Err((attempt, failed)),
     }
@@ -182,7 +182,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     let state = &context.state;
     state.redact(attempt.endpoint, attempt.credential, &mut failed.failure);
     failures.is_final |= is_final(state.target(attempt.endpoint), &failed);
-    let known = state.health.trouble(attempt.credential);
+    let known = state.health.block_reason(attempt.credential);
     let details = AttemptDetails {
         status: failed.details.status,
         retry_after: failed.details.retry_after,
@@ -191,7 +191,7 @@ pub(crate) fn note(generation: &mut Generation, failures: &mut FailedAttempts, (
     };
     generation.end_attempt(failed.end, details);
     let provider = &state.target(attempt.endpoint).provider;
-    if let Some(reason) = state.health.trouble(attempt.credential).filter(|reason| known != Some(*reason)) {
+    if let Some(reason) = state.health.block_reason(attempt.credential).filter(|reason| known != Some(*reason)) {
         let (provider, credential) = (&provider.info.slug, state.credential_name(attempt.credential));
         tracing::warn!(%provider, %credential, reason = reason.as_str(), "a provider rejects a credential: correct or replace it");
     }
@@ -238,7 +238,7 @@ pub(crate) async fn prepare(
     Ok(Prepared { form, stamp, context: Arc::clone(&generation.context), outgoing, attempt, conversation: generation.conversation() })
 }
 
-/// Sends, and reads up to the first token (a stream) or the end (a whole answer).
+/// Sends, and reads up to the first token (a stream) or the end (a whole response).
 pub(crate) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared: &Prepared) -> Result<Found, Box<AttemptFailure>> {
     let Worker { shared, pool, .. } = worker;
     let Prepared { outgoing, attempt, .. } = prepared;
@@ -266,7 +266,7 @@ pub(crate) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
         // Some hosts report errors of a stream request as a plain JSON body with status 200.
         let bytes = read_up_to(body, ERROR_BYTES).await;
         let failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
-        // If the body says what is wrong, that counts; otherwise it is a malformed answer.
+        // If the body says what is wrong, that counts; otherwise it is a malformed response.
         let end = if failure.kind == FailureKind::Server { AttemptEnd::Malformed } else { end_of(&failure) };
         return Err(with_details(failure, end, rate));
     }
@@ -303,7 +303,7 @@ async fn open_stream(
     rate: Option<RateHint>,
 ) -> Result<Found, Box<AttemptFailure>> {
     let target = prepared.target();
-    let mut reader = StreamReader::answering(&ask.call, prepared.form, prepared.stamp.clone());
+    let mut reader = StreamReader::for_call(&ask.call, prepared.form, prepared.stamp.clone());
     let sampled = ask.call.has_tools() && is_sampled(&ask.call, target, Timestamp(shared.clock.micros()));
     if sampled {
         reader.gather_calls();
@@ -312,7 +312,7 @@ async fn open_stream(
     let finished = loop {
         let Some(data) = body.data().await else {
             let ended = reader.end_into(&mut first);
-            // An answer without content is only an answer when the provider says why it is empty.
+            // A response without content is only a response when the provider says why it is empty.
             if ended.is_ok() && reader.facts().finish_reason.is_some() && reader.facts().usage.is_some() {
                 break true;
             }
@@ -339,9 +339,9 @@ async fn open_stream(
         }
     };
     let at = Timestamp(shared.clock.micros());
-    let answer =
+    let response =
         UpstreamResponse::Stream(Box::new(OpenStream { body, reader, first, idle_timeout: attempt.idle_timeout, rate, finished, sampled }));
-    Ok(Found { answer, at })
+    Ok(Found { response, at })
 }
 
 async fn read_whole(
@@ -386,7 +386,7 @@ async fn read_whole(
         upstream_id: facts.upstream_id.clone(),
         retry_after: None,
     };
-    Ok(Found { answer: UpstreamResponse::Complete(Box::new((completion, details))), at })
+    Ok(Found { response: UpstreamResponse::Complete(Box::new((completion, details))), at })
 }
 
 async fn read_failure(head: ResponseHead, body: ResponseBody, now: u64, rate: Option<RateHint>) -> Box<AttemptFailure> {
@@ -423,7 +423,7 @@ fn encode_attempt(
     let corrected = shared.learned_quirks.corrected(target, || shared.clock.unix_seconds());
     let quirks = corrected.as_ref().unwrap_or(&target.quirks);
     let encoded = encode_for(ask, target, quirks, dialect, state.endpoint(attempt.endpoint), adaptation)?;
-    let form = ResponseForm { dialect, fits: encoded.answer_fits, cloud_api: quirks.cloud_api };
+    let form = ResponseForm { dialect, fits: encoded.response_fits, cloud_api: quirks.cloud_api };
     Ok((encoded, form))
 }
 
@@ -438,7 +438,7 @@ fn encode_for(
     let parameters = endpoint.parameters;
     let without_reasoning = ask.without_reasoning.load(Ordering::Relaxed);
     let supports = |name: &str| match ParameterSet::from_name(name) {
-        // A catalogue lists a parameter or does not; the quirks also know which ones are accepted only while the model does not reason.
+        // A catalog lists a parameter or does not; the quirks also know which ones are accepted only while the model does not reason.
         Some(parameter) => parameters.contains(parameter) || quirks.accepts_without_reasoning.iter().any(|known| known == name),
         None => !(without_reasoning && name == "reasoning_details"),
     };
@@ -570,7 +570,7 @@ enum Collect {
     Broken(Broken),
 }
 
-/// Reads a body to its end; one that came in one piece is not copied.
+/// Reads a body to its end; one that came at once is not copied.
 async fn collect(mut body: ResponseBody, limit: usize) -> Result<Bytes, Collect> {
     let mut first = Bytes::new();
     let mut rest = BytesMut::new();

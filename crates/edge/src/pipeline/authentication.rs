@@ -1,4 +1,4 @@
-//! Who sends a request, and what becomes of those who guess keys.
+//! Authenticates a request, and throttles clients that guess API keys.
 
 use std::sync::Arc;
 

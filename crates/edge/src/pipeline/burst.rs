@@ -1,6 +1,6 @@
-//! Pieces that come faster than a model writes are read together.
+//! Coalesces chunks that arrive in a burst.
 //!
-//! A provider that has held an answer back sends it as many small pieces within a millisecond. To read and write each of them costs far
+//! A provider that has held a response back sends it as many small chunks within a millisecond. To read and write each of them costs far
 //! more than to rewrite it. So in a burst the relay sends what it has, and pauses until the next tick of the runtime's timer, at most 2 ms; one read
 //! then takes all that has come. A stream at a model's pace never pauses, nor does any on an edge that has CPU to spare.
 

@@ -24,7 +24,12 @@ use crate::net::request::{ConnectionInfo, Request};
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 
-pub(crate) async fn answer(worker: &Arc<Worker>, connection: &ConnectionInfo, arrived: Arrived, http: Request) -> Result<Reply, EdgeError> {
+pub(crate) async fn respond(
+    worker: &Arc<Worker>,
+    connection: &ConnectionInfo,
+    arrived: Arrived,
+    http: Request,
+) -> Result<Reply, EdgeError> {
     let request = read::run(worker, connection, (arrived, http), Purpose::CountTokens).await?;
     let mut count = Count { request, server: None };
     let Admitted { permit, route, mut held, guard } = admit(&mut count).await.map_err(|error| count.request.rejected(error))?;

@@ -1,4 +1,4 @@
-//! Why a request went where it went: router metadata for callers who ask.
+//! Routing metadata for clients that ask why an endpoint was chosen.
 
 use serde_json::{Value, json};
 use tidegate_routing::{AttemptEnd, NoRoute};

@@ -53,7 +53,7 @@ pub(crate) struct Generation {
     unrecorded: Option<Box<Unrecorded>>,
     /// What is reserved for the attempt that ended last alone; it is settled together with the request.
     held_by_last: Option<Box<ReservationGuard>>,
-    /// What the answer's tool calls will be judged by, where that is wanted.
+    /// What the response's tool calls will be judged by, where that is wanted.
     sampled: Option<Box<Sampled>>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct Admission {
     pub(crate) place: InFlight,
     /// What it holds of the caller's limits.
     pub(crate) held: ReservationGuard,
-    /// The request and its answer, if the key opted in to have them stored.
+    /// The request and its response, if the key opted in to have them stored.
     pub(crate) captured: Option<Box<Captured>>,
 }
 
@@ -177,30 +177,30 @@ impl Generation {
         }
     }
 
-    /// Fetches what each piece of a stream needs of the context.
+    /// Fetches what each chunk of a stream needs of the context.
     pub(crate) fn prefetch_context(&self) {
         prefetch(&self.context.live);
         prefetch(&self.context.state);
     }
 
-    /// Notes how much of the answer went to the caller.
+    /// Notes how much of the response went to the caller.
     pub(crate) fn delivered(&mut self, facts: &Facts, bytes: &[u8]) {
         self.context.live.delivered(facts);
         if let Some(captured) = &mut self.admission.captured
             && self.context.arrived.api.task() != Task::Speak
         {
-            captured.answer(bytes);
+            captured.record_response(bytes);
         }
     }
 
-    /// Keeps what the tool calls of the answer in progress will be judged by; must be called while the request is still kept.
+    /// Keeps what the tool calls of the response in progress will be judged by; must be called while the request is still kept.
     pub(crate) fn sample(&mut self, call: &Call) {
         let (Some(current), Some(plan), Some(tools)) = (&self.current, &self.plan, call.tools()) else { return };
         let (endpoint, is_comparable) = (current.plan.endpoint, plan.is_comparable());
         self.sampled = Some(Box::new(Sampled { endpoint, tools, is_comparable }));
     }
 
-    /// The answer is whole: its tool calls can be judged, if that was wanted.
+    /// The response is whole: its tool calls can be judged, if that was wanted.
     pub(crate) fn judge(&mut self, facts: &Facts, made: impl FnOnce() -> Option<ResponseToolCalls>) {
         if let Some(sampled) = self.sampled.take()
             && let Some(made) = made()

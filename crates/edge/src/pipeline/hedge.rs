@@ -1,4 +1,4 @@
-//! A second attempt elsewhere while the first one keeps the caller waiting, for keys that opted in.
+//! Hedged requests: a second attempt at another endpoint while the first is slow, for API keys that opted in.
 //!
 //! The attempt that has a token first serves; the other one is dropped, which closes its connection and tells the provider to stop. The plan
 //! decides whether, when and where there is a second attempt.

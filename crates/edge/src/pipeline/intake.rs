@@ -1,4 +1,4 @@
-//! What is let in: request bodies within size and pace, and not more requests than the edge can carry.
+//! Admission control: limits on the size and upload rate of bodies, and on concurrent requests.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -45,7 +45,7 @@ impl Drop for InFlight {
     }
 }
 
-/// Reads a whole request body. Bytes are counted before they are kept; a body that came in one piece is not copied, a larger one is
+/// Reads a whole request body. Bytes are counted before they are kept; a body that came at once is not copied, a larger one is
 /// collected in a buffer of the worker's.
 pub(crate) async fn read_body(body: RequestBody, limits: &Limits, spares: &Arc<Spares>) -> Result<Bytes, Unreadable> {
     match body {
@@ -101,7 +101,7 @@ async fn read_upload(upload: &Upload, limits: &Limits, reserved: usize, spares: 
         Progress::Ended(Err(Unread::TooLarge)) => Poll::Ready(Err(Unreadable::BodyTooLarge { limit: limits.body_bytes })),
         Progress::Ended(Err(Unread::Broken(reason))) => Poll::Ready(Err(Unreadable::BodyBroken { reason: reason.to_owned() })),
     });
-    Ok(spares.lend(bytes.await?))
+    Ok(spares.into_bytes(bytes.await?))
 }
 
 /// Reads the frames of a stream of HTTP/2.
@@ -140,7 +140,7 @@ async fn read_frames(mut body: Incoming, limits: &Limits, reserved: usize, spare
             all.extend_from_slice(&data);
         }
     }
-    Ok(if all.is_empty() { first } else { spares.lend(all) })
+    Ok(if all.is_empty() { first } else { spares.into_bytes(all) })
 }
 
 /// Refuses bodies that come too slowly. The timer exists only once the body makes us wait.

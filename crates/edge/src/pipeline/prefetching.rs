@@ -1,4 +1,4 @@
-//! Waiting for a provider, and fetching a request's state when the wait ends.
+//! Prefetches a request's state into the CPU cache when its wait for a provider ends.
 //!
 //! While a request waits, others push its state out of the core's cache. Asked for at once, the parts come together, while the kernel reads the
 //! socket; see [`tidegate_wire::prefetch`].

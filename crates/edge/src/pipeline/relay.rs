@@ -1,7 +1,7 @@
-//! Handing a stream on, piece by piece, as the provider sends it.
+//! Relays a stream from the provider to the client, chunk by chunk.
 //!
 //! [`Relay`] is polled by the connection itself: no task, no channel, no buffer between the two legs. A caller who reads slowly therefore
-//! slows the provider down, and a caller who leaves drops the relay, which closes the upstream connection. A piece that came in one
+//! slows the provider down, and a caller who leaves drops the relay, which closes the upstream connection. A chunk that came in one
 //! network read goes out in one write.
 
 use std::future::Future;
@@ -171,7 +171,7 @@ impl Relay {
     /// The attempts ended after the caller got the head: there is a stream to relay, or an error to send as an event.
     fn begin(&mut self, outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Option<Bytes> {
         match outcome {
-            Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) }) => {
+            Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => {
                 // The head went out before the changes were known, so a comment in the stream names them.
                 let (changed, mut note) = (generation.changed(), BytesMut::new());
                 if let Some(changed) = changed.as_ref().and_then(|changed| changed.to_str().ok()) {
@@ -181,7 +181,7 @@ impl Relay {
                 (!note.is_empty()).then(|| note.freeze())
             }
             Ok(Committed { .. }) => {
-                // A request for a stream never gets a whole answer.
+                // A request for a stream never gets a whole response.
                 self.phase = Phase::Done;
                 None
             }
@@ -296,7 +296,7 @@ impl Relaying {
                 Poll::Ready(Some(Ok(data))) => data,
                 Poll::Ready(Some(Err(error))) => {
                     tracing::debug!(%error, generation = %self.generation.context.arrived.id, "the stream broke");
-                    // An agent that gets an error after a whole answer would ask again, and do the same thing twice.
+                    // An agent that gets an error after a whole response would ask again, and do the same thing twice.
                     if self.reader.is_whole() {
                         return Poll::Ready(self.finish());
                     }
@@ -355,7 +355,7 @@ impl Relaying {
         bytes
     }
 
-    /// The stream ended well: usage, cost, metadata and the end mark, in one piece with whatever is left.
+    /// The stream ended well: usage, cost, metadata and the end mark, at once with whatever is left.
     fn finish(&mut self) -> Step {
         let Self { generation, reader, .. } = self;
         let calls = reader.take_calls();
@@ -401,7 +401,7 @@ impl Relaying {
         self.take_out()
     }
 
-    /// The time that the caller granted is up in the middle of the answer: nobody's fault, so it does not count for health.
+    /// The time that the caller granted is up in the middle of the response: nobody's fault, so it does not count for health.
     fn out_of_time(&mut self) -> Bytes {
         self.fail(seen(FailureKind::Timeout, "the time granted for this request is up"), AttemptEnd::Cancelled)
     }
@@ -430,7 +430,7 @@ impl Drop for Relaying {
     }
 }
 
-/// Puts what was sent upstream in front of the answer, one chunk per attempt.
+/// Puts what was sent upstream in front of the response, one chunk per attempt.
 fn with_echoes(generation: &Generation, echoes: &[Bytes], first: &[u8]) -> BytesMut {
     let mut out = BytesMut::new();
     if let Some(target) = generation.target() {

@@ -1,18 +1,18 @@
-//! When a stream is steady enough for delayed acknowledgements.
+//! Decides when a stream is steady enough for delayed TCP acknowledgements.
 //!
-//! On a connection that has rested in the pool, Linux acknowledges each piece with a segment of its own. Told to delay, it acknowledges every
-//! second one, and goes back by itself once it has waited 40 ms in vain. A provider that uses Nagle's algorithm holds its next piece back for that
+//! On a connection that has rested in the pool, Linux acknowledges each chunk with a segment of its own. Told to delay, it acknowledges every
+//! second one, and goes back by itself once it has waited 40 ms in vain. A provider that uses Nagle's algorithm holds its next chunk back for that
 //! time. So a stream asks only once, and never near its first token.
 
 use std::ops::Range;
 use std::time::Duration;
 
-/// Counts the pieces of one stream that came at a model's pace, in a row.
+/// Counts the chunks of one stream that came at a model's pace, in a row.
 #[derive(Default)]
 pub(super) struct Steady(u8);
 
 impl Steady {
-    /// Whether the stream becomes steady with a piece that came `gap` after the one before. True at most once.
+    /// Whether the stream becomes steady with a chunk that came `gap` after the one before. True at most once.
     pub(super) fn begins(&mut self, gap: Duration) -> bool {
         if self.0 == IN_A_ROW {
             return false;
@@ -30,10 +30,10 @@ const IN_A_ROW: u8 = 8;
 mod tests {
     use super::*;
 
-    /// The pieces with which a stream becomes steady; gaps are in milliseconds.
+    /// The chunks with which a stream becomes steady; gaps are in milliseconds.
     fn beginnings(gaps: &[&[u64]]) -> Vec<usize> {
         let mut steady = Steady::default();
-        (1..).zip(gaps.concat()).filter(|(_, gap)| steady.begins(Duration::from_millis(*gap))).map(|(piece, _)| piece).collect()
+        (1..).zip(gaps.concat()).filter(|(_, gap)| steady.begins(Duration::from_millis(*gap))).map(|(chunk, _)| chunk).collect()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What admission holds and releases, and a response that no provider gives.
+//! Tests what admission holds and releases, and the handling of malformed responses.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Gives a token's holder, or the end user that a trusted key names, counters that know what they have spent.
+//! Initializes the spend counters of a token's holder, or of the end user that a trusted API key names.
 
 use std::sync::Arc;
 use std::time::Duration;

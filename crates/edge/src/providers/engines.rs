@@ -1,4 +1,4 @@
-//! What vLLM, SGLang, llama.cpp and Ollama say about their models and their load.
+//! Parses the model lists and load metrics of vLLM, SGLang, llama.cpp and Ollama.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Prompts and answers of keys that opted in, in files of their own.
+//! Prompts and responses of keys that opted in, in files of their own.
 //!
 //! Off for everybody unless a directory is configured *and* the key says `store_content`. Nothing of it enters logs, metrics, traces,
 //! records or the journal. Lines are written by one thread from a bounded queue; what finds no room is dropped and counted.
@@ -22,7 +22,7 @@ use tidegate_runtime::unwritable::named;
 use crate::config::ContentConfig;
 use crate::records::finished::Finished;
 
-/// Where prompts and answers go.
+/// Where prompts and responses go.
 pub(crate) struct ContentSink {
     queue: Mutex<Option<SyncSender<Stored>>>,
     on: bool,
@@ -30,10 +30,10 @@ pub(crate) struct ContentSink {
     dropped: IntCounter,
 }
 
-/// A request and as much of its answer as has come.
+/// A request and as much of its response as has come.
 pub(crate) struct Captured {
     request: Bytes,
-    answer: Vec<u8>,
+    response: Vec<u8>,
     truncated: bool,
 }
 
@@ -54,7 +54,7 @@ struct Line<'a> {
     key: &'a str,
     model: &'a str,
     ending: &'static str,
-    /// The answer was longer than what is kept.
+    /// The response was longer than what is kept.
     truncated: bool,
     request: Body<'a>,
     response: Body<'a>,
@@ -71,20 +71,20 @@ enum Body<'a> {
 impl Captured {
     /// The request, as it came.
     pub(crate) fn of(request: Bytes) -> Self {
-        Self { request, answer: Vec::new(), truncated: false }
+        Self { request, response: Vec::new(), truncated: false }
     }
 
-    /// A piece of the answer, as the caller gets it.
-    pub(crate) fn answer(&mut self, piece: &[u8]) {
-        let room = MOST_ANSWER - self.answer.len().min(MOST_ANSWER);
-        self.truncated |= piece.len() > room;
-        self.answer.extend_from_slice(&piece[..piece.len().min(room)]);
+    /// A chunk of the response, as the caller gets it.
+    pub(crate) fn record_response(&mut self, chunk: &[u8]) {
+        let room = MAX_RESPONSE_BYTES - self.response.len().min(MAX_RESPONSE_BYTES);
+        self.truncated |= chunk.len() > room;
+        self.response.extend_from_slice(&chunk[..chunk.len().min(room)]);
     }
 }
 
 impl ContentSink {
     /// Opens the directory, for this process's user only, and starts the writer, which ends with [`ContentSink::close`].
-    /// At most `waiting` answers are queued.
+    /// At most `waiting` responses are queued.
     pub(crate) fn open(config: Option<&ContentConfig>, waiting: usize, dropped: IntCounter) -> io::Result<Self> {
         let Some(config) = config else {
             return Ok(Self { queue: Mutex::default(), on: false, writer: Mutex::default(), dropped });
@@ -160,7 +160,7 @@ fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
         ending: stored.ending,
         truncated: captured.truncated,
         request: body(&captured.request, true),
-        response: body(&captured.answer, !stored.streamed),
+        response: body(&captured.response, !stored.streamed),
     };
     let mut bytes = serde_json::to_vec(&line)?;
     bytes.push(b'\n');
@@ -184,8 +184,8 @@ fn file_name(key: &str) -> String {
     format!("{plain}-{}", &blake3::hash(key.as_bytes()).to_hex()[..8])
 }
 
-/// Bytes kept of one answer.
-const MOST_ANSWER: usize = 1 << 20;
+/// Bytes kept of one response.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 #[cfg(test)]
 mod tests {
@@ -201,11 +201,11 @@ mod tests {
     }
 
     #[test]
-    fn long_answers_are_cut_and_say_so() {
+    fn long_responses_are_cut_and_say_so() {
         let mut captured = Captured::of(Bytes::new());
-        captured.answer(&vec![b'x'; MOST_ANSWER - 1]);
+        captured.record_response(&vec![b'x'; MAX_RESPONSE_BYTES - 1]);
         assert!(!captured.truncated);
-        captured.answer(b"yz");
-        assert_eq!((captured.answer.len(), captured.truncated), (MOST_ANSWER, true));
+        captured.record_response(b"yz");
+        assert_eq!((captured.response.len(), captured.truncated), (MAX_RESPONSE_BYTES, true));
     }
 }

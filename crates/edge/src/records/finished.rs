@@ -1,4 +1,4 @@
-//! A generation that has just ended, in the pieces that its record is made of.
+//! A generation that has just ended: the values from which its record is built.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl<'a> Finished<'a> {
     /// The record for the journal and for `GET /generation`.
     pub(crate) fn record(&self) -> Record<'a> {
         let (context, facts, bill) = (self.context, self.facts, self.bill);
-        let served = answered_for(self.attempts);
+        let served = serving_attempt(self.attempts);
         let target = served.map(|note| context.state.target(note.plan.endpoint));
         let since_received = |at: Option<Timestamp>| at.map(|at| micros(at - self.times.received));
         Record {
@@ -86,7 +86,7 @@ impl<'a> Finished<'a> {
                 charged: bill.toll.charged,
                 upstream_cost: bill.upstream,
                 is_byok: bill.own_key,
-                first_token_us: since_received(self.times.answered).filter(|_| context.streamed),
+                first_token_us: since_received(self.times.first_response_at).filter(|_| context.streamed),
                 failed_over: Addend::has_failed_over(self.attempts.iter().map(|note| note.end.label())),
             },
             itemization: self.stores_line_items.then_some(&bill.itemization),
@@ -102,7 +102,7 @@ impl<'a> Finished<'a> {
                 Task::Transcribe => ApiType::Stt,
             },
             streamed: context.streamed,
-            first_token_us: since_received(self.times.answered),
+            first_token_us: since_received(self.times.first_response_at),
             generation_us: served.map(|_| micros(self.elapsed)),
             finish_reason: facts.finish_reason.map(|reason| reason.as_str()),
             native_finish_reason: facts.native_finish_reason.as_deref(),
@@ -123,7 +123,7 @@ impl<'a> Finished<'a> {
 
 /// The attempt that served, or the last one that failed. An attempt that a limit of the caller refused, so that nothing was sent, counts only if
 /// there is no other.
-pub(crate) fn answered_for(attempts: &[AttemptNote]) -> Option<&AttemptNote> {
+pub(crate) fn serving_attempt(attempts: &[AttemptNote]) -> Option<&AttemptNote> {
     attempts.iter().rfind(|note| note.end != AttemptEnd::OverLimit).or(attempts.last())
 }
 

@@ -1,7 +1,7 @@
-//! Requests that a configuration on trial turned away.
+//! Counts the requests that a configuration on trial rejects because of a missing model.
 //!
-//! A configuration that loses a model answers 404, which no share of 5xx shows. But callers also ask for models that never existed, so only what
-//! cannot be a caller's fault counts: a model without any endpoint, and a model that the configuration before had.
+//! A configuration that loses a model returns 404, which the 5xx rate does not show. Clients also ask for models that never existed, so
+//! only two cases count: a model without endpoints, and a model that the previous configuration had.
 
 use std::collections::BTreeSet;
 

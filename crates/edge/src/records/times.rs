@@ -1,4 +1,4 @@
-//! Moments of a request, and how much of its time the gateway itself took.
+//! The timestamps of a request, and the gateway's own overhead.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub(crate) struct Times {
     /// The first attempt was handed to its connection.
     pub(crate) sent: Option<Timestamp>,
     /// The provider's first token came.
-    pub(crate) answered: Option<Timestamp>,
+    pub(crate) first_response_at: Option<Timestamp>,
     /// The caller's first byte was handed over.
     pub(crate) committed: Option<Timestamp>,
 }
@@ -22,14 +22,14 @@ pub(crate) struct Times {
 impl Times {
     /// Of a request that was read.
     pub(crate) fn of(received: Timestamp, complete: Timestamp) -> Self {
-        Self { received, complete, sent: None, answered: None, committed: None }
+        Self { received, complete, sent: None, first_response_at: None, committed: None }
     }
 
     /// Time spent in the gateway itself, waiting for the caller's body and for providers excluded.
     pub(crate) fn overhead(&self) -> Duration {
         let before = self.sent.map_or(Duration::ZERO, |sent| sent - self.complete);
-        let after = match (self.answered, self.committed) {
-            (Some(answered), Some(committed)) => committed - answered,
+        let after = match (self.first_response_at, self.committed) {
+            (Some(first_response_at), Some(committed)) => committed - first_response_at,
             _ => Duration::ZERO,
         };
         before + after

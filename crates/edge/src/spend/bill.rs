@@ -1,4 +1,4 @@
-//! What an answer cost, and what its caller is charged: for answers that end, and for those that a crash may end at any moment.
+//! Computes the cost of a response and the client's charge, both for finished responses and for those that a crash may interrupt.
 
 pub(crate) mod media;
 
@@ -10,7 +10,7 @@ use crate::active_config::state::Target;
 use crate::context::RequestContext;
 use crate::spend::invoice::{Served, reported_cost};
 
-/// The money of one answer.
+/// The money of one response.
 #[derive(Debug, Clone)]
 pub(crate) struct Bill {
     /// With the tokens of additional model calls.
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_answer_counts_what_went_over_the_wire() {
+    fn a_broken_response_counts_what_went_over_the_wire() {
         let begun = Usage { prompt_tokens: 50, completion_tokens: 1, ..Usage::default() };
         let (usage, estimated) = delivered(Some(begun), 41, None).usage();
         assert_eq!((usage.prompt_tokens, usage.completion_tokens, estimated), (50, 11, true), "only the beginning was reported");

@@ -1,4 +1,4 @@
-//! What was used and charged: one record per generation, kept against crashes and summed up.
+//! The edge's ledger: one crash-safe record per generation, and the usage totals.
 //!
 //! A request writes its record itself, into the batch of its thread; one thread fetches the batches every few milliseconds, adds them to the
 //! sums and, where there is a directory, appends them to the journal. What a request has reserved is settled with the counting store after

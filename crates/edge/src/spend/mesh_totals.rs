@@ -89,11 +89,11 @@ impl MeshTotals {
         };
         let found = timeout(CALLER_TIMEOUT, found).await.map_err(|_| self.timed_out())??;
         let included = found.included.clone().unwrap_or_default();
-        let mut answers = rows_of(&found);
-        for (rows, question) in answers.iter_mut().zip(questions) {
+        let mut results = rows_of(&found);
+        for (rows, question) in results.iter_mut().zip(questions) {
             rows.extend(self.unsent.missing_from(&included, question.period(), &question.filter()));
         }
-        Ok(answers)
+        Ok(results)
     }
 
     /// The rows for each question about the budgets of a region, and whether that region's totals are in flux.

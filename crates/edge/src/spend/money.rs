@@ -1,11 +1,11 @@
-//! Exact money as the decimal text that goes into answers.
+//! Formats exact amounts of money as decimal text for responses.
 
 use tidegate_ledger::DecimalText;
 use tidegate_wire::Cost;
 
 use crate::spend::bill::Bill;
 
-/// The amounts of one answer, as JSON number texts.
+/// The amounts of one response, as JSON number texts.
 pub(crate) struct CostText {
     total: DecimalText,
     upstream: DecimalText,

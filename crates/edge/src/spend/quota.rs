@@ -1,7 +1,7 @@
-//! Whether a caller may spend: asks before a request is planned, and says afterwards what it used.
+//! Enforces limits: reserves quota before a request is planned, and settles the actual usage afterwards.
 //!
-//! The quota crate counts; here a request becomes an estimate and a refusal becomes an error that callers understand. A store in this process, or
-//! a slice that was bought before, answers without waiting; only a cold key of a remote store costs a round trip.
+//! The `quota` crate does the counting. This module converts a request to an estimate, and a refusal to a client error. An in-process store
+//! or a reserved slice needs no waiting. Only an API key without a slice costs a round trip to Redis.
 
 mod attempt;
 mod estimate;
@@ -68,7 +68,7 @@ impl Demand<'_> {
     }
 }
 
-/// A refusal, with what its answer says.
+/// A refusal, with what its response says.
 #[derive(Debug)]
 pub(crate) struct Refused {
     pub(crate) refusal: Refusal,
@@ -120,7 +120,7 @@ impl Quotas {
         let mut request = ReserveRequest { id, limits, selection, estimate: estimate.usage(length), lifetime };
         let mut held = self.decide(&request, demand.caller).await?;
         if length == OutputLength::Usual && held.runs_low() {
-            // The end of a budget is near: from here on the most that an answer can cost is reserved, so that the budget cannot be overspent.
+            // The end of a budget is near: from here on the most that a response can cost is reserved, so that the budget cannot be overspent.
             demand.caller.near_end.store(true, Ordering::Relaxed);
             let longest = estimate.usage(OutputLength::Longest);
             if longest != request.estimate {
@@ -224,9 +224,9 @@ impl Quotas {
         }
     }
 
-    /// Remembers how long an answer was, for the next estimate.
-    pub(crate) fn answered(&self, salt: u64, model: ModelIndex, completion_tokens: u64) {
-        self.outputs.answered(salt, model, completion_tokens);
+    /// Remembers how long a response was, for the next estimate.
+    pub(crate) fn record_output(&self, salt: u64, model: ModelIndex, completion_tokens: u64) {
+        self.outputs.record_output(salt, model, completion_tokens);
     }
 
     /// Settles a reservation: at once with a store in this process, or when it comes from a slice that this process holds. A store that outlives

@@ -32,7 +32,7 @@ impl ShareLink {
     /// Home has answered.
     pub(crate) fn heard(&self, shares: &Shares, assign: Assign) {
         let mut incoming = self.incoming.lock();
-        if incoming.len() < MOST_ANSWERS {
+        if incoming.len() < MAX_RESPONSES {
             incoming.push(assign);
         }
         drop(incoming);
@@ -52,7 +52,7 @@ impl ShareLink {
     }
 
     /// What home has answered since this was last asked.
-    pub(crate) fn answers(&self) -> Vec<Assign> {
+    pub(crate) fn responses(&self) -> Vec<Assign> {
         std::mem::take(&mut self.incoming.lock())
     }
 
@@ -62,5 +62,5 @@ impl ShareLink {
     }
 }
 
-/// Most answers that are kept until they are read; each is for a message of the last seconds.
-const MOST_ANSWERS: usize = 64;
+/// Most responses that are kept until they are read; each is for a message of the last seconds.
+const MAX_RESPONSES: usize = 64;

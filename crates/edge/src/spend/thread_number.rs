@@ -1,4 +1,4 @@
-//! Numbers threads in the order in which they ask: each finds what it keeps to itself by its number.
+//! Gives each thread a small index, for per-thread data.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};

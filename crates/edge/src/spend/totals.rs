@@ -13,7 +13,7 @@ use crate::active_config::auth::Caller;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 
-/// The region's ledger gives no answer at the moment.
+/// The region's ledger gives no response at the moment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TotalsUnavailable;
 

@@ -1,4 +1,4 @@
-//! Who pays for a key, and the limits it counts against: its own, its workspace's and its organisation's together.
+//! The account of an API key: who pays, and the combined limits of the key, its workspace and its organization.
 //!
 //! Keys and owners change independently, so a key's account is put together when the key is used first after either has changed, and is
 //! kept with the key.
@@ -16,7 +16,7 @@ use super::people::{Grant, OTHER_WORKSPACE, Person};
 use super::restrictions::OwnerPolicy;
 use super::{AuthFailure, Keys, Policy, Restrictions};
 use crate::active_config::hash;
-use crate::active_config::rules::{ActiveRules, RuleBook};
+use crate::active_config::rules::{ActiveRules, RuleCompiler};
 use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
 
 /// The organisations and workspaces of one configuration, and who shares limits.
@@ -33,7 +33,7 @@ pub(crate) struct Owners {
     shares: Arc<Shares>,
     /// Names of counters that many keys have in common.
     names: CommonNames,
-    rules: RuleBook,
+    rules: RuleCompiler,
     /// Those of the defaults.
     restrictions: Arc<Restrictions>,
     /// With those of an organization, or of a workspace and its organization. Made when they are first needed.
@@ -126,7 +126,7 @@ impl<'a> Own<'a> {
 
 impl Owners {
     pub(crate) fn of_config(config: &MeshConfig) -> Self {
-        let rules = RuleBook::new(&config.defaults.rules, &config.policies.guardrails);
+        let rules = RuleCompiler::new(&config.defaults.rules, &config.policies.guardrails);
         Self {
             rules,
             issuers: config.issuers.clone(),

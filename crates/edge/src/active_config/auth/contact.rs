@@ -1,4 +1,4 @@
-//! How long ago the control plane last confirmed the keys, and what that means for a caller.
+//! Tracks when the control plane last confirmed the API keys, and decides whether they are too stale to accept.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Freshness {
         }
     }
 
-    /// The answer to an unknown key: it is called unknown only while that is certain.
+    /// The response to an unknown key: it is called unknown only while that is certain.
     pub(crate) fn unknown(&self, now_micros: u64) -> AuthFailure {
         match self.age(now_micros) {
             Some(age) if age <= DECIDABLE => AuthFailure::Unknown,

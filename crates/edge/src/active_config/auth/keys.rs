@@ -1,4 +1,4 @@
-//! The table of keys: found by digest on the way of every request, found by id when one changes.
+//! The table of API keys, indexed by digest for requests and by ID for updates.
 //!
 //! A [`Keys`] is immutable, so a reader takes one pointer and no lock. It is cut into 256 shards that a new version shares with the old
 //! one: changing a key copies a 256th of the pointers, never the keys. Both indices hold the same `Arc`s; a key costs its own memory

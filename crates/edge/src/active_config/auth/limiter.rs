@@ -1,4 +1,4 @@
-//! Slowing guessers down: failed key checks per address.
+//! Rate-limits failed authentication by client address.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `allowed_models`.
+//! Matches models against `allowed_models`.
 
 use std::sync::Arc;
 

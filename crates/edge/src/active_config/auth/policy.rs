@@ -1,4 +1,4 @@
-//! What keys may do. Many keys share one policy, so it is held once and found again by the text it was made from.
+//! The policy of an API key. Keys with the same policy text share one compiled policy.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

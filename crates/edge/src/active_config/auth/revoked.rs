@@ -1,4 +1,4 @@
-//! Keys whose running answers end at their next chunk.
+//! Revoked API keys whose running responses are cut off at their next chunk.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ struct Newest {
 }
 
 impl RevokedKeys {
-    /// Cuts the running answers of these keys.
+    /// Cuts the running responses of these keys.
     pub(crate) fn add(&self, ids: Vec<String>) {
         if ids.is_empty() {
             return;

@@ -31,7 +31,7 @@ pub(crate) struct Target {
     pub(crate) id: u64,
     pub(crate) region: Option<Arc<str>>,
     pub(crate) implicit_caching: bool,
-    /// Chooses the answers whose tool calls are judged.
+    /// Chooses the responses whose tool calls are judged.
     pub(crate) tool_sample: Sample,
     /// The service tier that `prices` are for.
     tier: Tier,

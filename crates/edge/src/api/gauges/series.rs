@@ -1,5 +1,5 @@
-//! Series that are made for one reading and gone after it. A gauge of the registry keeps its name, its help text and its labels beside its number, a
-//! kilobyte in all, and tens of thousands of endpoints have a dozen each.
+//! Series that exist only for the duration of one scrape. A registered gauge takes about 1 KB for its name, help text and labels, and tens
+//! of thousands of endpoints have a dozen gauges each.
 
 use std::collections::HashMap;
 

@@ -1,7 +1,7 @@
-//! What a key may do, has used and was charged: `GET /key`, `/credits`, `/activity` and `/generation`.
+//! The permissions, usage and charges of an API key: `GET /key`, `/credits`, `/activity` and `/generation`.
 //!
-//! Answers come from the ledger's sums and the store of counters, so that they agree with the records to the pico-dollar. A key sees only its own
-//! use; credits are those of its organisation.
+//! Responses come from the ledger's usage totals and the quota store, so they match the records exactly. An API key sees only its own
+//! usage, and the credits of its organization.
 
 mod activity;
 mod generation;
@@ -13,7 +13,7 @@ use serde_json::json;
 use tidegate_ledger::{Filter, Money, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
-use super::{Reading, value_answer};
+use super::{Reading, json_response};
 use crate::active_config::auth::Caller;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
@@ -31,7 +31,7 @@ pub(super) enum Account {
 }
 
 /// Answers one of these questions.
-pub(super) async fn answer(account: Account, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+pub(super) async fn respond(account: Account, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate(reading.shared, reading.connection, reading.fields, reading.now())?;
     caller.resolve(&reading.state.owners);
     match account {
@@ -49,9 +49,9 @@ async fn credits(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, E
         None => of_key(caller),
     };
     let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Total, &filter, &[])]).await?;
-    let bought = Money::from_picodollars(i128::from(caller.account().credits.unwrap_or_default()) * 1_000_000);
+    let purchased = Money::from_picodollars(i128::from(caller.account().credits.unwrap_or_default()) * 1_000_000);
     let charged = Row::sum(used.rows.iter().flatten()).charged;
-    Ok(value_answer(&json!({ "data": { "total_credits": bought, "total_usage": charged, "tidegate": { "usage_scope": used.scope } } })))
+    Ok(json_response(&json!({ "data": { "total_credits": purchased, "total_usage": charged, "tidegate": { "usage_scope": used.scope } } })))
 }
 
 /// What a caller has used, in the widest scope that can be read now.

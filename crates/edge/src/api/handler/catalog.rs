@@ -1,4 +1,4 @@
-//! `GET /models` and what belongs to it: what can be asked for, with filters, order and opt-in paging.
+//! `GET /models` and related routes: the available models, with filters, sorting and optional paging.
 
 use std::cmp::Ordering;
 
@@ -8,7 +8,7 @@ use tidegate_routing::{ModalitySet, ModelIndex, ParameterSet, Timestamp};
 
 use tidegate_wire::Task;
 
-use super::{Query, Reading, value_answer};
+use super::{Query, Reading, json_response};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::api::handler::endpoints;
 use crate::error::EdgeError;
@@ -18,18 +18,18 @@ use crate::pipeline::model_name::similar;
 
 /// Lists models. Filters narrow, unknown parameters are ignored, paging happens when `offset` or `limit` is given.
 pub(super) fn models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&list(reading, admitted(reading)?)).public())
+    Ok(json_response(&list(reading, admitted(reading)?)).public())
 }
 
 /// The same for models that make vectors, which the usual list leaves out.
 pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let filter = Filter { outputs: vec!["embeddings".to_owned()], ..Filter::of(&reading.query)? };
-    Ok(value_answer(&list(reading, admitted_by(reading, &filter))).public())
+    Ok(json_response(&list(reading, admitted_by(reading, &filter))).public())
 }
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&json!({ "data": { "count": admitted(reading)?.len() } })).public())
+    Ok(json_response(&json!({ "data": { "count": admitted(reading)?.len() } })).public())
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
@@ -37,17 +37,17 @@ pub(super) fn of_caller(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
     let (account, mut found) = (caller.resolve(&reading.state.owners), admitted(reading)?);
     found.retain(|(index, _)| account.restrictions.can_reach(&reading.state.snapshot, *index));
-    Ok(value_answer(&list(reading, found)))
+    Ok(json_response(&list(reading, found)))
 }
 
 /// One model by its slug or an alias, as OpenAI's SDKs ask for it.
 pub(super) fn model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&one(reading)?).public())
+    Ok(json_response(&one(reading)?).public())
 }
 
 /// The same in OpenRouter's shape.
 pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(value_answer(&json!({ "data": one(reading)? })).public())
+    Ok(json_response(&json!({ "data": one(reading)? })).public())
 }
 
 fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
@@ -86,12 +86,12 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
         .take(if paged { limit } else { total })
         .map(|(index, model)| describe(state, *index, model))
         .collect();
-    let mut answer = json!({ "object": "list", "data": data, "total_count": total, "links": { "next": null } });
+    let mut response = json!({ "object": "list", "data": data, "total_count": total, "links": { "next": null } });
     if paged && offset.saturating_add(limit) < total {
         let others: String = query.without(&["offset", "limit"]).map(|pair| format!("&{pair}")).collect();
-        answer["links"] = json!({ "next": format!("/api/v1/models?offset={}&limit={limit}{others}", offset + limit) });
+        response["links"] = json!({ "next": format!("/api/v1/models?offset={}&limit={limit}{others}", offset + limit) });
     }
-    answer
+    response
 }
 
 /// One model, as lists show it.

@@ -1,4 +1,4 @@
-//! Tells whose client asks where several APIs have the same path: Google's and Anthropic's SDKs ask for models by the path that OpenAI's use.
+//! Detects the client's API where several APIs share a path. The SDKs of Google, Anthropic and OpenAI all list models at the same path.
 
 use tidegate_http::Head;
 use tidegate_runtime::paths::decoded;

@@ -1,10 +1,10 @@
-//! `GET /models/{author}/{slug}/endpoints`: who serves a model, for how much, and how well.
+//! `GET /models/{author}/{slug}/endpoints`: the providers of a model, with prices and health.
 
 use serde_json::{Value, json};
 use tidegate_ledger::{Metered, PriceTable, Rate};
 use tidegate_routing::{BreakerState, EndpointIndex, ModelIndex, ObservedState, ParameterSet, Percentiles, Tier};
 
-use super::{Reading, value_answer};
+use super::{Reading, json_response};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::error::EdgeError;
 use crate::health::region_health::{Figures, RegionSummary, Spread};
@@ -18,7 +18,7 @@ pub(super) fn of_model(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     };
     let mut data = super::catalog::describe(reading.state, index, reading.state.model(index));
     data["endpoints"] = described(reading, reading.state.snapshot.endpoints_of(index).iter());
-    Ok(value_answer(&json!({ "data": data })).public())
+    Ok(json_response(&json!({ "data": data })).public())
 }
 
 /// Every endpoint that keeps no prompts, of all models.
@@ -26,7 +26,7 @@ pub(super) fn zdr(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let state = reading.state;
     let models = (0u32..).map(ModelIndex::new).take(state.models().len());
     let endpoints = models.flat_map(|model| state.snapshot.endpoints_of(model)).filter(|endpoint| !state.endpoint(**endpoint).data.retains);
-    Ok(value_answer(&json!({ "data": described(reading, endpoints) })).public())
+    Ok(json_response(&json!({ "data": described(reading, endpoints) })).public())
 }
 
 fn described<'a>(reading: &Reading<'_>, endpoints: impl Iterator<Item = &'a EndpointIndex>) -> Value {

@@ -1,6 +1,6 @@
-//! `/keys` and `/keys/{hash}`: callers' keys, for management keys.
+//! `/keys` and `/keys/{hash}`: the management of API keys.
 //!
-//! The control plane decides and answers; the edge adds what it knows, which is what each key has used, and writes moments as text.
+//! The control plane handles the request. The edge adds the usage of each API key, and formats the timestamps.
 //!
 //! `hash` is the hex digest by which a key is known everywhere in the mesh, as `GET /key` shows it, not SHA-256 of its text: with a pepper
 //! the mesh holds nothing by which a guess at a key could be checked outside of it, and a second digest would be exactly that. It changes
@@ -17,7 +17,7 @@ use tidegate_proto::v1::{ManageOperation, ManageRequest};
 use tidegate_routing::Timestamp;
 
 use super::account::key::Used;
-use super::{Query, value_answer};
+use super::{Query, json_response};
 use crate::active_config::auth::{AuthFailure, key_of};
 use crate::config::Limits;
 use crate::error::EdgeError;
@@ -30,7 +30,7 @@ use crate::pipeline::intake::read_body;
 use crate::shared::Shared;
 
 /// Passes what a management key asks on to the control plane, and answers in OpenRouter's shape.
-pub(super) async fn answer(
+pub(super) async fn respond(
     operation: ManageOperation,
     handle: String,
     shared: &Arc<Shared>,
@@ -80,17 +80,17 @@ pub(super) async fn answer(
         });
     }
     let mut reply = match tidegate_json::from_slice::<Value>(&reply.body) {
-        Ok(mut answer) => {
-            let keys: &mut [Value] = match answer.get_mut("data") {
+        Ok(mut response) => {
+            let keys: &mut [Value] = match response.get_mut("data") {
                 Some(Value::Array(keys)) => keys.as_mut_slice(),
                 Some(key) => std::slice::from_mut(key),
                 None => &mut [],
             };
             // Each may take a round trip to a control node.
             try_join_all(keys.iter_mut().filter_map(Value::as_object_mut).map(|key| complete(key, shared))).await?;
-            value_answer(&answer)
+            json_response(&response)
         }
-        // Perhaps the answer is of a newer version of this protocol.
+        // Perhaps the response is of a newer version of this protocol.
         Err(_) => Reply::json(reply.body),
     };
     reply.status = status;

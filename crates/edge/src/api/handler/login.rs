@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tidegate_http::Head;
 use tidegate_wire::{ErrorType, RequestError};
 
-use super::value_answer;
+use super::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::shared::Shared;
@@ -28,5 +28,5 @@ pub(super) fn metadata(shared: &Shared, head: &Head) -> Result<Reply, EdgeError>
     if logins.is_empty() {
         return Err(RequestError::of(ErrorType::NotFound, "this gateway offers no sign-in: no issuer has a `login`").into());
     }
-    Ok(value_answer(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
+    Ok(json_response(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
 }

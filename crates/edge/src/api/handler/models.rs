@@ -1,11 +1,11 @@
-//! Models in the shape of the SDK that asks for them: Google's and Anthropic's have lists of their own by the path of OpenAI's.
+//! Model lists in the formats of Google's and Anthropic's SDKs, which use the same path as OpenAI's.
 
 use serde_json::{Value, json};
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModelIndex, ParameterSet};
 use tidegate_wire::Api;
 
-use super::{Reading, catalog, value_answer};
+use super::{Reading, catalog, json_response};
 use crate::active_config::state::{ModelFacts, RoutingState};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
@@ -16,14 +16,14 @@ type Shown<'m> = (ModelIndex, &'m ModelFacts);
 
 /// Every model, a page at a time where the SDK turns pages.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    let answer = match reading.api {
+    let response = match reading.api {
         Api::Gemini => googles_list(reading)?,
         Api::Messages => anthropics_list(reading)?,
         Api::Chat | Api::Responses | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {
             return catalog::models(reading);
         }
     };
-    Ok(value_answer(&answer).public())
+    Ok(json_response(&response).public())
 }
 
 /// One model by its slug or an alias.
@@ -39,10 +39,10 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let Some(index) = state.named(&slug) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug });
     };
-    Ok(value_answer(&show(reading, (index, state.model(index)))).public())
+    Ok(json_response(&show(reading, (index, state.model(index)))).public())
 }
 
-/// The models that can be called; the catalogue also has retired ones.
+/// The models that can be called; the catalog also has retired ones.
 fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
     Ok(catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect())
 }
@@ -58,11 +58,11 @@ fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     let size = size(reading, "pageSize", GOOGLES_PAGE)?;
     let models: Vec<Value> = found.iter().skip(start).take(size).map(|model| googles(reading, *model)).collect();
     let next = start.saturating_add(size);
-    let mut answer = json!({ "models": models });
+    let mut response = json!({ "models": models });
     if next < found.len() {
-        answer["nextPageToken"] = next.to_string().into();
+        response["nextPageToken"] = next.to_string().into();
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn googles(reading: &Reading<'_>, (index, model): Shown<'_>) -> Value {

@@ -1,8 +1,8 @@
-//! `GET /providers`: who serves here.
+//! `GET /providers`: the configured providers.
 
 use serde_json::json;
 
-use super::{Reading, value_answer};
+use super::{Reading, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
@@ -26,5 +26,5 @@ pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
             })
         })
         .collect();
-    Ok(value_answer(&json!({ "data": data })).public())
+    Ok(json_response(&json!({ "data": data })).public())
 }

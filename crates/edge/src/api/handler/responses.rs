@@ -5,7 +5,7 @@ use tidegate_json::Json;
 use tidegate_json::scan::Checked;
 use tidegate_wire::RequestError;
 
-use super::{Reading, value_answer};
+use super::{Reading, json_response};
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::authentication::authenticate_for_models;
@@ -19,7 +19,7 @@ pub(super) enum Stored {
     InputItems,
 }
 
-pub(super) async fn answer(asked: Stored, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
+pub(super) async fn respond(asked: Stored, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate_for_models(reading.shared, reading.connection, reading.fields, reading.now())?;
     let account = caller.charged(&reading.state.owners).map_err(EdgeError::Auth)?;
     if !account.rules.as_ref().is_some_and(|rules| rules.store_responses) {
@@ -36,7 +36,7 @@ pub(super) async fn answer(asked: Stored, reading: &Reading<'_>) -> Result<Reply
         Stored::Get => Ok(Reply::json(record.response.get().to_owned())),
         Stored::Delete => {
             conversations.delete(id, &record).await?;
-            Ok(value_answer(&json!({ "id": id, "object": "response", "deleted": true })))
+            Ok(json_response(&json!({ "id": id, "object": "response", "deleted": true })))
         }
         Stored::InputItems => {
             input_items(&conversations.input(&record).await?.ok_or_else(|| missing("response_id", "response", id, 404))?, reading)

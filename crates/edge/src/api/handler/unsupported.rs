@@ -1,6 +1,6 @@
-//! Paths that SDKs know and this gateway does not have.
+//! Paths that SDKs call and this gateway does not support.
 //!
-//! They are answered with 400 and the way out, not with 404: agents take a 404 for a missing model and hide what it says.
+//! They return 400 with a suggestion, and not 404: agents take a 404 for a missing model and hide its message.
 
 use super::detect_api;
 

@@ -1,4 +1,4 @@
-//! What is used of spend limits, as the quota store of this edge counts it.
+//! The usage of spend limits, as this edge's quota store counts it.
 
 use std::sync::Arc;
 

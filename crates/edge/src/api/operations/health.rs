@@ -19,11 +19,11 @@ pub(super) fn health(shared: &Shared) -> Health {
         reason: out.reason.as_str().to_owned(),
         edges: 1,
     });
-    let refusals = shared.learned_quirks.current(shared.clock.unix_seconds()).into_iter().map(|(endpoint, lesson)| RefusalRow {
+    let refusals = shared.learned_quirks.current(shared.clock.unix_seconds()).into_iter().map(|(endpoint, refusal)| RefusalRow {
         provider: rows.iter().find(|row| *row.endpoint == *endpoint).and_then(|row| row.provider.clone()),
         endpoint: endpoint.to_string(),
-        field: lesson.field.to_owned(),
-        left_out: lesson.left_out,
+        field: refusal.field.to_owned(),
+        left_out: refusal.left_out,
         edges: 1,
     });
     let table = HealthTable {

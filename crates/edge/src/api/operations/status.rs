@@ -110,11 +110,11 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         again_in_seconds: out.again_in.as_secs(),
     });
     let now = shared.clock.unix_seconds();
-    let refusals = shared.learned_quirks.current(now).into_iter().map(|(endpoint, lesson)| RejectedField {
+    let refusals = shared.learned_quirks.current(now).into_iter().map(|(endpoint, refusal)| RejectedField {
         endpoint: endpoint.to_string(),
-        field: lesson.field,
-        left_out: lesson.left_out,
-        seconds_left: lesson.until - now,
+        field: refusal.field,
+        left_out: refusal.left_out,
+        seconds_left: refusal.until - now,
     });
     Json(EdgeStatus {
         version: env!("CARGO_PKG_VERSION"),
@@ -153,7 +153,7 @@ async fn only_in_redis(shared: &Shared) -> Option<&'static str> {
         _ if !unsent.is_wanted() || !unsent.has_begun() => "everything",
         Import::Due => "history",
         Import::Ambiguous => "ambiguous",
-        // Operators replace Redis on this answer, and an older edge may have added to it since the last check.
+        // Operators replace Redis on this response, and an older edge may have added to it since the last check.
         Import::Done => match timeout(REDIS_TIMEOUT, region.originals()).await {
             Ok(Ok(found)) if found.requests != 0 && found.requests != totals.imported_requests.load(Ordering::Relaxed) => "history",
             _ => "nothing",

@@ -1,7 +1,7 @@
-//! The task that follows the control plane: it connects, receives, applies and keeps.
+//! The task that follows the control plane: it connects, receives, applies and saves.
 //!
-//! This file has the loop and its connection. `messages` handles what comes, `prove` puts a configuration into use, `keep` writes what outlives
-//! the process, and `boot` starts a process with that.
+//! This file has the loop and its connection. `messages` handles received messages, `prove` activates a configuration, `keep` saves it to
+//! disk, and `boot` loads it at the next start.
 
 mod boot;
 mod keep;
@@ -380,7 +380,7 @@ impl Link {
     }
 
     /// Reports how many requests were answered, and how many of them failed.
-    fn tell_answers(&mut self) {
+    fn send_request_counts(&mut self) {
         if self.stream.is_none() || Instant::now() < self.tell_at {
             return;
         }
@@ -407,7 +407,7 @@ impl Link {
         self.watch_staleness(now);
         self.judge(now);
         self.keep(now);
-        self.tell_answers();
+        self.send_request_counts();
         self.acknowledge();
     }
 

@@ -1,8 +1,8 @@
-//! A configuration that takes the process down does so only once.
+//! Prevents a crash loop that is caused by a configuration.
 //!
-//! Before the edge routes by something new it writes down what is new (a [`Trial`]), and takes the note away once it has served with it for a
-//! while. A process that finds a note at its start knows that the process before it did not survive: it goes on with what was good before, and
-//! refuses every configuration in which all that was new (the suspects) is still the same. When one of the suspects changes, it tries again.
+//! Before the edge activates a configuration, it writes the changed resources to disk (a [`Trial`]). It deletes that file after serving
+//! with them for a while. A process that finds the file at start-up knows that its predecessor crashed. It uses the last good
+//! configuration, and rejects every configuration in which all of those resources (the suspects) are unchanged.
 
 use tidegate_proto::ResourceMap;
 use tidegate_proto::v1::{ResourceId, Trial, TriedResource};

@@ -1,4 +1,4 @@
-//! What an edge keeps over a restart, on disk.
+//! The state that an edge saves to disk for its next start.
 //!
 //! Three small files in a directory of the edge's own: the last good state in two generations, and the note of a trial (see [`super::guard`]).
 //! Each is written under another name, synchronised, and renamed, so that a crash leaves the old one or the new one; each ends with a BLAKE3

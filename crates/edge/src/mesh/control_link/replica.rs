@@ -1,4 +1,4 @@
-//! The edge's copy of the agreed state: what it received, and how it knows that it is the same.
+//! The edge's copy of the replicated state, verified by a digest.
 //!
 //! Pure: messages in, what they changed out. Keys and people live in the table that requests use, everything else in a [`ResourceMap`]; one digest
 //! covers both. Nothing of a message in several parts shows before its last part has come and the digest agrees, and the index never
@@ -54,7 +54,7 @@ pub struct Taken {
     pub current: bool,
     /// Keys that cannot be used, and why.
     pub unusable: Vec<(String, String)>,
-    /// Keys whose running answers are to be cut.
+    /// Keys whose running responses are to be cut.
     pub cut: Vec<String>,
 }
 

@@ -1,9 +1,10 @@
-//! Turns a set of resources into something to route by, without trusting it.
+//! Validates and compiles an untrusted set of resources.
 //!
-//! Sizes are looked at first, then the set is compiled, then a hundred made-up requests are routed with it. Whatever goes wrong on the way, a
-//! panic included, is a refusal with a reason, and the edge goes on with what it has.
+//! It checks sizes, compiles the set, and routes 100 synthetic requests with it. Any failure, including a panic, rejects the set with a
+//! reason, and the edge keeps its current configuration.
 //!
-//! The control plane runs the same checks before it stores a change, through [`check_revision`]. A new check belongs in `admit`, which both call.
+//! The control plane runs the same checks before it stores a change, through [`check_revision`]. A new check belongs in `admit`, which both
+//! call.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};

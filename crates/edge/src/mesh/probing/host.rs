@@ -1,4 +1,4 @@
-//! The free probe: whether the host answers.
+//! The free probe, which checks that the provider's host is reachable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::active_config::state::RoutingState;
 use crate::net::upstream::{Origin, Outgoing, Pool, SegmentBody};
 use crate::shared::Shared;
 
-/// Asks each provider once, and notes the answer for all of its endpoints.
+/// Asks each provider once, and notes the response for all of its endpoints.
 pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>, endpoints: Vec<EndpointIndex>) {
     let mut origins: BTreeMap<u32, (Arc<Origin>, Vec<EndpointIndex>)> = BTreeMap::new();
     for index in endpoints {
@@ -24,7 +24,7 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
     let mut asked = JoinSet::new();
     for (origin, endpoints) in origins.into_values() {
         let pool = Arc::clone(pool);
-        asked.spawn(async move { (answers(&pool, &origin).await, origin, endpoints) });
+        asked.spawn(async move { (probe_host(&pool, &origin).await, origin, endpoints) });
     }
     while let Some(ended) = asked.join_next().await {
         let Ok((Some(answers), origin, endpoints)) = ended else { continue };
@@ -39,17 +39,17 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
 
 /// Whether the host answers. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this machine
 /// could not ask.
-async fn answers(pool: &Arc<Pool>, origin: &Arc<Origin>) -> Option<bool> {
+async fn probe_host(pool: &Arc<Pool>, origin: &Arc<Origin>) -> Option<bool> {
     let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return Some(false) };
     let headers = vec![
         (ACCEPT, HeaderValue::from_static("application/json")),
         (USER_AGENT, HeaderValue::from_static(concat!("tidegate/", env!("CARGO_PKG_VERSION")))),
     ];
     let outgoing = Outgoing { method: Method::GET, uri, body: SegmentBody::new(SmallVec::new()), headers };
-    let answer = tokio::time::timeout(LONGEST, pool.send(origin, &outgoing)).await;
-    match answer {
+    let response = tokio::time::timeout(LONGEST, pool.send(origin, &outgoing)).await;
+    match response {
         Ok(Err(error)) if error.shortage().is_some() => None,
-        answer => Some(matches!(answer, Ok(Ok((head, _))) if !head.status.is_server_error())),
+        response => Some(matches!(response, Ok(Ok((head, _))) if !head.status.is_server_error())),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The probe that costs money: a small request, sent and charged like a caller's, but on nobody's key.
+//! The paid probe: a small inference request that is charged like a client's, but to no API key.
 //!
 //! What the owner of the mesh allows for a day (`routing.probe_spend_per_day`) is a limit like any other, reserved before a request is sent.
 //! Edges that share a Redis count it together. Where each edge counts by itself, each has its part, and none sends probes while there are more
@@ -40,7 +40,7 @@ use crate::worker::{Worker, Workers};
 pub(super) enum Found {
     Works,
     Fails,
-    /// It was not sent, or the answer says nothing about the endpoint.
+    /// It was not sent, or the response says nothing about the endpoint.
     Nothing,
 }
 
@@ -149,7 +149,7 @@ async fn request(
     let (api, body) = match task {
         Task::Converse => {
             let question = json!([{ "role": "user", "content": "Answer with the word OK." }]);
-            (Api::Chat, json!({ "model": slug, "messages": question, "max_tokens": LONGEST_ANSWER }))
+            (Api::Chat, json!({ "model": slug, "messages": question, "max_tokens": MAX_OUTPUT_TOKENS }))
         }
         Task::Embed => (Api::Embeddings, json!({ "model": slug, "input": "OK" })),
         Task::Rerank => (Api::Rerank, json!({ "model": slug, "query": "OK", "documents": ["OK"] })),
@@ -215,7 +215,7 @@ async fn request(
         Ok(committed) => {
             let mut generation = committed.generation;
             // No stream was asked for; if one came, dropping it would settle it.
-            if let UpstreamResponse::Complete(complete) = committed.answer {
+            if let UpstreamResponse::Complete(complete) = committed.response {
                 let (completion, details) = *complete;
                 generation.end_attempt(AttemptEnd::Success, details);
                 let bill = generation.bill(Ending::Completed, completion.facts());
@@ -224,7 +224,7 @@ async fn request(
             generation
         }
         Err((mut generation, error)) => {
-            // Nobody reads the answer; what counts is that the request is settled.
+            // Nobody reads the response; what counts is that the request is settled.
             let _ = pipeline::refuse(&mut generation, &error);
             generation
         }
@@ -237,8 +237,8 @@ const HELD_BACK: &str = "held_back";
 /// Most probes at once; others wait for their turn. When a provider with a thousand endpoints is down, a few of them show it.
 const MOST_AT_ONCE: usize = 8;
 /// Tokens. One is enough; but models that think first take a few hundred, and some refuse a request that leaves them no room for it.
-const LONGEST_ANSWER: u32 = 256;
-/// Longest wait for the answer; an endpoint that takes longer for one word does not work.
+const MAX_OUTPUT_TOKENS: u32 = 256;
+/// Longest wait for the response; an endpoint that takes longer for one word does not work.
 const LONGEST: Duration = Duration::from_secs(20);
 
 #[cfg(test)]

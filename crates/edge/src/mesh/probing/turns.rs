@@ -1,4 +1,4 @@
-//! Says when to probe: requests of callers go first, and the edge probes only where none comes.
+//! Decides when to probe: only while no client request arrives.
 
 use std::collections::HashMap;
 use std::time::Duration;

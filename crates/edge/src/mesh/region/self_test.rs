@@ -1,4 +1,4 @@
-//! Per provider: what this edge saw in the last half minute, beside what the region saw.
+//! Compares this edge's results with the region's, per provider, over the last 30 s.
 
 use std::collections::{HashMap, VecDeque};
 

@@ -168,7 +168,7 @@ fn silence_of_the_control_plane_ends_its_verdicts() {
 }
 
 #[test]
-fn an_edge_alone_in_its_trouble_says_so() {
+fn an_edge_alone_in_its_failures_says_so() {
     let (state, region, mut rng) = (state(4), RegionHealth::default(), fastrand::Rng::with_seed(1));
     let fine = (0..4).map(|at| cell(&format!("endpoint-{at}"), Verdict::Healthy, 0)).collect();
     region.apply_view(view(1, fine), &state, &mut rng, at(0));

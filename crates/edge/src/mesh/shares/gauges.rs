@@ -1,4 +1,4 @@
-//! Shared limits in metrics: sums over all of them, because a series for each would be one for each key.
+//! Metrics of global limits. They are totals over all limits, because a series per limit would be a series per API key.
 
 use std::sync::{Arc, Weak};
 

@@ -1,4 +1,4 @@
-//! An answer as HTTP/1.1 writes it (RFC 9112, sections 4 and 7). Pure, except that the text of the date is cached.
+//! Serializes an HTTP/1.1 response (RFC 9112, sections 4 and 7). Pure, except that the text of the date is cached.
 
 use std::cell::RefCell;
 use std::time::{Duration, SystemTime};
@@ -32,7 +32,7 @@ impl Frame {
         }
     }
 
-    /// What goes before a piece of a stream.
+    /// What goes before a chunk of a stream.
     pub(super) fn begin_chunk(self, chunk: &[u8], out: &mut Vec<u8>) {
         // An empty chunk would be the last one.
         if self == Self::Chunks && !chunk.is_empty() {
@@ -41,7 +41,7 @@ impl Frame {
         }
     }
 
-    /// What goes behind a piece, and behind the last one.
+    /// What goes behind a chunk, and behind the last one.
     pub(super) fn end_of_chunk(self, chunk: &[u8], last: bool) -> &'static [u8] {
         match (self, chunk.is_empty(), last) {
             (Self::Chunks, false, false) => b"\r\n",
@@ -52,7 +52,7 @@ impl Frame {
     }
 }
 
-/// Writes the head of an answer. `last` tells the caller that no other request is read on this connection; `now` is in Unix seconds.
+/// Writes the head of a response. `last` tells the caller that no other request is read on this connection; `now` is in Unix seconds.
 pub(super) fn write_head(reply: &Reply, frame: Frame, options: &ConnectionOptions, last: bool, now: u64, out: &mut Vec<u8>) {
     // The body follows in the same memory, if it is a small one.
     out.reserve(if let Frame::Length(length @ ..=COPIED) = frame { HEAD + length } else { HEAD });
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_says_its_length_its_id_and_when_it_was_made() {
+    fn a_response_says_its_length_its_id_and_when_it_was_made() {
         let reply = Reply::json("{}").with_id(&"gen-1".into());
         let expected = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nx-generation-id: gen-1\r\nx-request-id: gen-1\r\n\
                         request-id: gen-1\r\ncontent-length: 2\r\n\
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_chunks_with_their_size() {
+    fn chunks_are_chunks_with_their_size() {
         let written = |frame: Frame, chunks: &[&[u8]]| {
             let mut out = Vec::new();
             for (at, chunk) in chunks.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The part of a request's body that comes after its head. It lies between the request, which may want it, and the connection, which reads it.
+//! Passes the rest of a request's body from the connection, which reads it, to the handler.
 //!
 //! Nothing is read before it is wanted, so that no memory is spent on the bytes of a caller without a key. Both sides run in one task: the
 //! request is polled again when there is news, and nobody has to be woken.

@@ -16,7 +16,7 @@ use super::*;
 
 struct Listener {
     config: Arc<ServerConfig>,
-    authority: PathBuf,
+    ca: PathBuf,
     listener: TcpListener,
     _files: tempfile::TempDir,
 }
@@ -28,7 +28,7 @@ impl Listener {
         let pair = CertificateFiles { cert: made.cert_path, key: made.key_path };
         let config = server_config(&CertificateStore::load(vec![pair], 0).unwrap(), &ServerTlsOptions::default()).unwrap();
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        Self { config, authority: made.ca_cert_path, listener, _files: files }
+        Self { config, ca: made.ca_cert_path, listener, _files: files }
     }
 
     async fn accept(&self) -> io::Result<TlsStream<Server>> {
@@ -44,7 +44,7 @@ impl Listener {
     /// With the library's default cryptography, which is not quite the server's.
     fn client(&self, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_file(&self.authority).unwrap()).unwrap();
+        roots.add(CertificateDer::from_pem_file(&self.ca).unwrap()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[version]).unwrap();
         Arc::new(builder.with_root_certificates(roots).with_no_client_auth())
@@ -90,16 +90,16 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn a_ticket_comes_with_the_first_answer() {
+async fn a_ticket_comes_with_the_first_response() {
     let server = Listener::new().await;
     let (config, socket) = (server.client(&TLS13), server.connect().await);
     let caller = tokio::task::spawn_blocking(move || {
         let mut caller = Caller::handshake(config, socket);
         caller.say(b"ask");
         let state = caller.take();
-        let mut answer = vec![0; state.plaintext_bytes_to_read()];
-        caller.session.reader().read_exact(&mut answer).unwrap();
-        (answer, caller.session.tls13_tickets_received())
+        let mut response = vec![0; state.plaintext_bytes_to_read()];
+        caller.session.reader().read_exact(&mut response).unwrap();
+        (response, caller.session.tls13_tickets_received())
     });
     let mut stream = server.accept().await.unwrap();
     let mut asked = [0; 3];
@@ -211,7 +211,7 @@ async fn a_provider_gets_a_long_request_whole_and_the_next_session_resumes() {
                 let mut stream = TlsStream::connect(Arc::clone(&config), localhost(), socket).await.unwrap();
                 assert_eq!(stream.session().handshake_kind(), Some(kind), "{version:?}");
                 let mut left = &said[..];
-                // A head, a few bytes, a long piece and an end, as a request is made of.
+                // A head, a few bytes, a long chunk and an end, as a request is made of.
                 while !left.is_empty() {
                     let (head, rest) = left.split_at(left.len().min(600));
                     let (few, rest) = rest.split_at(rest.len().min(9));
@@ -220,12 +220,12 @@ async fn a_provider_gets_a_long_request_whole_and_the_next_session_resumes() {
                     left = &left[stream.write_vectored(&slices).await.unwrap()..];
                 }
                 stream.flush().await.unwrap();
-                let mut answer = vec![0; 100_000];
-                stream.read_exact(&mut answer).await.unwrap();
-                answer
+                let mut response = vec![0; 100_000];
+                stream.read_exact(&mut response).await.unwrap();
+                response
             };
-            let (heard, answer) = tokio::join!(serving, asking);
-            assert!(heard == said && answer == said[..100_000], "{version:?}");
+            let (heard, response) = tokio::join!(serving, asking);
+            assert!(heard == said && response == said[..100_000], "{version:?}");
         }
     }
 }

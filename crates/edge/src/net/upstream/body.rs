@@ -1,4 +1,4 @@
-//! The body of a provider's answer.
+//! The body of a provider's response.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -19,14 +19,14 @@ pub(crate) struct ResponseBody(Kind, Option<Box<Lease>>);
 
 #[derive(Debug)]
 enum Kind {
-    Http1 { body: http1::Body, home: PoolReturn },
+    Http1 { body: http1::Body, pool_return: PoolReturn },
     Http2 { incoming: Incoming, _stream: http2::Stream },
     Ended,
 }
 
 impl ResponseBody {
-    pub(super) fn http1(body: http1::Body, home: PoolReturn) -> Self {
-        Self(Kind::Http1 { body, home }, None)
+    pub(super) fn http1(body: http1::Body, pool_return: PoolReturn) -> Self {
+        Self(Kind::Http1 { body, pool_return }, None)
     }
 
     pub(super) fn http2(incoming: Incoming, stream: http2::Stream) -> Self {
@@ -38,21 +38,21 @@ impl ResponseBody {
         self.1 = Some(Box::new(lease));
     }
 
-    /// A piece may be about to come: see [`tidegate_wire::prefetch`].
+    /// A chunk may be about to come: see [`tidegate_wire::prefetch`].
     pub(crate) fn prefetch(&self) {
         if let Kind::Http1 { body, .. } = &self.0 {
             body.prefetch();
         }
     }
 
-    /// Lets the kernel delay its acknowledgements for the rest of this answer, if it has a connection to itself.
+    /// Lets the kernel delay its acknowledgements for the rest of this response, if it has a connection to itself.
     pub(crate) fn delay_acks(&mut self) {
         if let Kind::Http1 { body, .. } = &mut self.0 {
             body.delay_acks();
         }
     }
 
-    /// The next piece as the provider sent it; `None` at the end. Trailers are dropped.
+    /// The next chunk as the provider sent it; `None` at the end. Trailers are dropped.
     pub(crate) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         let data = match &mut self.0 {
             Kind::Http1 { body, .. } => std::task::ready!(body.poll_data(context)),
@@ -77,15 +77,15 @@ impl ResponseBody {
 
     fn end(&mut self, well: bool) {
         self.1 = None;
-        if let Kind::Http1 { body, home } = std::mem::replace(&mut self.0, Kind::Ended)
+        if let Kind::Http1 { body, pool_return } = std::mem::replace(&mut self.0, Kind::Ended)
             && well
             && let Some(connection) = body.into_connection()
         {
-            home.give_back(connection);
+            pool_return.give_back(connection);
         }
     }
 
-    /// The next piece; see [`ResponseBody::poll_data`].
+    /// The next chunk; see [`ResponseBody::poll_data`].
     pub(crate) async fn data(&mut self) -> Option<Result<Bytes, Broken>> {
         std::future::poll_fn(|context| self.poll_data(context)).await
     }

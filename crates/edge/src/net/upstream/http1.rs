@@ -2,9 +2,9 @@
 //!
 //! It replaces hyper's client, which costs one more wake-up per chunk and two buffers of at least 8 KiB per connection.
 //!
-//! There is no task, no channel and no buffer behind a connection: the request that waits for the answer polls the socket itself. Bytes are read
-//! into one buffer of the thread and leave it as exactly the pieces that are kept, so that a thousand open streams hold next to nothing, a piece
-//! costs one wake-up, and a caller who does not read holds the provider back. All chunks of one read become one piece.
+//! There is no task, no channel and no buffer behind a connection: the request that waits for the response polls the socket itself. Bytes are read
+//! into one buffer of the thread and leave it as exactly the chunks that are kept, so that a thousand open streams hold next to nothing, a chunk
+//! costs one wake-up, and a caller who does not read holds the provider back. All chunks of one read become one chunk.
 //!
 //! Only what a gateway needs: one POST at a time with a known length, no trailers, no upgrades.
 
@@ -23,7 +23,7 @@ use tidegate_http::{Framing, ReadResponse, ResponseHead, read_response};
 use crate::net::scratch;
 pub(super) use socket::Socket;
 
-/// Why a connection gave no answer, or not all of it.
+/// Why a connection gave no response, or not all of it.
 #[derive(Debug, Error)]
 pub(crate) enum Broken {
     #[error(transparent)]
@@ -50,15 +50,15 @@ pub(super) struct Message {
     sent: usize,
 }
 
-/// A request that got no answer.
+/// A request that got no response.
 #[derive(Debug)]
 pub(super) struct NoResponse {
     pub(super) error: Broken,
-    /// A part of an answer had come.
+    /// A part of a response had come.
     pub(super) heard: bool,
 }
 
-/// An answer's body, read on demand.
+/// A response's body, read on demand.
 #[derive(Debug)]
 pub(super) struct Body {
     connection: Connection,
@@ -109,7 +109,7 @@ impl Connection {
         self.socket.poll_read(&mut context, &mut [0]).is_pending()
     }
 
-    /// Sends a request and waits for the head of the answer. Dropping the future closes the connection.
+    /// Sends a request and waits for the head of the response. Dropping the future closes the connection.
     pub(super) async fn send(mut self, message: Message) -> Result<(ResponseHead, Body), NoResponse> {
         let mut unsent = Some(message);
         let mut broken = None;
@@ -119,7 +119,7 @@ impl Connection {
                 match message.poll_send(&mut self.socket, context) {
                     Poll::Pending => {}
                     Poll::Ready(Ok(())) => unsent = None,
-                    // The provider may have said why it takes no more, so its answer is still read.
+                    // The provider may have said why it takes no more, so its response is still read.
                     Poll::Ready(Err(error)) => {
                         broken = Some(error);
                         unsent = None;
@@ -178,15 +178,15 @@ fn read_head(socket: &mut Socket, context: &mut Context<'_>, begun: &mut Vec<u8>
 /// The first head that is not an interim one, and the payload behind it; `None` while it is not complete.
 fn understand(bytes: &mut [u8]) -> Result<Option<(ReadResponse, Bytes)>, Broken> {
     let mut rest = bytes;
-    while let Some(mut answer) = read_response(rest).map_err(Broken::Malformed)? {
-        rest = &mut rest[answer.length..];
-        let status = answer.head.status;
+    while let Some(mut response) = read_response(rest).map_err(Broken::Malformed)? {
+        rest = &mut rest[response.length..];
+        let status = response.head.status;
         if status == StatusCode::SWITCHING_PROTOCOLS {
             return Err(Broken::Malformed("it switches protocols"));
         }
         if !status.is_informational() {
-            let payload = answer.framing.decode(rest).map_err(Broken::Malformed)?;
-            return Ok(Some((answer, Bytes::copy_from_slice(&rest[..payload]))));
+            let payload = response.framing.decode(rest).map_err(Broken::Malformed)?;
+            return Ok(Some((response, Bytes::copy_from_slice(&rest[..payload]))));
         }
     }
     Ok(None)
@@ -200,13 +200,13 @@ impl Body {
         }
     }
 
-    /// Lets the kernel delay its acknowledgements for the rest of this answer.
+    /// Lets the kernel delay its acknowledgements for the rest of this response.
     pub(super) fn delay_acks(&mut self) {
         self.delays_acks = true;
         self.connection.socket.set_quick_acks(false);
     }
 
-    /// The next piece, at most one read long; `None` at the end.
+    /// The next chunk, at most one read long; `None` at the end.
     pub(super) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         if !self.first.is_empty() {
             return Poll::Ready(Some(Ok(std::mem::take(&mut self.first))));
@@ -222,7 +222,7 @@ impl Body {
                 return Poll::Ready(None);
             }
             let (socket, framing) = (&mut self.connection.socket, &mut self.framing);
-            let piece = scratch::with(|scratch| match socket.poll_read(context, scratch) {
+            let chunk = scratch::with(|scratch| match socket.poll_read(context, scratch) {
                 Poll::Pending => Poll::Pending,
                 Poll::Ready(Ok(0)) => Poll::Ready(if framing.end() { Ok(None) } else { Err(Broken::Closed) }),
                 Poll::Ready(Ok(read)) => {
@@ -232,10 +232,10 @@ impl Body {
                 }
                 Poll::Ready(Err(error)) => Poll::Ready(Err(error.into())),
             });
-            match std::task::ready!(piece) {
+            match std::task::ready!(chunk) {
                 // Only framing came; there may be more.
-                Ok(Some(piece)) if piece.is_empty() => {}
-                Ok(piece) => return Poll::Ready(piece.map(Ok)),
+                Ok(Some(chunk)) if chunk.is_empty() => {}
+                Ok(chunk) => return Poll::Ready(chunk.map(Ok)),
                 Err(error) => return Poll::Ready(Some(Err(error))),
             }
         }
@@ -243,7 +243,7 @@ impl Body {
 
     /// The connection, when it can take another request.
     pub(super) fn into_connection(self) -> Option<Connection> {
-        // The first token of the next answer must not wait for an acknowledgement.
+        // The first token of the next response must not wait for an acknowledgement.
         if self.delays_acks {
             self.connection.socket.set_quick_acks(true);
         }

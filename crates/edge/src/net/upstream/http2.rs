@@ -1,7 +1,7 @@
 //! HTTP/2 to a provider: a connection that several requests share.
 //!
 //! A provider allows only so many streams on a connection, often a hundred, and hyper lets a further request wait until one of them ends. An
-//! agent's answer takes minutes. So streams are counted here, and the pool opens another connection when all are full.
+//! agent's response takes minutes. So streams are counted here, and the pool opens another connection when all are full.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -44,7 +44,7 @@ impl Connection {
         let (sender, driver) = Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .initial_stream_window_size(STREAM_WINDOW)
-            // Room for the windows of all streams: a caller who does not read holds back its own answer, and no other.
+            // Room for the windows of all streams: a caller who does not read holds back its own response, and no other.
             .initial_connection_window_size(STREAM_WINDOW * MOST_STREAMS as u32)
             .keep_alive_interval(PING)
             .keep_alive_timeout(PING_TIMEOUT)
@@ -89,7 +89,7 @@ impl Connection {
 }
 
 impl Stream {
-    /// Sends a request and waits for the head of the answer. The error has the request if nothing of it was sent.
+    /// Sends a request and waits for the head of the response. The error has the request if nothing of it was sent.
     pub(super) async fn send(&mut self, request: Request<SegmentBody>) -> Result<Response<Incoming>, TrySendError<Request<SegmentBody>>> {
         self.sender.try_send_request(request).await
     }
@@ -98,7 +98,7 @@ impl Stream {
 /// Connections are long-lived; a ping finds a dead one before a request does.
 pub(super) const PING: Duration = Duration::from_secs(20);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bytes of an answer that may wait here for a slow caller. At a round trip of 50 ms, an answer comes with up to 20 MB/s.
+/// Bytes of a response that may wait here for a slow caller. At a round trip of 50 ms, a response comes with up to 20 MB/s.
 const STREAM_WINDOW: u32 = 1024 * 1024;
 /// Streams on one connection, even if the provider allows more: all of them fail when it breaks.
 const MOST_STREAMS: usize = 256;

@@ -1,4 +1,4 @@
-//! Where a provider lives: one scheme, host and port with the settings of its connections.
+//! The origin of a provider: scheme, host and port, with the settings of its connections.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};

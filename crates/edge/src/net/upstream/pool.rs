@@ -95,7 +95,7 @@ impl Pool {
             match self.take(origin) {
                 // Boxed: its state is larger than that of HTTP/1.1, and every request's future would carry it.
                 Some(Taken::Http2(mut stream)) => match Box::pin(stream.send(outgoing.http2(origin))).await {
-                    Ok(answer) => return Ok(http2_response(answer, stream)),
+                    Ok(response) => return Ok(http2_response(response, stream)),
                     // The provider has retired this connection, which is closed now and is not taken again. Nothing was sent.
                     Err(error) if error.message().is_some() => {}
                     Err(error) => return Err(Broken::from(error.into_error()).into()),
@@ -103,7 +103,7 @@ impl Pool {
                 Some(Taken::Http1(connection)) => {
                     let sent = Instant::now();
                     match connection.send(outgoing.http1(origin)).await {
-                        Ok(answer) => return Ok(self.http1_response(origin, answer)),
+                        Ok(response) => return Ok(self.http1_response(origin, response)),
                         // The provider closed the connection while it was idle or while we wrote. That says nothing about the provider: one retry
                         // on a fresh connection.
                         Err(NoResponse { heard: false, .. }) if sent.elapsed() < STALE_WITHIN => break,
@@ -116,15 +116,15 @@ impl Pool {
         // Boxed: connecting is rare and its state is large, and every request's future would carry it.
         match Box::pin(connect(origin, &self.tasks)).await? {
             Connected::Http1(connection) => match connection.send(outgoing.http1(origin)).await {
-                Ok(answer) => Ok(self.http1_response(origin, answer)),
+                Ok(response) => Ok(self.http1_response(origin, response)),
                 Err(NoResponse { error, .. }) => Err(error.into()),
             },
             Connected::Http2(connection) => {
                 let mut stream = connection.stream();
                 let multiplexed = Multiplexed { connection, used: Instant::now(), origin: Arc::clone(origin) };
                 self.origins.lock().entry(origin.id).or_default().http2.push(multiplexed);
-                let answer = Box::pin(stream.send(outgoing.http2(origin))).await.map_err(|error| Broken::from(error.into_error()))?;
-                Ok(http2_response(answer, stream))
+                let response = Box::pin(stream.send(outgoing.http2(origin))).await.map_err(|error| Broken::from(error.into_error()))?;
+                Ok(http2_response(response, stream))
             }
         }
     }
@@ -182,8 +182,8 @@ enum Taken {
     Http2(http2::Stream),
 }
 
-fn http2_response(answer: Response<Incoming>, stream: http2::Stream) -> (ResponseHead, ResponseBody) {
-    let (parts, body) = answer.into_parts();
+fn http2_response(response: Response<Incoming>, stream: http2::Stream) -> (ResponseHead, ResponseBody) {
+    let (parts, body) = response.into_parts();
     let fields = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     (ResponseHead { status: parts.status, fields: Box::new(Fields::of(fields)) }, ResponseBody::http2(body, stream))
 }

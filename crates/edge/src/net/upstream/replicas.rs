@@ -191,11 +191,11 @@ mod tests {
 
     #[test]
     fn conversations_spread_evenly_and_only_those_of_a_new_replica_move() {
-        let homes = |replicas: usize| (0..900).map(move |key| choose(&loads(&vec![(0, 0); replicas]), Some(key)).unwrap());
+        let preferences = |replicas: usize| (0..900).map(move |key| choose(&loads(&vec![(0, 0); replicas]), Some(key)).unwrap());
         for replica in 0..3 {
-            assert!((250..350).contains(&homes(3).filter(|home| *home == replica).count()));
+            assert!((250..350).contains(&preferences(3).filter(|preferred| *preferred == replica).count()));
         }
-        assert!(homes(2).zip(homes(3)).all(|(before, after)| after == before || after == 2));
+        assert!(preferences(2).zip(preferences(3)).all(|(before, after)| after == before || after == 2));
     }
 
     #[test]

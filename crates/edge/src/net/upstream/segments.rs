@@ -40,7 +40,7 @@ impl SegmentBody {
         self.remaining
     }
 
-    /// The whole body in one piece.
+    /// The whole body at once.
     pub(crate) fn contiguous(&self) -> Bytes {
         self.segments.concat().into()
     }

@@ -1,4 +1,4 @@
-//! What an attempt for images or audio does differently.
+//! The parts of an attempt that are specific to images and audio.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(super) async fn open_stream(
     let is_image = prepared.context.arrived.api.task() == Task::Draw;
     let idle_timeout = prepared.attempt.idle_timeout.max(if is_image { BETWEEN_IMAGES } else { Duration::ZERO });
     let stream = OpenStream { body, reader, first, idle_timeout, rate, finished, sampled: false };
-    Ok(Found { answer: UpstreamResponse::Stream(Box::new(stream)), at: Timestamp(shared.clock.micros()) })
+    Ok(Found { response: UpstreamResponse::Stream(Box::new(stream)), at: Timestamp(shared.clock.micros()) })
 }
 
 /// A provider is silent from one partial image to the next.

@@ -128,8 +128,8 @@ async fn embed(worker: &Worker, batches: &[(Arc<AttemptInput>, Prepared)]) -> Re
     for group in batches.chunks(PARALLEL_BATCHES) {
         let exchanges: Vec<_> = group.iter().map(|(ask, prepared)| exchange(worker, ask, prepared)).collect();
         for next in try_join_all(exchanges).await? {
-            match (&mut joined, &next.answer) {
-                (Some(Found { answer: UpstreamResponse::Complete(all), at }), UpstreamResponse::Complete(batch)) => {
+            match (&mut joined, &next.response) {
+                (Some(Found { response: UpstreamResponse::Complete(all), at }), UpstreamResponse::Complete(batch)) => {
                     all.0.append_batch(&batch.0);
                     *at = next.at.max(*at);
                 }

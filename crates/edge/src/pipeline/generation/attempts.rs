@@ -1,4 +1,4 @@
-//! The attempts of a generation: taking up the next one, a second one beside it, and reporting each when it ends.
+//! Starts the next attempt or a hedged attempt of a generation, and reports the result of each.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -121,11 +121,11 @@ impl Generation {
         HeaderValue::try_from(names.join(", ")).ok()
     }
 
-    /// The provider's first token (or whole answer) came.
-    pub(crate) fn answered(&mut self, now: Timestamp) {
-        self.times.answered = Some(now);
+    /// The provider's first token (or whole response) came.
+    pub(crate) fn record_first_response(&mut self, now: Timestamp) {
+        self.times.first_response_at = Some(now);
         self.replica_responded(Phase::Start, now);
-        let known = self.current.as_ref().and_then(|current| self.context.state.health.trouble(current.plan.credential));
+        let known = self.current.as_ref().and_then(|current| self.context.state.health.block_reason(current.plan.credential));
         if let Some(current) = &mut self.current {
             current.first_token = Some(now);
             let target = self.context.state.target(current.plan.endpoint);
@@ -163,7 +163,7 @@ impl Generation {
             rate: details.rate,
             ..Outcome::new(end, now - current.sent)
         };
-        let known = self.context.state.health.trouble(current.plan.credential);
+        let known = self.context.state.health.block_reason(current.plan.credential);
         if let Some(plan) = &mut self.plan {
             plan.ended(&self.context.state.snapshot, &self.context.state.health, &current.plan, &outcome, now);
             if end != AttemptEnd::Success {
@@ -205,7 +205,7 @@ fn log_opening(state: &RoutingState, attempt: &AttemptPlan, end: AttemptEnd, now
 
 /// Logs that a credential works again which its provider refused before.
 fn tell_recovery(state: &RoutingState, attempt: &AttemptPlan, known: Option<BlockReason>) {
-    if let Some(reason) = known.filter(|_| state.health.trouble(attempt.credential).is_none()) {
+    if let Some(reason) = known.filter(|_| state.health.block_reason(attempt.credential).is_none()) {
         let (provider, credential) = (&state.target(attempt.endpoint).provider.info.slug, state.credential_name(attempt.credential));
         tracing::info!(%provider, %credential, reason = reason.as_str(), "a credential works again");
     }

@@ -1,4 +1,4 @@
-//! What a generation shares with the filter that its response passes afterwards.
+//! The state that a generation shares with its response filter.
 //!
 //! A guardrail can still reject a response that the provider has completed. So the generation waits here with its record until the filter has decided.
 

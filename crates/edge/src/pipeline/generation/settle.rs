@@ -12,7 +12,7 @@ use tidegate_wire::{Facts, FinishReason};
 use super::{AttemptDetails, Completed, Generation, Review};
 use crate::pipeline::access_line;
 use crate::pipeline::trace;
-use crate::records::finished::{End, Finished, answered_for};
+use crate::records::finished::{End, Finished, serving_attempt};
 use crate::spend::bill::{Bill, Delivered};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
 
@@ -20,7 +20,7 @@ use crate::spend::ledger::{PendingSettlement, micro_dollars};
 pub(super) type Unrecorded = (End, Facts, Bill, Timestamp);
 
 impl Generation {
-    /// What the answer costs, and what the caller is charged.
+    /// What the response costs, and what the caller is charged.
     pub(crate) fn bill(&self, ending: Ending, facts: &Facts) -> Bill {
         let current = self.current.as_ref().map(|current| (&current.plan, &current.changes));
         let serving = current.or_else(|| self.attempts.last().map(|note| (&note.plan, &note.changes)));
@@ -82,7 +82,7 @@ impl Generation {
         trace::export(self, end, facts, bill, elapsed);
         let plan = self.plan.take();
         if bill.usage.completion_tokens > 0 {
-            self.worker.shared.quotas.answered(self.context.caller.salt, self.context.model, bill.usage.completion_tokens);
+            self.worker.shared.quotas.record_output(self.context.caller.salt, self.context.model, bill.usage.completion_tokens);
         }
         let mut owed = self.settle_held(bill);
         let captured = self.admission.captured.take();
@@ -116,7 +116,7 @@ impl Generation {
             output_tokens: bill.usage.completion_tokens,
             micro_dollars: micro_dollars(bill.toll.charged),
         };
-        let last = self.admission.held.by_attempt().and_then(|_| answered_for(&self.attempts));
+        let last = self.admission.held.by_attempt().and_then(|_| serving_attempt(&self.attempts));
         let served = last.map(|note| Arc::clone(&self.context.state.target(note.plan.endpoint).model));
         let owed = [self.admission.held.settle(used, served.as_deref()), self.settle_attempt(used)];
         if owed.iter().any(Option::is_some) {
@@ -136,7 +136,7 @@ impl Generation {
         let metrics = &self.worker.shared.metrics;
         let asked = self.context.state.model(self.context.model);
         if end.status == 200 && end.error_type.is_empty() {
-            metrics.answers(&asked.metrics, self.context.arrived.api, &asked.slug).inc();
+            metrics.responses(&asked.metrics, self.context.arrived.api, &asked.slug).inc();
         } else {
             metrics.request(self.context.arrived.api, &asked.slug, end.status, end.error_type);
         }

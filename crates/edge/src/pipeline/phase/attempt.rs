@@ -35,11 +35,11 @@ pub(crate) async fn attempts(mut generation: Box<Generation>, ask: Arc<AttemptIn
             }
         };
         match attempt::run(&mut generation, &ask, plan, &mut failures).await {
-            Ok(answer) => {
-                if ask.call.has_tools() && calls_are_sampled(&generation, &ask.call, &answer) {
+            Ok(response) => {
+                if ask.call.has_tools() && calls_are_sampled(&generation, &ask.call, &response) {
                     generation.sample(&ask.call);
                 }
-                return Ok(Committed { generation, answer });
+                return Ok(Committed { generation, response });
             }
             Err(failed) => {
                 let (tried, failure) = (&failed.0, &failed.1.failure);

@@ -36,7 +36,7 @@ pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, fr
     }
     let relay = match before(Instant::now() + keep_alive, attempts.as_mut()).await {
         None => Relay::waiting(attempts, keep_alive, api),
-        Some(Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) })) => {
+        Some(Ok(Committed { generation, response: UpstreamResponse::Stream(stream) })) => {
             let changed = generation.changed();
             return Reply::stream(Relay::of(generation, *stream, keep_alive), framing).with_changes(changed);
         }
@@ -47,7 +47,7 @@ pub(crate) async fn stream(mut attempts: Attempts, worker: &Worker, api: Api, fr
 
 async fn speech(attempts: Attempts, keep_alive: Duration) -> Reply {
     match attempts.await {
-        Ok(Committed { generation, answer: UpstreamResponse::Stream(stream) }) => match stream.reader.audio_type().map(str::to_owned) {
+        Ok(Committed { generation, response: UpstreamResponse::Stream(stream) }) => match stream.reader.audio_type().map(str::to_owned) {
             Some(content_type) => audio::reply(generation, *stream, &content_type),
             None => {
                 let changed = generation.changed();
@@ -61,7 +61,7 @@ async fn speech(attempts: Attempts, keep_alive: Duration) -> Reply {
 /// Responds with a provider's complete response, or with an error if nothing has been sent yet.
 pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) -> Reply {
     match outcome {
-        Ok(Committed { mut generation, answer: UpstreamResponse::Complete(complete) }) => {
+        Ok(Committed { mut generation, response: UpstreamResponse::Complete(complete) }) => {
             let (completion, details) = *complete;
             if let Some(reason) = generation.context.arrived.api.unreportable_failure(completion.facts()) {
                 // The provider has responded, so this does not count against its health.
@@ -77,7 +77,7 @@ pub(crate) fn whole(outcome: Result<Committed, (Box<Generation>, EdgeError)>) ->
                 None => reply,
             }
         }
-        Ok(Committed { mut generation, answer: UpstreamResponse::Stream(_) }) => {
+        Ok(Committed { mut generation, response: UpstreamResponse::Stream(_) }) => {
             // The caller asked for a complete response; the provider's stream is dropped unused.
             generation.end_attempt(AttemptEnd::Malformed, AttemptDetails::default());
             refuse(&mut generation, &EdgeError::Attempts(Box::new(FailedAttempts::new())))
@@ -114,8 +114,8 @@ pub(crate) fn refuse(generation: &mut Generation, error: &EdgeError) -> Reply {
 
 /// Prices a provider's complete response, writes it in the caller's API and settles it.
 fn finish(generation: &mut Generation, mut completion: Completion, details: AttemptDetails) -> Bytes {
-    let answered = generation.times().answered.unwrap_or_else(|| generation.now());
-    generation.end_attempt_at(AttemptEnd::Success, details, answered);
+    let first_response_at = generation.times().first_response_at.unwrap_or_else(|| generation.now());
+    generation.end_attempt_at(AttemptEnd::Success, details, first_response_at);
     let bill = generation.bill(Ending::Completed, completion.facts());
     if bill.estimated {
         completion.assume_usage(bill.usage);

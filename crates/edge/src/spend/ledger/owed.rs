@@ -1,4 +1,4 @@
-//! Pending settlements: what the store of counters has not been told yet.
+//! Pending settlements, which the quota store has not received yet.
 
 use tidegate_ledger::Money;
 use tidegate_quota::{Gate, Reservation, Usage};

@@ -1,4 +1,4 @@
-//! The one thread that writes down what requests leave.
+//! The ledger's writer thread.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;

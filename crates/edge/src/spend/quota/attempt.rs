@@ -56,7 +56,7 @@ impl Quotas {
         let mut held = self.decide(&request, caller).await?;
         let longest = of.estimate.usage(OutputLength::Longest);
         if held.runs_low() && longest != usual {
-            // As for the request itself: near the end of a budget, the most that the answer can cost is reserved.
+            // As for the request itself: near the end of a budget, the most that the response can cost is reserved.
             held.give_back();
             let request = ReserveRequest { id: id_of(of.id, number, true), estimate: longest, ..request };
             held = self.decide(&request, caller).await?;

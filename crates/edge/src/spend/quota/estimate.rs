@@ -1,8 +1,8 @@
-//! Estimates what a request will use, before its answer is there.
+//! Estimates what a request will use, before its response is there.
 //!
 //! Prompt tokens are counted from the bytes of the texts (about 3.5 bytes of English per token, a tenth on top), as the request reader does
-//! anyway; a tokenizer per model would cost more than the error it avoids, because the reservation is corrected as soon as the answer is here.
-//! Answer tokens are what the caller allows, at most what 19 of 20 answers of this key stay below, at most 4 096.
+//! anyway; a tokenizer per model would cost more than the error it avoids, because the reservation is corrected as soon as the response is
+//! here. Output tokens are the smallest of the request's maximum, the p95 of this API key's responses, and 4,096.
 
 use tidegate_ledger::{Billable, Fee, Invoice, Money, PriceOption, PriceOptions, PriceTime};
 use tidegate_quota::Usage;
@@ -15,7 +15,7 @@ use crate::spend::bill::media::MediaUsage;
 use crate::spend::invoice::requested;
 use crate::spend::ledger::micro_dollars;
 
-/// For how long an answer to reserve.
+/// For how long a response to reserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutputLength {
     /// What is usual for this key.
@@ -40,7 +40,7 @@ pub(crate) struct Estimate {
 }
 
 impl Estimate {
-    /// The estimate of a request whose answers are usually `expected` tokens long.
+    /// The estimate of a request whose responses are usually `expected` tokens long.
     pub(crate) fn of(demand: &Demand<'_>, expected: Option<u32>) -> Self {
         let ceilings = demand.models.iter().map(|model| demand.state.model(*model).ceiling);
         let mut ceiling = ceilings.reduce(Ceiling::max).unwrap_or_default();
@@ -133,9 +133,9 @@ const IMAGE_TOKENS: u64 = 8_000;
 
 /// Output tokens that images and audio reserve from limits on tokens.
 const MEDIA_TOKENS: u32 = 256;
-/// Most answer tokens that [`OutputLength::Usual`] reserves.
+/// Most response tokens that [`OutputLength::Usual`] reserves.
 const MOST_USUAL: u32 = 4_096;
-/// Longest answer where neither request nor endpoint says: beyond what models give in one answer without being asked to.
+/// Longest response where neither request nor endpoint says: beyond what models give in one response without being asked to.
 const LONGEST_UNKNOWN: u32 = 16_384;
 
 #[cfg(test)]

@@ -145,7 +145,7 @@ fn source(limit: &Limit) -> &'static str {
     }
 }
 
-/// Headers of an answer: the tightest limit of each kind.
+/// Headers of a response: the tightest limit of each kind.
 pub(crate) fn headers(reservation: &Reservation, now_ms: u64) -> LimitHeaders {
     let mut headers = LimitHeaders::new();
     for kind in [Kind::Requests, Kind::Tokens] {

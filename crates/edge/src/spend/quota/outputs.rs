@@ -1,4 +1,4 @@
-//! How long the answers of a key usually are: a running 95th percentile per key and model.
+//! How long the responses of a key usually are: a running 95th percentile per key and model.
 //!
 //! A fixed table of counters, found by hash: no lock and no growth. Two pairs may share one; what is read is an estimate either way.
 
@@ -25,14 +25,14 @@ impl Outputs {
         }
     }
 
-    /// Takes an answer into account. The estimate rises by a twentieth of itself and falls by a 380th, so that it rests where one in twenty
+    /// Takes a response into account. The estimate rises by a twentieth of itself and falls by a 380th, so that it rests where one in twenty
     /// answers is longer (stochastic approximation of a quantile).
-    pub(super) fn answered(&self, salt: u64, model: ModelIndex, tokens: u64) {
+    pub(super) fn record_output(&self, salt: u64, model: ModelIndex, tokens: u64) {
         let cell = self.cell(salt, model);
         let tokens = u32::try_from(tokens).unwrap_or(u32::MAX).min(MOST_TOKENS) * UNIT;
         let before = cell.load(Ordering::Relaxed);
         let after = if before == 0 {
-            // One answer says little: begin above it.
+            // One response says little: begin above it.
             tokens.saturating_add(tokens / 2).max(1)
         } else if tokens > before {
             before + (before / 20).max(UNIT)
@@ -52,7 +52,7 @@ impl Outputs {
 /// 256 KiB.
 const CELLS: usize = 65_536;
 const UNIT: u32 = 16;
-/// No answer is longer.
+/// No response is longer.
 const MOST_TOKENS: u32 = 10_000_000;
 
 #[cfg(test)]
@@ -70,7 +70,7 @@ mod tests {
             if round >= 20_000 && tokens > u64::from(outputs.expected(9, model).expect("it has learned")) {
                 above += 1;
             }
-            outputs.answered(9, model, tokens);
+            outputs.record_output(9, model, tokens);
         }
         assert!((600..1_600).contains(&above), "{above} of 20000 answers were longer");
         assert_eq!(outputs.expected(9, ModelIndex::new(4)), None, "another model");

@@ -1,4 +1,4 @@
-//! Opening the store of counters, and telling it what the ledger knows.
+//! Opens the quota store, and restores its counters from the ledger.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -189,11 +189,11 @@ impl Budgets {
         let mut sums = vec![0; all.len()];
         for some in parts.chunks(ASKED_AT_ONCE) {
             let questions = some.iter().map(|(at, part)| question(all[*at], &all[*at].parts[*part].filter)).collect();
-            let (answers, is_in_flux) = mesh.totals.for_budgets(mesh.region, questions).await?;
+            let (results, is_in_flux) = mesh.totals.for_budgets(mesh.region, questions).await?;
             if is_in_flux && mesh.waits_for_flux {
                 return Ok(false);
             }
-            for ((at, _), rows) in some.iter().zip(answers) {
+            for ((at, _), rows) in some.iter().zip(results) {
                 let entry = &mut all[*at].entry;
                 sums[*at] += Counted::of(&entry.bucket.limit, spent.state).sum(rows.iter());
                 entry.used = entry.used.max(sums[*at]);

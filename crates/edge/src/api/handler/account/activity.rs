@@ -8,7 +8,7 @@ use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 
 use super::{Reading, of_key, totals};
 use crate::active_config::auth::Caller;
-use crate::api::handler::value_answer;
+use crate::api::handler::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
@@ -32,7 +32,7 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
     let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Day, &filter, &by)]).await?;
     let mut rows = Row::grouped(used.rows.into_iter().flatten(), &by);
     rows.reverse();
-    Ok(value_answer(&json!({ "data": rows.iter().map(shown).collect::<Vec<Value>>(), "tidegate": { "usage_scope": used.scope } })))
+    Ok(json_response(&json!({ "data": rows.iter().map(shown).collect::<Vec<Value>>(), "tidegate": { "usage_scope": used.scope } })))
 }
 
 fn shown(row: &Row) -> Value {

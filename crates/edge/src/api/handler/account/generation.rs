@@ -1,4 +1,4 @@
-//! `GET /generation?id=`: what one generation was and cost.
+//! `GET /generation?id=`: the record and cost of one generation.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use tidegate_ledger::Generation;
 
 use super::Reading;
 use crate::active_config::auth::Caller;
-use crate::api::handler::value_answer;
+use crate::api::handler::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 
@@ -17,10 +17,10 @@ pub(super) async fn lookup(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resul
     let now = reading.now();
     let own = |record: &Generation| record.key == *caller.counted_as();
     if let Some(record) = reading.shared.generations.get(&id, now).and_then(|found| found.record()).filter(own) {
-        return Ok(value_answer(&json!({ "data": record })));
+        return Ok(json_response(&json!({ "data": record })));
     }
     match reading.shared.totals.generation(&id).await?.filter(own) {
-        Some(record) => Ok(value_answer(&json!({ "data": record }))),
+        Some(record) => Ok(json_response(&json!({ "data": record }))),
         None => Err(EdgeError::UnknownGeneration { id: id.chars().take(64).collect() }),
     }
 }

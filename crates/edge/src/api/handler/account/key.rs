@@ -12,7 +12,7 @@ use tidegate_routing::ModelIndex;
 use super::{Reading, of_key, totals};
 use crate::active_config::auth::{Caller, Restrictions};
 use crate::active_config::state::RoutingState;
-use crate::api::handler::value_answer;
+use crate::api::handler::json_response;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::user::own_account;
@@ -29,22 +29,22 @@ pub(super) async fn current(reading: &Reading<'_>, caller: &Arc<Caller>) -> Resu
         Box::pin(own_account(shared, reading.state, (caller, &account), None)).await?;
     }
     let preferences = &account.restrictions.preferences;
-    // A store that gives no answer leaves out what is left; what was used comes from the ledger.
+    // A store that gives no response leaves out what is left; what was used comes from the ledger.
     let limits = match &account.limits {
         Some(limits) => shared.quotas.gate().snapshot(limits, limits.select_all()).await.ok().map(|snapshot| snapshot.limits),
         None => Some(Vec::new()),
     };
-    let declared: Vec<&Limit> = match &account.limits {
+    let configured: Vec<&Limit> = match &account.limits {
         Some(limits) => limits.buckets(limits.select_all()).map(|bucket| &bucket.limit).collect(),
         None => Vec::new(),
     };
     let left = |limit: &Limit| limits.as_ref()?.iter().find(|one| one.bucket.limit == *limit).map(|one| one.remaining);
     let of_key_itself = |limit: &&&Limit| limit.scope == Scope::Key && limit.model.is_none() && limit.provider.is_none() && !limit.shadow;
-    let spend = declared.iter().filter(of_key_itself).find(|limit| limit.dimension.is_spend());
-    let per_minute = declared.iter().filter(of_key_itself).find(|limit| limit.dimension == Dimension::RequestsPerMinute);
-    let free = declared.iter().find(|limit| limit.dimension == Dimension::FreeRequestsPerDay);
+    let spend = configured.iter().filter(of_key_itself).find(|limit| limit.dimension.is_spend());
+    let per_minute = configured.iter().filter(of_key_itself).find(|limit| limit.dimension == Dimension::RequestsPerMinute);
+    let free = configured.iter().find(|limit| limit.dimension == Dimension::FreeRequestsPerDay);
     let free_left = free.and_then(|limit| left(limit)).map(|left| u64::try_from(left).unwrap_or(0));
-    Ok(value_answer(&json!({ "data": {
+    Ok(json_response(&json!({ "data": {
         "label": caller.name.as_ref(),
         "name": caller.name.as_ref(),
         "hash": caller.hash(),
@@ -147,21 +147,21 @@ impl Used {
 
 /// One limit with its use.
 fn shown(limit: &Remaining, now_ms: u64) -> Value {
-    let declared = &limit.bucket.limit;
-    let money = declared.dimension.is_spend();
+    let configured = &limit.bucket.limit;
+    let money = configured.dimension.is_spend();
     let amount = |value: u64| if money { json!(usd(value)) } else { json!(value) };
     json!({
-        "scope": declared.scope.as_str(),
-        "dimension": declared.dimension.as_str(),
-        "model": declared.model.as_deref(),
-        "provider": declared.provider.as_deref(),
-        "limit": amount(declared.amount),
+        "scope": configured.scope.as_str(),
+        "dimension": configured.dimension.as_str(),
+        "model": configured.model.as_deref(),
+        "provider": configured.provider.as_deref(),
+        "limit": amount(configured.amount),
         "used": amount(limit.used),
         "remaining": amount(u64::try_from(limit.remaining).unwrap_or(0)),
         "resets_at": limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
-        "shadow": declared.shadow,
-        "of_person": declared.of_person,
-        "prepaid": money && declared.funding == Funding::Prepaid,
+        "shadow": configured.shadow,
+        "of_person": configured.of_person,
+        "prepaid": money && configured.funding == Funding::Prepaid,
     })
 }
 

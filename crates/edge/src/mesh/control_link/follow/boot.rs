@@ -1,4 +1,4 @@
-//! The start: loads what was kept over a restart, before the first request.
+//! Loads the saved state at start-up, before the first request.
 
 use std::sync::Arc;
 use std::time::Duration;

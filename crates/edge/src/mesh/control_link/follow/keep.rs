@@ -1,4 +1,4 @@
-//! What is good is kept on disk, for the next process.
+//! Saves the last good state to disk, for the next start.
 
 use std::time::Duration;
 

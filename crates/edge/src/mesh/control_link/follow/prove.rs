@@ -1,5 +1,5 @@
-//! Puts a received configuration into use: it is compiled while the one before still serves, then serves itself, and has proven itself after a
-//! while without harm.
+//! Activates a received configuration. It is compiled while the previous one still serves, and counts as good after it has served for a
+//! while without problems.
 //!
 //! While a configuration is rejected, its organisations and workspaces are tried on their own. Keys keep arriving, and must find their owners,
 //! credits and limits.

@@ -51,7 +51,7 @@ async fn one_connection_serves_one_request_after_the_other() {
         for number in 0..3 {
             let heard = hear(&mut far, 5).await;
             assert!(heard.ends_with(b"\r\n\r\nhello"));
-            // In two parts that cut the head, and with interim answers before it.
+            // In two parts that cut the head, and with interim responses before it.
             let interim = "HTTP/1.1 103 Early Hints\r\nlink: x\r\n\r\nHTTP/1.1 100 Continue\r\n\r\n";
             far.write_all(interim.as_bytes()).await.unwrap();
             far.write_all(b"HTTP/1.1 200 OK\r\ntransfer-enc").await.unwrap();
@@ -80,7 +80,7 @@ async fn one_connection_serves_one_request_after_the_other() {
 
 #[tokio::test]
 async fn a_connection_that_cannot_be_used_again_is_not_given_back() {
-    for answer in [
+    for response in [
         "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok",
         "HTTP/1.0 200 OK\r\ncontent-length: 2\r\n\r\nok",
         "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nokHTTP/1.1 200 OK\r\n\r\n",
@@ -89,43 +89,43 @@ async fn a_connection_that_cannot_be_used_again_is_not_given_back() {
         let (connection, mut far) = pair().await;
         let provider = tokio::spawn(async move {
             hear(&mut far, 1).await;
-            far.write_all(answer.as_bytes()).await.unwrap();
+            far.write_all(response.as_bytes()).await.unwrap();
         });
         let (_, body) = connection.send(message(&[b"x"])).await.unwrap();
         let (bytes, again) = read(body).await.unwrap();
-        assert_eq!((bytes.as_slice(), again.is_none()), (&b"ok"[..], true), "{answer}");
+        assert_eq!((bytes.as_slice(), again.is_none()), (&b"ok"[..], true), "{response}");
         provider.await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn what_breaks_is_told_with_whether_anything_was_heard() {
-    for (answer, heard) in
+    for (response, heard) in
         [("", false), ("HTTP/1.1 2", true), ("nonsense\r\n\r\n", true), ("HTTP/1.1 101 Switching Protocols\r\n\r\n", true)]
     {
         let (connection, mut far) = pair().await;
         let provider = tokio::spawn(async move {
             hear(&mut far, 1).await;
-            far.write_all(answer.as_bytes()).await.unwrap();
+            far.write_all(response.as_bytes()).await.unwrap();
         });
-        let unanswered = connection.send(message(&[b"x"])).await.expect_err("there is no answer");
-        assert_eq!(unanswered.heard, heard, "{answer}: {}", unanswered.error);
+        let no_response = connection.send(message(&[b"x"])).await.expect_err("there is no answer");
+        assert_eq!(no_response.heard, heard, "{response}: {}", no_response.error);
         provider.await.unwrap();
     }
-    for answer in ["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nshort", "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nsh"] {
+    for response in ["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nshort", "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nsh"] {
         let (connection, mut far) = pair().await;
         let provider = tokio::spawn(async move {
             hear(&mut far, 1).await;
-            far.write_all(answer.as_bytes()).await.unwrap();
+            far.write_all(response.as_bytes()).await.unwrap();
         });
         let (_, body) = connection.send(message(&[b"x"])).await.unwrap();
-        assert!(matches!(read(body).await, Err(Broken::Closed)), "{answer}");
+        assert!(matches!(read(body).await, Err(Broken::Closed)), "{response}");
         provider.await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn an_answer_that_comes_before_the_request_is_sent_is_read() {
+async fn a_response_that_comes_before_the_request_is_sent_is_read() {
     static LARGE: [u8; 8 << 20] = [b'x'; 8 << 20];
     // Refused in the middle; the provider reads no further.
     let (connection, mut far) = pair().await;
@@ -160,14 +160,14 @@ async fn an_answer_that_comes_before_the_request_is_sent_is_read() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn acknowledgements_are_delayed_for_one_answer_only() {
+async fn acknowledgements_are_delayed_for_one_response_only() {
     let is_quick = |connection: &Connection| matches!(&connection.socket, Socket::Plain(socket) if socket.quickack().unwrap());
     let (connection, mut far) = pair().await;
-    let (answer, ()) = tokio::join!(connection.send(message(&[])), async {
+    let (response, ()) = tokio::join!(connection.send(message(&[])), async {
         hear(&mut far, 0).await;
         far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
     });
-    let (_, mut body) = answer.unwrap();
+    let (_, mut body) = response.unwrap();
     assert!(is_quick(&body.connection));
     body.delay_acks();
     assert!(!is_quick(&body.connection));

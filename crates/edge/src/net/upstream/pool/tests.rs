@@ -1,4 +1,4 @@
-//! The pool against a server of HTTP/2 whose answers do not end, as those to agents do not for minutes.
+//! Tests the pool against an HTTP/2 server with long-running responses.
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
@@ -24,7 +24,7 @@ use crate::net::upstream::SegmentBody;
 const CHUNK: &[u8] = &[b'x'; 100];
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// So many pieces, and then silence.
+/// So many chunks, and then silence.
 struct ChunkStream(usize);
 
 impl Body for ChunkStream {
@@ -68,11 +68,11 @@ impl Provider {
                 accepted.fetch_add(1, Ordering::Relaxed);
                 let retire = Arc::clone(&retire);
                 tasks.spawn("connection", async move {
-                    let answer = service_fn(|request: Request<Incoming>| async move {
-                        request.uri().path()[1..].parse().map(|pieces| Response::new(ChunkStream(pieces)))
+                    let response = service_fn(|request: Request<Incoming>| async move {
+                        request.uri().path()[1..].parse().map(|chunks| Response::new(ChunkStream(chunks)))
                     });
                     let serving =
-                        Builder::new(TokioExecutor::new()).max_concurrent_streams(streams).serve_connection(TokioIo::new(socket), answer);
+                        Builder::new(TokioExecutor::new()).max_concurrent_streams(streams).serve_connection(TokioIo::new(socket), response);
                     let mut serving = pin!(serving);
                     tokio::select! {
                         _ = &mut serving => return,
@@ -85,8 +85,8 @@ impl Provider {
         provider
     }
 
-    async fn ask(&self, pieces: usize) -> ResponseBody {
-        let (uri, body) = (format!("/{pieces}").parse().unwrap(), SegmentBody::new(Default::default()));
+    async fn ask(&self, chunks: usize) -> ResponseBody {
+        let (uri, body) = (format!("/{chunks}").parse().unwrap(), SegmentBody::new(Default::default()));
         let outgoing = Outgoing { method: Method::POST, uri, body, headers: Vec::new() };
         timeout(TIMEOUT, self.pool.send(&self.origin, &outgoing)).await.expect("the request waits for no other").unwrap().1
     }
@@ -104,10 +104,10 @@ impl Provider {
     }
 }
 
-async fn read(answer: &mut ResponseBody, pieces: usize) {
-    let mut left = pieces * CHUNK.len();
+async fn read(response: &mut ResponseBody, chunks: usize) {
+    let mut left = chunks * CHUNK.len();
     while left > 0 {
-        left -= timeout(TIMEOUT, answer.data()).await.expect("the answer goes on").unwrap().unwrap().len();
+        left -= timeout(TIMEOUT, response.data()).await.expect("the answer goes on").unwrap().unwrap().len();
     }
 }
 
@@ -123,7 +123,7 @@ async fn streams_beyond_the_providers_limit_get_further_connections_which_are_us
 }
 
 #[tokio::test]
-async fn an_answer_that_nobody_reads_holds_back_no_other() {
+async fn a_response_that_nobody_reads_holds_back_no_other() {
     // Twice the window of a stream.
     const CHUNKS: usize = 20_000;
     let provider = Provider::allowing(100).await;

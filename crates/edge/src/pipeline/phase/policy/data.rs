@@ -1,4 +1,5 @@
-//! Fields by which a request could have its data kept, or moved, against the effective policy. Routing enforces the rest of that policy.
+//! Checks request fields that would make a provider store or move data against the effective policy. Routing enforces the rest of that
+//! policy.
 
 use tidegate_routing::residency::is_within;
 use tidegate_wire::RequestError;
