@@ -53,13 +53,13 @@ fn ask(call: &Call, body: &[u8], dialect: Dialect, provider: &str, model: &str) 
     let Ok(request) = encode(call, &target) else { return };
     let sent = request.contiguous_body();
     serde_json::from_slice::<IgnoredAny>(&sent).expect("what is sent is JSON");
-    if call.api().dialect() != Some(dialect) || !request.answer_fits {
+    if call.api().dialect() != Some(dialect) || !request.response_fits {
         return;
     }
     // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let (Ok(Value::Object(asked)), Ok(Value::Object(sent))) = (serde_json::from_slice(body), serde_json::from_slice(&sent)) else { return };
     for (name, value) in asked.iter().filter(|(name, value)| name.starts_with("x_") && !value.is_null()) {
-        // A request that the model does not take as it came goes by way of a chat completion, which has other members.
+        // A request that the model does not take as it came goes by way of a chat completion, which has other fields.
         assert!(sent.get(name).is_none_or(|kept| kept == value), "member {name}");
     }
     assert_eq!(sent.get("model").and_then(Value::as_str), Some(model));

@@ -42,7 +42,7 @@ fuzz_target!(|body: &[u8]| {
     }
 });
 
-/// Members that no version of the API knows are passed on with the value they had.
+/// Fields that no version of the API knows are passed on with the value they had.
 fn nothing_of_the_callers_is_lost(asked: &[u8], sent: &[u8]) {
     // serde_json refuses lone surrogates and huge exponents inside values; such bodies are only checked as JSON.
     let Ok(Value::Object(asked)) = serde_json::from_slice(asked) else {

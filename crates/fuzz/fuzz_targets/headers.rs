@@ -1,4 +1,4 @@
-//! What upstreams say in headers and error bodies: any bytes give a bounded answer.
+//! Fuzzes the parsers of providers' headers and error bodies: any input gives a bounded result.
 
 #![no_main]
 

@@ -13,10 +13,10 @@ fuzz_target!(|input: &[u8]| {
     let Some((cut, bytes)) = input.split_first() else { return };
     let cut = bytes.len() * usize::from(*cut) / 256;
     request(bytes, cut);
-    if let Ok(Some(answer)) = read_response(bytes) {
-        assert!(matches!(read_response(&bytes[..answer.length]), Ok(Some(again)) if again.framing == answer.framing), "a head ends where it says");
-        assert!(matches!(read_response(&bytes[..answer.length - 1]), Ok(None)), "and not before");
-        same_in_parts(answer.framing, &bytes[answer.length..], cut);
+    if let Ok(Some(response)) = read_response(bytes) {
+        assert!(matches!(read_response(&bytes[..response.length]), Ok(Some(again)) if again.framing == response.framing), "a head ends where it says");
+        assert!(matches!(read_response(&bytes[..response.length - 1]), Ok(None)), "and not before");
+        same_in_parts(response.framing, &bytes[response.length..], cut);
     }
     same_in_parts(Framing::chunked(), bytes, cut);
 });
@@ -30,7 +30,7 @@ fn request(bytes: &[u8], cut: usize) {
         let again = read_request(&bytes[..read.used], BOUNDS).expect("good without what follows").expect("and whole");
         assert_eq!((again.used, again.head.path(), again.body.payload), (read.used, read.head.path(), read.body.payload));
     }
-    // A head that is not there yet is waited for, and the piece with its end is seen as such.
+    // A head that is not there yet is waited for, and the chunk with its end is seen as such.
     if let Ok(None) = read_request(&bytes[..cut], BOUNDS) {
         assert!(may_end(&bytes[cut.saturating_sub(3)..]), "the rest has the end");
     }

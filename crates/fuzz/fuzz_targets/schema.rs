@@ -55,7 +55,7 @@ fn run(generator: &mut Generator<'_>) -> Result<()> {
     let tools = json!([{ "type": "function", "function": { "name": "f", "parameters": schema } }]);
     let tool_call = json!({ "id": "c", "function": { "name": "f", "arguments": arguments.to_string() } });
     let response = json!({ "choices": [{ "message": { "tool_calls": [tool_call] } }] });
-    let verdict = ToolVerdict::of(&tools.to_string(), &ToolCalls::of_answer(Api::Chat, response.to_string().as_bytes()));
+    let verdict = ToolVerdict::of(&tools.to_string(), &ToolCalls::of_response(Api::Chat, response.to_string().as_bytes()));
     assert!(matches!(verdict, Some(ToolVerdict::Valid | ToolVerdict::SchemaMismatch)), "{verdict:?}");
     Ok(())
 }

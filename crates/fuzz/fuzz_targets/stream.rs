@@ -15,8 +15,8 @@ fuzz_target!(|input: (u8, u16, &[u8])| {
     let dialect = Dialect::ALL[usize::from(dialect) % Dialect::ALL.len()];
     for call in CALLS.iter() {
         let whole = relay(call, dialect, [body].into_iter());
-        let pieces = relay(call, dialect, body.chunks(usize::from(split).max(1)));
-        assert_eq!(whole, pieces);
+        let chunks = relay(call, dialect, body.chunks(usize::from(split).max(1)));
+        assert_eq!(whole, chunks);
         check(&whole.frames);
     }
 });
@@ -55,7 +55,7 @@ const TOOLS: &str = r#"[{"type":"function","function":{"name":"f","parameters":{
 
 fn relay<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Relayed {
     let stamp = Stamp { generation_id: "gen-1".into(), model: "author/model".into(), provider: "Fuzz".into(), created: 1 };
-    let mut reader = StreamReader::answering(call, dialect, stamp);
+    let mut reader = StreamReader::for_call(call, dialect, stamp);
     reader.gather_calls();
     let mut out = BytesMut::new();
     let mut failure = None;
