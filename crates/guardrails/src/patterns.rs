@@ -70,8 +70,8 @@ pub(crate) fn checked(regex: &str) -> Result<String, PatternError> {
     if parsed.properties().minimum_len() == Some(0) {
         return Err(PatternError("it matches an empty text".to_owned()));
     }
-    let pieces = regex.split(r"\\").map(|piece| piece.replace(r"\b", r"(?-u:\b)").replace(r"\B", r"(?-u:\B)"));
-    Ok(pieces.collect::<Vec<_>>().join(r"\\"))
+    let chunks = regex.split(r"\\").map(|chunk| chunk.replace(r"\b", r"(?-u:\b)").replace(r"\B", r"(?-u:\B)"));
+    Ok(chunks.collect::<Vec<_>>().join(r"\\"))
 }
 
 const MAX_PROGRAM_BYTES: usize = 8 << 20;

@@ -1,4 +1,4 @@
-//! What stands around a value decides what is masked, and how it is restored.
+//! Tests that the context of a value decides what is masked, and how it is restored.
 
 use serde_json::{Value, json};
 use tidegate_guardrails::{Action, Redactor, Scanner};
