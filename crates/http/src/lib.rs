@@ -1,4 +1,4 @@
-//! Reads HTTP/1.1 (RFC 9112): the heads of requests and answers, and where their bodies end.
+//! Reads HTTP/1.1 (RFC 9112): the heads of requests and responses, and where their bodies end.
 //!
 //! The `httparse` library reads the grammar of heads. This crate checks their meaning, and refuses every head that two programs could understand
 //! differently, whatever the other program is.

@@ -54,18 +54,18 @@ pub enum Rest {
 /// What a head says about its own connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionOptions {
-    /// Whether the caller wants no further answer on this connection.
+    /// Whether the caller wants no further response on this connection.
     pub close: bool,
     /// Whether it is HTTP/1.0: there are no chunks, and a connection stays open only if the caller asks for that.
     pub old: bool,
     /// Whether the caller sends the body only after it was told to (RFC 9110, 10.1.1).
     pub expects: bool,
-    /// Whether the answer must have no body.
+    /// Whether the response must have no body.
     pub head_only: bool,
 }
 
 impl ConnectionOptions {
-    /// For a request that could not be understood: the connection ends after the answer.
+    /// For a request that could not be understood: the connection ends after the response.
     pub fn last() -> Self {
         Self { close: true, old: false, expects: false, head_only: false }
     }

@@ -1,4 +1,4 @@
-//! The head of an answer: the facts in it, and how long its body is (RFC 9112, section 6.3).
+//! The head of a response: the facts in it, and how long its body is (RFC 9112, section 6.3).
 
 use std::mem::MaybeUninit;
 
@@ -7,16 +7,16 @@ use http::StatusCode;
 use crate::fields::{Fields, Span, Spans};
 use crate::framing::Framing;
 
-/// Status and fields of an answer.
+/// Status and fields of a response.
 #[derive(Debug)]
 pub struct ResponseHead {
     /// The status.
     pub status: StatusCode,
-    /// Boxed, because providers send many fields, and they are not read while the answer comes.
+    /// Boxed, because providers send many fields, and they are not read while the response comes.
     pub fields: Box<Fields>,
 }
 
-/// An answer whose head is complete.
+/// A response whose head is complete.
 #[derive(Debug)]
 pub struct ReadResponse {
     /// Its head.
@@ -29,12 +29,12 @@ pub struct ReadResponse {
     pub length: usize,
 }
 
-/// Reads the answer at the beginning of `bytes`; `None` while its head is not complete.
+/// Reads the response at the beginning of `bytes`; `None` while its head is not complete.
 ///
 /// # Errors
 /// If the head cannot be understood, or can be understood in more than one way.
 pub fn read_response(bytes: &[u8]) -> Result<Option<ReadResponse>, &'static str> {
-    // Initialising the table for every answer would cost more than reading the answer.
+    // Initialising the table for every response would cost more than reading the response.
     let mut fields = [const { MaybeUninit::uninit() }; FIELDS];
     let mut response = httparse::Response::new(&mut []);
     let length = match httparse::ParserConfig::default().parse_response_with_uninit_headers(&mut response, bytes, &mut fields) {
@@ -72,7 +72,7 @@ pub fn read_response(bytes: &[u8]) -> Result<Option<ReadResponse>, &'static str>
         (true, _) | (false, None) => Framing::until_close(),
         (false, Some(length)) => Framing::length(length),
     };
-    // An answer with both a length and chunks can be used for request smuggling, so nothing after it on the connection is trusted.
+    // A response with both a length and chunks can be used for request smuggling, so nothing after it on the connection is trusted.
     let doubtful = coded && length_said.is_some();
     let keep_alive = !close && !doubtful && (modern || stay);
     let fields = Box::new(Fields::at(bytes.get(..length).unwrap_or_default().to_vec(), spans));
@@ -125,8 +125,8 @@ mod tests {
             ("HTTP/1.1 100 Continue\r\n\r\n", Framing::length(0), true),
         ];
         for (head, framing, keep_alive) in cases {
-            let answer = read(head);
-            assert_eq!((answer.framing, answer.keep_alive, answer.length), (framing, keep_alive, head.len()), "{head}");
+            let response = read(head);
+            assert_eq!((response.framing, response.keep_alive, response.length), (framing, keep_alive, head.len()), "{head}");
         }
     }
 
