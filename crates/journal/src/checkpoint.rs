@@ -1,7 +1,7 @@
-//! The file of sums: roll-ups and open requests as of a place in the journal, so that a start reads seconds of journal and not days.
+//! The checkpoint file: the usage totals and open requests at one position of the journal. With it, a restart replays seconds of journal
+//! instead of days.
 //!
-//! Written whole to a new file that then takes the place of the old one. A file that does not verify is not used, and everything that the journal
-//! still has is read instead.
+//! The file is replaced atomically. If it fails verification, it is ignored and the whole journal is replayed.
 
 use std::collections::HashMap;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! How a journal is written, kept and passed on.
+//! The settings for writing, retaining and exporting a journal.
 
 use std::path::PathBuf;
 use std::time::Duration;

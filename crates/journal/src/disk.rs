@@ -1,4 +1,4 @@
-//! The journal's newest segment, and the thread that makes it safe against power loss.
+//! The journal's newest segment, and the thread that syncs it to disk.
 
 use std::fs::File;
 use std::io;

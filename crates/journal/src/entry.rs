@@ -1,10 +1,10 @@
-//! Entries of the journal, written straight from their pieces: an edge writes two per request, and making the generated messages first
-//! would copy every name in them.
+//! Encodes journal entries as protobuf by hand. An edge writes two per request, and building the generated messages first would copy every
+//! name.
 //!
-//! Numbers of fields stand here a second time; tests read what is written by the generated code.
+//! The field numbers are therefore repeated here. Tests decode the output with the generated code.
 //!
-//! Only the check whether a field is empty is inlined. A record has some fifty fields, and a core waits longer for fifty copies of the code that
-//! writes one than it needs to call it.
+//! Only the check for an empty field is inlined. A record has about 50 fields, and 50 copies of the encoder would cost more in instruction
+//! cache misses than the calls do.
 
 use smallvec::SmallVec;
 use tidegate_ledger::{Addend, ApiType, Charge, Itemization, LineItem, Money, Rate, Usage};
@@ -26,7 +26,7 @@ pub struct Beginning<'a> {
     pub api: &'a str,
 }
 
-/// A generation that has ended, as pieces that lie elsewhere.
+/// A generation that has ended, as chunks that lie elsewhere.
 #[expect(missing_docs, reason = "they are the fields of the message, which the schema describes")]
 pub struct Record<'a> {
     pub id: &'a str,

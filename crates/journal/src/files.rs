@@ -1,4 +1,4 @@
-//! Records as compressed JSON lines in a directory: for the user's own warehouse, or on their way to an object store.
+//! Exports records as compressed JSON Lines files, for a data warehouse or for upload to an object store.
 //!
 //! A thread of its own reads the journal behind the writer, so that no request and no record waits for it. A file is written under the name `.part`
 //! and gets its real name when it is whole; the name tells which part of the journal it holds, so that after a crash every record is in exactly one

@@ -1,4 +1,4 @@
-//! One entry as it stands in a file: length, checksum, bytes.
+//! The framing of one entry in a file: length, checksum and payload.
 //!
 //! A file ends wherever the machine stopped, so its last frame may be incomplete, or be zeros that the file system had allocated. The checksum shows
 //! this. Nothing after the first invalid frame is read.

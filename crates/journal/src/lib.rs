@@ -1,8 +1,9 @@
-//! What the ledger writes to disk and elsewhere: one entry when a request begins and one when it has ended, so that a crash forgets neither.
+//! The ledger's write-ahead journal and its exports. A request writes one entry when it begins and one when it ends, so a crash loses
+//! neither.
 //!
 //! ```text
 //! entries > frames > segments on disk > files for a warehouse, objects in a bucket, the region's Redis, batches for control nodes
-//!                                     > sums, so that a start reads seconds of journal and not days
+//!                                     > checkpoints, so that a restart replays only seconds of journal
 //! ```
 //!
 //! The edge decides what is written and when. The calls block; the receivers have threads or tasks of their own.

@@ -1,4 +1,4 @@
-//! What the ledger counts about itself.
+//! The metrics of the ledger.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
@@ -17,7 +17,7 @@ pub struct LedgerMetrics {
     pub fsync: Histogram,
     /// Requests that have begun and not ended.
     pub open: IntGauge,
-    /// Bytes of answer that the journal has noted as delivered by open requests.
+    /// Bytes of response that the journal has noted as delivered by open requests.
     pub noted: IntGauge,
     /// Requests that a crash had left open.
     pub recovered: IntCounter,

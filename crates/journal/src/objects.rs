@@ -1,7 +1,7 @@
-//! Records as objects in a bucket of an S3-compatible store.
+//! Exports records to a bucket of an S3-compatible store.
 //!
 //! An object is first a finished file beside the journal, in the form and by the rules of the files export, and then sent under the name that the
-//! file has: which records it holds is settled before the first try, so that a try whose answer was lost, a restart or a crash repeats the same
+//! file has: which records it holds is settled before the first try, so that a try whose response was lost, a restart or a crash repeats the same
 //! object and never makes another one. Two threads of their own do the work; no request and no record waits for a store. While the store takes
 //! nothing, finished files wait up to a bound, then records wait in the journal, up to the journal's own bound.
 //!

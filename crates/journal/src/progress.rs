@@ -1,4 +1,4 @@
-//! How far the journal is written, and how far it is passed on.
+//! The journal's write position and the positions of its exports.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,7 +1,7 @@
-//! What a start finds: the sums so far, and the requests that were open when the process ended.
+//! Recovery at start-up: rebuilds the usage totals, and finds the requests that were open when the process exited.
 //!
-//! Reads the file of sums and the journal after it. A torn tail of the newest segment is what a crash leaves; it is cut off, and this is logged.
-//! Requests that had begun and not ended become records: cut, charged for what was noted as delivered, or free when nothing was.
+//! It reads the checkpoint and the journal after it. A torn write at the end of the newest segment is truncated and logged. Each open
+//! request becomes a record of an interrupted response, which is charged for the output noted as delivered, or is free if there was none.
 
 use std::collections::HashMap;
 use std::fs::OpenOptions;

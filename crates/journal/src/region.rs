@@ -1,11 +1,11 @@
-//! The ledger of a region, in its Redis: what every edge there has served, so that each can answer for all.
+//! A region's ledger in Redis. It has the usage of all the region's edges, so any of them can serve a query.
 //!
-//! An edge passes its journal on in batches. A batch is one script: records for `GET /generation`, a bounded stream for readers that want to follow,
-//! and sums by the hour, by the day and since the beginning, together with the edge's place in its journal. A batch is therefore taken over exactly
-//! once, and a Redis that was wiped is filled again: with each edge's sums, then with what its journal holds. All keys share one slot.
+//! An edge exports its journal in batches. One script stores a batch atomically: the records for `GET /generation`, a bounded stream for
+//! consumers, the hourly, daily and all-time totals, and the edge's journal position. So each batch counts exactly once. A wiped Redis is
+//! refilled from each edge's totals, and then from its journal. All Redis keys share one slot.
 //!
-//! Once an edge reports to control nodes (`crate::usage`), its sums here are only a copy for when those cannot be reached, and go to keys of their
-//! own. The original sums then stop growing, so they can be imported without counting anything twice.
+//! Once an edge reports to control nodes (`crate::usage`), its totals here are only a fallback copy, under separate Redis keys. The
+//! original totals then stop growing, so they can be imported without counting anything twice.
 
 mod export;
 mod import;
@@ -56,8 +56,8 @@ impl RegionLedger {
 
     /// A generation that an edge of this region served.
     pub async fn generation(&self, id: &str) -> Result<Option<Generation>, StoreError> {
-        let answer = self.link.run("generation", cmd("GET").arg(self.record_key(id))).await?;
-        let Some(bytes) = bytes_of(&answer) else { return Ok(None) };
+        let response = self.link.run("generation", cmd("GET").arg(self.record_key(id))).await?;
+        let Some(bytes) = bytes_of(&response) else { return Ok(None) };
         // A record of a newer version is one that this edge cannot show.
         Ok(GenerationRecord::decode(bytes).ok().and_then(|record| Generation::try_from(record).ok()))
     }
@@ -126,8 +126,8 @@ impl RegionLedger {
     /// limits in the same Redis never wait long.
     async fn first_rows(&self, keys: &[(Period, String)]) -> Result<(Vec<Row>, usize), StoreError> {
         let some: Vec<&String> = keys.iter().take(HASHES_AT_ONCE).map(|(_, key)| key).collect();
-        let answer = self.link.run("sums", cmd("EVAL").arg(READ).arg(some.len()).arg(some).arg(FIELDS_AT_ONCE)).await?;
-        let mut hashes: Vec<Vec<Vec<u8>>> = parsed("sums", answer)?;
+        let response = self.link.run("sums", cmd("EVAL").arg(READ).arg(some.len()).arg(some).arg(FIELDS_AT_ONCE)).await?;
+        let mut hashes: Vec<Vec<Vec<u8>>> = parsed("sums", response)?;
         if let Some((_, first)) = keys.first().filter(|_| hashes.is_empty()) {
             hashes.push(self.scan("HSCAN", first).await?);
         }
@@ -143,8 +143,8 @@ impl RegionLedger {
     async fn scan(&self, command: &'static str, key: &str) -> Result<Vec<Vec<u8>>, StoreError> {
         let (mut all, mut cursor) = (Vec::new(), 0_u64);
         loop {
-            let answer = self.link.run(command, cmd(command).arg(key).arg(cursor).arg("COUNT").arg(SCANNED_AT_ONCE)).await?;
-            let (next, page): (u64, Vec<Vec<u8>>) = parsed(command, answer)?;
+            let response = self.link.run(command, cmd(command).arg(key).arg(cursor).arg("COUNT").arg(SCANNED_AT_ONCE)).await?;
+            let (next, page): (u64, Vec<Vec<u8>>) = parsed(command, response)?;
             all.extend(page);
             if next == 0 {
                 return Ok(all);
@@ -183,8 +183,8 @@ impl Series {
     }
 }
 
-fn parsed<T: FromRedisValue>(operation: &'static str, answer: Value) -> Result<T, StoreError> {
-    redis::from_redis_value(answer).map_err(|error| StoreError::Protocol { operation, detail: error.to_string() })
+fn parsed<T: FromRedisValue>(operation: &'static str, response: Value) -> Result<T, StoreError> {
+    redis::from_redis_value(response).map_err(|error| StoreError::Protocol { operation, detail: error.to_string() })
 }
 
 /// The owner under whose name sums are kept: the organisation, or the key when it has none. A caller may ask about one owner only.

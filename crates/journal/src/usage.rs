@@ -1,4 +1,4 @@
-//! An edge's usage on its way to control nodes, which keep the totals of the mesh.
+//! Prepares an edge's usage reports for the control nodes, which keep the totals of the mesh.
 //!
 //! A thread ([`Collector`]) adds up the journal's records, and seals the sums as numbered batches every 2 s. A batch is in the [`outbox`] before
 //! it is sent and never changes, so sending it again is harmless. While batches wait for their acknowledgement, later records are added up and not

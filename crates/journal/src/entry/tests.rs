@@ -16,7 +16,7 @@ fn made_here(record: Generation) -> Generation {
     Generation { request_id: Arc::clone(&record.id), router: None, recovered: false, attempts, ..record }
 }
 
-fn pieces(record: &Generation) -> Record<'_> {
+fn parts(record: &Generation) -> Record<'_> {
     Record {
         id: &record.id,
         addend: record.into(),
@@ -40,11 +40,11 @@ fn pieces(record: &Generation) -> Record<'_> {
         external_user: record.external_user.as_deref(),
         preset_id: record.preset_id.as_deref(),
         error_type: &record.error_type,
-        attempts: record.attempts.iter().map(pieces_of_attempt).collect(),
+        attempts: record.attempts.iter().map(parts_of_attempt).collect(),
     }
 }
 
-fn pieces_of_attempt(attempt: &AttemptRecord) -> Attempt<'_> {
+fn parts_of_attempt(attempt: &AttemptRecord) -> Attempt<'_> {
     Attempt {
         number: attempt.number,
         provider_name: &attempt.provider_name,
@@ -61,7 +61,7 @@ fn pieces_of_attempt(attempt: &AttemptRecord) -> Attempt<'_> {
 /// What the generated code reads from an entry that was written straight.
 fn read_straight(record: &Generation, reservation: &[u8], attempt: &[u8]) -> v1::GenerationRecord {
     let mut bytes = Vec::new();
-    ended(&pieces(record), reservation, attempt, &mut bytes);
+    ended(&parts(record), reservation, attempt, &mut bytes);
     let entry = v1::JournalEntry::decode(bytes.as_slice()).unwrap().entry;
     let Some(v1::journal_entry::Entry::Ended(read)) = entry else { panic!("{entry:?}") };
     read

@@ -1,9 +1,10 @@
-//! Passing an edge's journal on to its region.
+//! Exports an edge's journal to its region's ledger.
 //!
-//! Where the region's ledger knows nothing of the journal, it gets the edge's sums first: they go back further than the journal does. Then it
-//! gets records, and what these add to the sums.
+//! If the region's ledger does not know the journal, it first gets the edge's usage totals, which go back further. Then it gets the records
+//! and their increments.
 //!
-//! Counters of limits are raised to the region's sums after a loss. So a record with a pending settlement is not passed on yet: it would count twice.
+//! After a data loss, the counters of limits are restored from the region's totals. So a record with a pending settlement is held back, or
+//! it would count twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -167,8 +168,8 @@ impl Export {
             return Ok(Range::default());
         }
         let fields = [self.journal.clone(), format!("{}:own", self.journal)];
-        let answer = self.region.link.run("place", cmd("HMGET").arg(self.places_key()).arg(&fields)).await?;
-        let (place, own): (Option<String>, Option<String>) = parsed("place", answer)?;
+        let response = self.region.link.run("place", cmd("HMGET").arg(self.places_key()).arg(&fields)).await?;
+        let (place, own): (Option<String>, Option<String>) = parsed("place", response)?;
         Ok(summed_until(&own.unwrap_or_default())..summed_until(&place.unwrap_or_default()))
     }
 
@@ -196,8 +197,8 @@ impl Export {
 
     /// Asks which place of the journal the region's ledger has, and continues from there.
     async fn look(&self, next: Option<Next>, known: Option<&str>, failing: bool, stop: &Shutdown) -> Result<Next, StoreError> {
-        let answer = self.region.link.run("place", cmd("HGET").arg(self.places_key()).arg(&self.journal)).await?;
-        let place = bytes_of(&answer).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
+        let response = self.region.link.run("place", cmd("HGET").arg(self.places_key()).arg(&self.journal)).await?;
+        let place = bytes_of(&response).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
         let is_known = known.is_none_or(|known| known == place);
         if let Some(next) = next
             && is_known
@@ -287,8 +288,8 @@ impl Export {
     /// False when the region's ledger was not at `before`: then nothing was taken over.
     async fn pass_on(&mut self, batch: &Batch, series: Series, before: &str, after: &str) -> Result<bool, StoreError> {
         self.is_new &= batch.totals.is_empty();
-        let answer = self.region.link.run("records", &self.command(batch, series, before, after)).await?;
-        Ok(bytes_of(&answer) == Some(after.as_bytes()))
+        let response = self.region.link.run("records", &self.command(batch, series, before, after)).await?;
+        Ok(bytes_of(&response) == Some(after.as_bytes()))
     }
 
     fn command(&self, batch: &Batch, series: Series, before: &str, after: &str) -> redis::Cmd {

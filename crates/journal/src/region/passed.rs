@@ -1,4 +1,4 @@
-//! How much of a journal the region's ledger has, as it remembers it: a text that changes in the same step in which records or sums are passed on.
+//! A journal's export position in the region's ledger. It is updated atomically with the records or totals.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! One sum as fields of a Redis hash.
+//! One row of usage totals as fields of a Redis hash.
 //!
 //! Counters of Redis are 64-bit integers. Money is therefore two of them: whole micro-dollars, and the pico-dollars below one, so that
 //! nothing is rounded and nothing overflows before nine trillion dollars or nine trillion records.
