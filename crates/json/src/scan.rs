@@ -9,8 +9,8 @@
 //!
 //! The first reader of a long request leaves an outline of it, along which later readers jump.
 //!
-//! The larger steps of a [`Cursor`] are not inlined. Request, answer and usage each have readers of their own, which then share code that is in the
-//! cache already. Only the loop that skips a whole container has its own copy.
+//! The larger steps of a [`Cursor`] are not inlined. Request, response and usage each have readers of their own, which then share code that
+//! is in the cache already. Only the loop that skips a whole container has its own copy.
 
 mod checked;
 mod outline;
@@ -78,7 +78,7 @@ pub struct StringToken {
     spelling: Spelling,
 }
 
-/// A whole word instead of a `bool`: the padding after a `bool` is copied in pieces that overlap, and the processor stalls on them at every key.
+/// A whole word instead of a `bool`: the padding after a `bool` is copied in chunks that overlap, and the processor stalls on them at every key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(usize)]
 enum Spelling {
@@ -254,7 +254,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Enters an object. Read its members with [`Cursor::next_key`] until that returns `None`.
+    /// Enters an object. Read its fields with [`Cursor::next_key`] until that returns `None`.
     #[inline]
     pub fn enter_object(&mut self) -> Result<ContainerState, ScanError> {
         self.enter(b'{', "expected an object")?;
@@ -263,13 +263,13 @@ impl<'a> Cursor<'a> {
 
     /// Reads the next key and stops before its value; `None` at the end of the object, which is then left.
     #[inline(never)]
-    pub fn next_key(&mut self, members: &mut ContainerState) -> Result<Option<StringToken>, ScanError> {
+    pub fn next_key(&mut self, fields: &mut ContainerState) -> Result<Option<StringToken>, ScanError> {
         let mut next = self.next_byte();
         if next == Some(b'}') {
             self.step_out();
             return Ok(None);
         }
-        if !std::mem::replace(&mut members.first, false) {
+        if !std::mem::replace(&mut fields.first, false) {
             if next != Some(b',') {
                 return Err(self.error("expected `,` or `}`"));
             }
@@ -296,13 +296,13 @@ impl<'a> Cursor<'a> {
 
     /// Goes to the next element and stops before it; `false` at the end of the array, which is then left.
     #[inline]
-    pub fn next_element(&mut self, members: &mut ContainerState) -> Result<bool, ScanError> {
+    pub fn next_element(&mut self, fields: &mut ContainerState) -> Result<bool, ScanError> {
         match self.next_byte() {
             Some(b']') => {
                 self.step_out();
                 return Ok(false);
             }
-            _ if members.first => members.first = false,
+            _ if fields.first => fields.first = false,
             Some(b',') => {
                 self.at += 1;
                 if self.next_byte() == Some(b']') {

@@ -1,4 +1,4 @@
-//! Strings as written in JSON.
+//! JSON strings in their escaped form.
 //!
 //! Most text only passes through: a prompt or a delta comes in as a JSON string and goes out as one. Copying the literal with its quotes and
 //! escape sequences takes one scan and no allocation; text is decoded only where the meaning of its characters matters.

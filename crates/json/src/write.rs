@@ -118,10 +118,10 @@ impl<'b, B: Buffer> Json<'b, B> {
     }
 
     /// Several literals as one string.
-    pub fn joined(&mut self, pieces: &[JsonStr<'_>]) {
+    pub fn joined(&mut self, chunks: &[JsonStr<'_>]) {
         self.open_string();
-        for piece in pieces {
-            self.out.append_bytes(piece.inner().as_bytes());
+        for chunk in chunks {
+            self.out.append_bytes(chunk.inner().as_bytes());
         }
         self.close_string();
     }
@@ -129,8 +129,8 @@ impl<'b, B: Buffer> Json<'b, B> {
     /// Writes `before`, `between` and `after` as one string; `between` is our own text and needs no escape.
     pub fn prefixed(&mut self, before: JsonStr<'_>, between: &'static str, after: JsonStr<'_>) {
         self.open_string();
-        for piece in [before.inner(), between, after.inner()] {
-            self.out.append_bytes(piece.as_bytes());
+        for chunk in [before.inner(), between, after.inner()] {
+            self.out.append_bytes(chunk.as_bytes());
         }
         self.close_string();
     }
@@ -388,9 +388,9 @@ mod tests {
 
     #[test]
     fn literals_join_into_one_string() {
-        let pieces: Vec<JsonStr<'_>> = crate::from_str(r#"["a\n","","b"]"#).unwrap();
+        let chunks: Vec<JsonStr<'_>> = crate::from_str(r#"["a\n","","b"]"#).unwrap();
         let mut out = BytesMut::new();
-        Json::new(&mut out).joined(&pieces);
+        Json::new(&mut out).joined(&chunks);
         assert_eq!(&out[..], br#""a\nb""#);
     }
 }

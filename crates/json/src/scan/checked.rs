@@ -1,4 +1,4 @@
-//! A value of a document that was already accepted, and how to take it apart along the document's outline.
+//! A value in a validated document, with access to its parts through the document's outline.
 
 use std::{borrow::Cow, ops::Deref};
 
@@ -78,7 +78,7 @@ impl<'a> Checked<'a> {
         self.elements().ok()?.map(|element| convert(element).filter(|_| budget.allows::<T>(element.span.end))).collect()
     }
 
-    /// Calls `each` with the name and the value of every member of an object.
+    /// Calls `each` with the name and the value of every field of an object.
     pub fn each_field(self, mut each: impl FnMut(Cow<'a, str>, Self)) -> Result<(), ScanError> {
         let mut cursor = self.cursor();
         let mut object = cursor.enter_object()?;

@@ -1,4 +1,4 @@
-//! Reads a document once, one vector at a time, and finds out everything about single bytes in the same pass.
+//! The vectorized first pass over a document: validates its bytes, and indexes its quotes and backslashes.
 //!
 //! It checks the encoding and the escape sequences, and notes, with one bit per byte, where strings can end and where backslashes are. To find the
 //! end of a string, the reader then needs only a few of these bits, however short the string is and however many escape sequences it has. A search
@@ -258,7 +258,7 @@ const AFTER_QUOTE: u8 = b'"' + 1;
 
 /// Number of bytes for which one word has bits.
 const BLOCK: usize = 64;
-/// Blocks in one window: 2 KiB, more than most answers and all chunks of a stream.
+/// Blocks in one window: 2 KiB, more than most responses and all chunks of a stream.
 const WORDS: usize = 32;
 /// Blocks that are checked together.
 const GROUP: usize = 8;
@@ -291,10 +291,10 @@ mod tests {
     }
 
     /// Short texts that matter, with plain text between them, so that they lie everywhere in blocks and windows.
-    fn strewn(piece: &'static str) -> impl Strategy<Value = String> {
+    fn strewn(chunk: &'static str) -> impl Strategy<Value = String> {
         let stretch = prop_oneof![4 => Just(0), 2 => 0..100_usize, 1 => 1_900..2_100_usize];
-        prop::collection::vec((stretch, piece), 0..24)
-            .prop_map(|pieces| pieces.into_iter().map(|(stretch, piece)| "x".repeat(stretch) + &piece).collect())
+        prop::collection::vec((stretch, chunk), 0..24)
+            .prop_map(|chunks| chunks.into_iter().map(|(stretch, chunk)| "x".repeat(stretch) + &chunk).collect())
     }
 
     proptest! {

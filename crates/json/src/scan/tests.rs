@@ -123,7 +123,7 @@ fn json() -> impl Strategy<Value = serde_json::Value> {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..6).prop_map(serde_json::Value::Array),
             prop::collection::vec((any::<String>(), inner), 0..6)
-                .prop_map(|members| serde_json::Value::Object(members.into_iter().collect())),
+                .prop_map(|fields| serde_json::Value::Object(fields.into_iter().collect())),
         ]
     })
 }
@@ -133,12 +133,12 @@ fn assert_same_parts(value: Checked<'_>) {
     assert_eq!(value.read::<serde_json::Value>().ok(), serde_json::from_str(&value).ok());
     let mut parts: Vec<_> = value.elements().into_iter().flatten().collect();
     let mut expected: Vec<&RawValue> = serde_json::from_str(&value).unwrap_or_default();
-    if let Ok(members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(&value) {
+    if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(&value) {
         let each = value.each_field(|name, part| {
-            expected.push(members[&*name]);
+            expected.push(fields[&*name]);
             parts.push(part);
         });
-        assert_eq!((each, parts.len()), (Ok(()), members.len()));
+        assert_eq!((each, parts.len()), (Ok(()), fields.len()));
     }
     assert_eq!(parts.len(), expected.len());
     for (part, expected) in parts.into_iter().zip(expected) {
@@ -209,9 +209,9 @@ proptest! {
     }
 
     #[test]
-    fn pulling_members_agrees_with_skipping(members in prop::collection::vec((any::<String>(), json()), 0..6)) {
+    fn pulling_fields_agrees_with_skipping(fields in prop::collection::vec((any::<String>(), json()), 0..6)) {
         let mut text = b"{".to_vec();
-        for (index, (key, value)) in members.iter().enumerate() {
+        for (index, (key, value)) in fields.iter().enumerate() {
             if index > 0 { text.push(b','); }
             text.extend(serde_json::to_vec(key).unwrap());
             text.push(b':');
@@ -226,7 +226,7 @@ proptest! {
             seen.push((key.decode(&text).into_owned(), value.text(&text).to_owned()));
         }
         cursor.finish().unwrap();
-        let expected: Vec<_> = members.iter().map(|(key, value)| (key.clone(), value.to_string())).collect();
+        let expected: Vec<_> = fields.iter().map(|(key, value)| (key.clone(), value.to_string())).collect();
         prop_assert_eq!(seen, expected);
     }
 

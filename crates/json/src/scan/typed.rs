@@ -144,21 +144,21 @@ impl<'a> Deserializer<'a> for &mut Reader<'_, 'a> {
 /// An object or an array that the cursor has entered.
 struct Container<'r, 'c, 'a> {
     reader: &'r mut Reader<'c, 'a>,
-    members: ContainerState,
+    fields: ContainerState,
     has_ended: bool,
     budget: ListBudget,
 }
 
 impl<'r, 'c, 'a> Container<'r, 'c, 'a> {
     #[inline]
-    fn new(members: ContainerState, reader: &'r mut Reader<'c, 'a>) -> Self {
-        Self { budget: ListBudget::at(reader.cursor.position()), reader, members, has_ended: false }
+    fn new(fields: ContainerState, reader: &'r mut Reader<'c, 'a>) -> Self {
+        Self { budget: ListBudget::at(reader.cursor.position()), reader, fields, has_ended: false }
     }
 
     /// A visitor may ask again after the end, and must not get the elements of the array around this one then.
     #[inline]
     fn has_element(&mut self) -> Result<bool, Error> {
-        self.has_ended = self.has_ended || !self.reader.cursor.next_element(&mut self.members).map_err(unread)?;
+        self.has_ended = self.has_ended || !self.reader.cursor.next_element(&mut self.fields).map_err(unread)?;
         Ok(!self.has_ended)
     }
 }
@@ -178,7 +178,7 @@ impl<'a> MapAccess<'a> for Container<'_, '_, 'a> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'a>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        let Some(key) = self.reader.cursor.next_key(&mut self.members).map_err(unread)? else { return Ok(None) };
+        let Some(key) = self.reader.cursor.next_key(&mut self.fields).map_err(unread)? else { return Ok(None) };
         if key.is_escaped() {
             return seed.deserialize(&mut serde_json::Deserializer::from_str(self.reader.text(key.outer()))).map(Some);
         }

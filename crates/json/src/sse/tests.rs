@@ -51,8 +51,8 @@ fn an_event_may_not_outgrow_the_bound() {
     assert_eq!(events(&[&fits]).unwrap().len(), 1);
     let long = [b"data: ".to_vec(), vec![b'x'; MAX_EVENT], b"\n\n".to_vec()].concat();
     assert_eq!(events(&[&long]), Err(TooLong));
-    let pieces: Vec<&[u8]> = long.chunks(1000).collect();
-    assert_eq!(events(&pieces), Err(TooLong));
+    let chunks: Vec<&[u8]> = long.chunks(1000).collect();
+    assert_eq!(events(&chunks), Err(TooLong));
 }
 
 proptest! {
@@ -65,9 +65,9 @@ proptest! {
         let mut at: Vec<usize> = cuts.iter().map(|cut| cut.index(stream.len() + 1)).collect();
         at.extend([0, stream.len()]);
         at.sort_unstable();
-        let pieces: Vec<&[u8]> = at.windows(2).map(|pair| &stream[pair[0]..pair[1]]).collect();
+        let chunks: Vec<&[u8]> = at.windows(2).map(|pair| &stream[pair[0]..pair[1]]).collect();
         let whole = events(&[&stream]).unwrap();
-        prop_assert_eq!(&events(&pieces).unwrap(), &whole);
+        prop_assert_eq!(&events(&chunks).unwrap(), &whole);
         let bytes: Vec<&[u8]> = stream.chunks(1).collect();
         prop_assert_eq!(&events(&bytes).unwrap(), &whole);
     }
