@@ -22,13 +22,13 @@ pub struct Charge {
 /// How a generation ended, as far as it matters for billing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ending {
-    /// The provider said that the answer was complete.
+    /// The provider said that the response was complete.
     Completed,
-    /// There was no usable answer.
+    /// There was no usable response.
     Failed,
     /// The caller left.
     Cancelled,
-    /// The answer broke off after a part of it had been delivered.
+    /// The response broke off after a part of it had been delivered.
     Cut,
 }
 

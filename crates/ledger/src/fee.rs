@@ -1,4 +1,4 @@
-//! The fee that an organisation pays in addition to the cost of its answers.
+//! The fee that an organisation pays in addition to the cost of its responses.
 
 use crate::charge::Charge;
 use crate::money::Money;
@@ -6,9 +6,9 @@ use crate::money::Money;
 /// The fee in parts per million of a cost; none by default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Fee {
-    /// Added to the cost of answers from the mesh's own accounts: 50 000 is five per cent.
+    /// Added to the cost of responses from the mesh's own accounts: 50 000 is five per cent.
     pub markup_ppm: u32,
-    /// Charged for answers from the caller's own account at a provider, as a part of the list price. The provider bills the answer itself.
+    /// Charged for responses from the caller's own account at a provider, as a part of the list price. The provider bills the response itself.
     pub own_key_ppm: u32,
 }
 
@@ -22,7 +22,7 @@ pub struct CallerCharge {
 }
 
 impl Fee {
-    /// The amount for a generation with this charge. The fee is rounded to the nearest pico-dollar; a free answer has none.
+    /// The amount for a generation with this charge. The fee is rounded to the nearest pico-dollar; a free response has none.
     pub fn on(&self, charge: &Charge, own_key: bool) -> CallerCharge {
         if own_key {
             let fee = charge.total.share_ppm(self.own_key_ppm);

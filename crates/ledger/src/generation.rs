@@ -24,7 +24,7 @@ use crate::usage::Usage;
 pub struct Generation {
     /// Our id, `gen-…`.
     pub id: Arc<str>,
-    /// The provider's id of the answer.
+    /// The provider's id of the response.
     pub upstream_id: Option<String>,
     /// Groups the generations of one request.
     pub request_id: Arc<str>,
@@ -50,7 +50,7 @@ pub struct Generation {
     pub ending: Ending,
     /// From arrival of the request to the first token, µs; `None` when there was none.
     pub first_token_us: Option<u64>,
-    /// Time from sending the attempt that gave the answer to its last byte, µs.
+    /// Time from sending the attempt that gave the response to its last byte, µs.
     pub generation_us: Option<u64>,
     /// Normalised reason, `stop`, `length`, `tool_calls`, `content_filter` or `error`.
     pub finish_reason: Option<Arc<str>>,
@@ -60,7 +60,7 @@ pub struct Generation {
     pub usage: Usage,
     /// `usage` was estimated from bytes because the provider never reported it.
     pub usage_estimated: bool,
-    /// What the answer costs, by the list prices of the endpoint that served.
+    /// What the response costs, by the list prices of the endpoint that served.
     pub charge: Charge,
     /// The line items of `charge`.
     pub itemization: Itemization,
@@ -98,7 +98,7 @@ pub struct Generation {
     pub workspace: Option<Arc<str>>,
     /// Error type that the caller got; empty if there was no error.
     pub error_type: Cow<'static, str>,
-    /// Whether the record was restored after a crash, from what the journal had noted while the answer was delivered.
+    /// Whether the record was restored after a crash, from what the journal had noted while the response was delivered.
     pub recovered: bool,
     /// Every attempt, in order.
     pub attempts: Vec<AttemptRecord>,
@@ -135,15 +135,15 @@ pub struct AttemptRecord {
     pub model: Arc<str>,
     /// Name of the endpoint.
     pub endpoint: Arc<str>,
-    /// HTTP status of the answer; `None` when there was none.
+    /// HTTP status of the response; `None` when there was none.
     pub status: Option<u16>,
     /// Label of the outcome, from the router's fixed set.
     pub outcome: Cow<'static, str>,
-    /// Time from sending the attempt to the head of the answer or to the failure, µs.
+    /// Time from sending the attempt to the head of the response or to the failure, µs.
     pub latency_us: u64,
     /// Tier it was sent to.
     pub service_tier: Option<String>,
-    /// The provider's id of the answer.
+    /// The provider's id of the response.
     pub upstream_id: Option<String>,
     /// Sent with the caller's own credential.
     pub is_byok: bool,

@@ -1,4 +1,4 @@
-//! What was used and what it cost: turns prices into money, and has the record of each generation and sums over these records.
+//! Prices usage, and defines the record of a generation and the usage totals.
 //!
 //! Pure arithmetic with arguments: no clock, no I/O, no floating point. Money is counted in whole pico-dollars (1e-12 USD), because provider
 //! prices are multiples of a pico-dollar per token, and sums of integers have no rounding errors. This crate only says what one generation cost;

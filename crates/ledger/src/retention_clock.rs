@@ -1,4 +1,4 @@
-//! The time by which old usage is deleted.
+//! The clock for deleting old usage, which is protected against jumps of the wall clock.
 //!
 //! Deleting cannot be undone, and a wall clock can be wrong for a while. So this time follows the wall clock only as fast as the monotonic clock
 //! runs, and accepts a jump forward once it has lasted for a day.

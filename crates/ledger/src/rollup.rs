@@ -1,4 +1,4 @@
-//! Sums over generations: per hour, per day, and since the beginning.
+//! Usage totals: hourly, daily and all-time.
 //!
 //! Adding is commutative and exact, so the sum over all records, all charges or any roll-up is the same number. Hours and days are in UTC. Callers
 //! can choose the name of an application, so the number of rows per period is limited: further applications count as `(other)`.

@@ -142,7 +142,7 @@ fn extreme_counts_saturate() {
 prop_compose! {
     fn any_usage()(
         plain in 0u64..2_000_000, cached_tokens in 0u64..2_000_000, write_5m in 0u64..500_000,
-        cache_write_1h_tokens in 0u64..500_000, answer in 0u64..200_000, reasoning_tokens in 0u64..200_000,
+        cache_write_1h_tokens in 0u64..500_000, response in 0u64..200_000, reasoning_tokens in 0u64..200_000,
         image_count in 0u64..50, audio_tokens in 0u64..50_000, search_units in 0u64..5,
     ) -> Usage {
         Usage {
@@ -150,7 +150,7 @@ prop_compose! {
             cached_tokens,
             cache_write_tokens: write_5m + cache_write_1h_tokens,
             cache_write_1h_tokens,
-            completion_tokens: answer + reasoning_tokens,
+            completion_tokens: response + reasoning_tokens,
             reasoning_tokens,
             image_count,
             audio_tokens,

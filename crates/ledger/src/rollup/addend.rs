@@ -1,4 +1,4 @@
-//! What one generation adds to sums, in whatever form its record is at that time.
+//! One generation's contribution to the usage totals, from any form of its record.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub struct Addend<'a> {
     pub ending: Ending,
     /// Tokens by the provider's count.
     pub usage: &'a Usage,
-    /// What the answer costs, by list prices.
+    /// What the response costs, by list prices.
     pub charge: &'a Charge,
     /// The fee that the organisation pays in addition.
     pub fee: Money,

@@ -1,4 +1,4 @@
-//! What an edge has served since its last report to the control plane.
+//! The usage of an edge since its last report to the control plane.
 //!
 //! Callers choose the names of applications and end users, and control nodes store a row for each. So a key gets a bounded number of distinct
 //! names per day, and the rest count as `(other)`.

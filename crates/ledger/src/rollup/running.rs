@@ -1,4 +1,4 @@
-//! Sums that are still growing: a small separate table has what was added since the sums were last read.
+//! Running usage totals, with a small write buffer for recent additions.
 //!
 //! On a busy edge, the same key uses the same endpoint again and again, and each record counts in an hour, a day and a total: these are three
 //! rows, each found by eight names. Here a record is found by the addresses of its names, and is added only once. The three rows are searched only

@@ -15,7 +15,7 @@ pub struct UsageTotals {
     pub failed: u64,
     /// Requests whose caller left.
     pub cancelled: u64,
-    /// Requests whose answer was cut off.
+    /// Requests whose response was cut off.
     pub cut: u64,
     /// Requests that used the caller's own credential.
     pub own_key: u64,
