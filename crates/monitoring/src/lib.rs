@@ -1,4 +1,4 @@
-//! What operators watch: the list of metrics, and everything that is made from it: the manual, recording rules, alerts and dashboards. Pure.
+//! The list of all metrics, and what is generated from it: the reference page, recording rules, alerts and dashboards. Pure.
 //!
 //! Not the metrics themselves: each crate counts what it does, in its own `metrics.rs`. Tests compare them with the list here, and every
 //! expression in a rule or a panel with the list, so that a metric that is renamed cannot leave an alert that never fires or a panel that

@@ -1,4 +1,4 @@
-//! `docs/metrics.md`.
+//! Generates `docs/metrics.md`.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! *Control plane*: can anything be changed, and does it arrive?
+//! The *Control plane* dashboard: whether changes can be committed, and whether they reach the edges.
 
 use super::{Dashboard, Panel, Row, Unit, Variable, View};
 

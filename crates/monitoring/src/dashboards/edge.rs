@@ -1,4 +1,4 @@
-//! *Edge*: how much edges carry, and whether they are well.
+//! The *Edge* dashboard: load and health of edges.
 
 use super::{Dashboard, Panel, Row, Unit, Variable, View};
 

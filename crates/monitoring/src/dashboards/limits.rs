@@ -1,4 +1,4 @@
-//! *Limits and spend*: what is used, what it costs, and who is refused.
+//! The *Limits and spend* dashboard: usage, cost and rejected requests.
 
 use super::{Dashboard, Panel, Row, Unit, Variable, View};
 
@@ -8,7 +8,7 @@ pub(super) fn board() -> Dashboard {
         title: "Tidegate: Limits and spend",
         about: "Usage, cost and rate limiting. For individual keys and teams, use `tidegate usage`.",
         variables: &[Variable::Region, Variable::Provider, Variable::Model],
-        rows: vec![spend(), limits(), books()],
+        rows: vec![spend(), limits(), ledger()],
     }
 }
 
@@ -74,7 +74,7 @@ fn limits() -> Row {
     }
 }
 
-fn books() -> Row {
+fn ledger() -> Row {
     Row {
         title: "Ledger completeness",
         panels: vec![

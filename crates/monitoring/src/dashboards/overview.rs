@@ -1,4 +1,4 @@
-//! *Overview*: is it us or them?
+//! The *Overview* dashboard: whether a problem is in the gateway or at a provider.
 
 use super::{Dashboard, Panel, Row, Unit, Variable, View};
 

@@ -1,4 +1,4 @@
-//! One panel, and how Grafana has it drawn.
+//! One panel, and its Grafana JSON.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! *Provider health*: who was up, how fast they were, and what routing made of it.
+//! The *Provider health* dashboard: uptime, latency and routing decisions.
 
 use super::overview::UP;
 use super::{Dashboard, Panel, Row, Unit, Variable, View};

@@ -1,4 +1,4 @@
-//! What control nodes export.
+//! The metrics of control nodes.
 
 use super::{Role, Section, counter, gauge, histogram};
 

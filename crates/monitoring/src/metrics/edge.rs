@@ -1,4 +1,4 @@
-//! What edges export of requests, of their answers, and of themselves.
+//! The metrics of edges: requests, responses and the process.
 
 use super::{Role, Section, counter, gauge, histogram};
 
@@ -39,7 +39,7 @@ pub(super) const REQUESTS: Section = Section {
     ],
 };
 
-pub(super) const ANSWERS: Section = Section {
+pub(super) const RESPONSES: Section = Section {
     title: "Speed, tokens and cost",
     role: Role::Edge,
     text: "What providers deliver, for each model.",

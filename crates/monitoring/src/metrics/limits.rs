@@ -1,4 +1,4 @@
-//! What edges export of limits, and of the ledger.
+//! The metrics of limits and the ledger.
 
 use super::{Role, Section, counter, gauge, histogram};
 
@@ -41,7 +41,7 @@ pub(super) const LIMITS: Section = Section {
     ],
 };
 
-pub(super) const BOOKS: Section = Section {
+pub(super) const LEDGER: Section = Section {
     title: "Ledger",
     role: Role::Edge,
     text: "The journal on the edge's disk, and where its records go from there.",

@@ -1,4 +1,4 @@
-//! What every process exports.
+//! The metrics that every process exports.
 
 use super::{Role, Section, counter, gauge};
 

@@ -1,4 +1,4 @@
-//! How providers are, as their region sees them.
+//! The metrics of provider health, by region.
 
 use super::{Metric, Role, Section, counter, gauge};
 

@@ -1,4 +1,4 @@
-//! The alerts. What a reader has to do about each stands in `docs/alerts.md`, under its name.
+//! The alert rules. `docs/alerts.md` has a runbook for each.
 
 use super::records::{PROVIDER_REASON, PROVIDER_UP, record};
 use super::{Alert, Group, Rule, Severity};

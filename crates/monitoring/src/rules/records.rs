@@ -1,4 +1,4 @@
-//! What is computed once, for alerts and for those who write their own.
+//! Recording rules, for the alerts and for operators' own queries.
 
 use super::{Group, Rule};
 
