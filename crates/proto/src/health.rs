@@ -1,4 +1,4 @@
-//! Health between its messages and what routing makes of them.
+//! Converts health between protobuf messages and the types of `routing`.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Records and sums of the ledger, to protobuf and back.
+//! Converts the ledger's records and usage totals to and from protobuf.
 //!
 //! Nothing is rounded on the way. What a newer version wrote and this one does not know (an ending, a kind of call) is an error, because
 //! a record that is counted wrongly is worse than one that is reported.

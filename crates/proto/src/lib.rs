@@ -1,4 +1,4 @@
-//! What processes say to each other and write to disk: the generated protobuf code, and its conversions to domain types.
+//! The network and disk formats: the generated protobuf code, and its conversions to domain types.
 //!
 //! Messages are versioned by adding fields, never by changing one. A format number stands wherever bytes outlive the process that wrote them,
 //! and a stored field is written only from its [`FeatureLevel`] on.

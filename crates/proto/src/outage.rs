@@ -1,4 +1,4 @@
-//! Evidence and outages between their messages and what routing makes of them. Times travel as ages, because clocks differ.
+//! Converts evidence and outages between protobuf messages and the types of `routing`. Times are sent as ages, because clocks differ.
 
 use tidegate_routing::{Evidence, EvidenceReport, Outage, OutageNotice, OutageReason, Phase, Timestamp};
 

@@ -1,4 +1,4 @@
-//! What operators force, as metrics show it: the same at control nodes and at edges.
+//! The metrics of overrides, which control nodes and edges share.
 
 use crate::Kind;
 use crate::v1::{Override, OverrideAction};

@@ -1,4 +1,4 @@
-//! What is wrong with a set of resources, as those who compile one report it.
+//! The problems that compiling a set of resources reports.
 
 use std::fmt;
 

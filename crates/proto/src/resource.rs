@@ -1,4 +1,4 @@
-//! A set of resources that two sides hold, and the digest by which they know that it is the same set.
+//! A set of resources, and the digest by which a control node and an edge verify that they hold the same set.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Shares of limits: between messages and the quota crate's types.
+//! Converts shares of global limits between protobuf messages and the types of `quota`.
 
 use thiserror::Error;
 use tidegate_quota::{Assign, Dimension, LimitName, Period, Scope, ShareReport};

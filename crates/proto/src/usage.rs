@@ -1,4 +1,4 @@
-//! Batches of usage: their compressed rows, sets of their numbers, and questions about their totals.
+//! Usage batches: their compressed rows, sets of batch numbers, and queries for totals.
 
 use std::io::{self, Read};
 

@@ -1,4 +1,4 @@
-//! Holds the gate to the schema: a stored field cannot be added without a level, and no command carries a field above the cluster's level.
+//! Tests the feature gate against the schema: every stored field has a level, and no command carries a field above the cluster's level.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Sums, to protobuf and back.
+//! Converts usage totals to and from protobuf.
 
 use std::sync::Arc;
 
