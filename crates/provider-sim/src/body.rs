@@ -1,4 +1,4 @@
-//! Bodies that come at their own pace. They are polled by the connection itself: no task and no channel lies between.
+//! Paced response bodies. The connection polls them directly, without a task or channel.
 
 use std::future::Future;
 use std::io;
@@ -15,7 +15,7 @@ use crate::dialect::Event;
 use crate::spec::FixedResponse;
 use crate::state::Serving;
 
-/// The body of an answer.
+/// The body of a response.
 #[derive(Debug)]
 pub(crate) enum SimBody {
     /// All at once.
@@ -43,7 +43,7 @@ pub(crate) enum Events {
     /// Made for this request.
     Made(Vec<Due>),
     /// The same for all requests; the first event is due after the delay.
-    Fixed { answer: Arc<FixedResponse>, delay: Duration },
+    Fixed { response: Arc<FixedResponse>, delay: Duration },
 }
 
 /// An event and when it is due, counted from the head.
@@ -157,10 +157,10 @@ impl Events {
                 let due = events.get(index)?;
                 Some((due.event.bytes.clone(), due.event.tokens, due.after))
             }
-            Self::Fixed { answer, delay } => {
-                let bytes = answer.events.get(index)?.clone();
+            Self::Fixed { response, delay } => {
+                let bytes = response.events.get(index)?.clone();
                 let steps = u32::try_from(index).unwrap_or(u32::MAX);
-                Some((bytes, 1, *delay + answer.pace.saturating_mul(steps)))
+                Some((bytes, 1, *delay + response.pace.saturating_mul(steps)))
             }
         }
     }

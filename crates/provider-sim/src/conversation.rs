@@ -1,8 +1,8 @@
-//! Answers that the prompt itself prescribes, one per turn, so that a coding agent can be led through a task.
+//! Scripted responses that the prompt contains, one per turn, to lead a coding agent through a task.
 //!
 //! They stand anywhere in the prompt: `<sim-answers>[{"call": {"tool": "write", "arguments": {…}}}, {"say": "Done."}]</sim-answers>`.
 //! The results of tools that a request holds are counted to find its turn. Nothing is remembered, so a repeated request gets the same
-//! answer, and so does one that another simulated provider has failed.
+//! response, and so does one that another simulated provider has failed.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -17,7 +17,7 @@ pub(crate) enum Turn {
     Call { tool: String, arguments: Map<String, Value> },
 }
 
-/// The answer that is due, with the number of its turn. `None` if nothing is prescribed, if all answers have been given, or if the caller does not
+/// The response that is due, with the number of its turn. `None` if nothing is prescribed, if all responses have been given, or if the caller does not
 /// offer the tool: agents ask for a title or a summary by requests without tools.
 pub(crate) fn due(body: &Value, tools: &[Tool]) -> Result<Option<(usize, Turn)>, serde_json::Error> {
     let Some(list) = prescribed(body) else {

@@ -1,4 +1,4 @@
-//! Sends answers, whole or event by event: at the speed of the simulated model, and broken where a fault says so.
+//! Sends responses, whole or as events, at the simulated model's speed and with the injected faults.
 
 use std::io;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use crate::spec::FixedResponse;
 use crate::vendor::DeadAccount;
 
 impl Exchange {
-    fn reply<'r>(&self, ask: &'r ChatRequest, answer: &'r ModelOutput) -> Reply<'r> {
+    fn reply<'r>(&self, ask: &'r ChatRequest, response: &'r ModelOutput) -> Reply<'r> {
         Reply {
             ask,
-            answer,
+            response,
             number: self.serving.number,
             created: self.state.clock.unix_seconds(),
             tokens_per_chunk: usize::try_from(self.timing.tokens_per_chunk).unwrap_or(1),
@@ -39,11 +39,11 @@ impl Exchange {
     pub(crate) fn stream(
         mut self,
         ask: &ChatRequest,
-        answer: &ModelOutput,
+        response: &ModelOutput,
         fault: Option<&Fault>,
         standing: Option<&RateLimitStatus>,
     ) -> Response<SimBody> {
-        let mut events = self.dialect.events(&self.reply(ask, answer));
+        let mut events = self.dialect.events(&self.reply(ask, response));
         let end = misfortune_of_stream(self.dialect, fault, &mut events);
         let first_token = self.timing.draw_first_token(&mut self.random);
         let mut tokens_before = 0;
@@ -60,26 +60,26 @@ impl Exchange {
         respond(200, headers, SimBody::stream(Events::Made(events), end, self.serving))
     }
 
-    /// Waits for the whole answer to be made, and sends it.
+    /// Waits for the whole response to be made, and sends it.
     pub(crate) async fn whole(
         mut self,
         ask: &ChatRequest,
-        answer: &ModelOutput,
+        output: &ModelOutput,
         fault: Option<&Fault>,
         standing: Option<&RateLimitStatus>,
     ) -> io::Result<Response<SimBody>> {
-        let time = self.timing.draw_first_token(&mut self.random) + self.timing.span(answer.usage.completion);
+        let time = self.timing.draw_first_token(&mut self.random) + self.timing.span(output.usage.completion);
         pause(time).await;
         if let Some(Fault::ErrorEvent { .. }) = fault {
             return Ok(self.refuse(&ApiError::of_status(500), None, standing));
         }
-        let text = Bytes::from(self.dialect.whole(&self.reply(ask, answer)).to_string());
+        let text = Bytes::from(self.dialect.whole(&self.reply(ask, output)).to_string());
         let headers = self.head(200, "application/json", standing);
-        Ok(self.send_whole(text, answer.usage.completion, headers, fault))
+        Ok(self.send_whole(text, output.usage.completion, headers, fault))
     }
 
     /// Waits for vectors or a ranking to be made, and sends them.
-    pub(crate) async fn answer_texts(
+    pub(crate) async fn respond_with_texts(
         mut self,
         service: Service,
         body: Option<&Value>,
@@ -103,16 +103,17 @@ impl Exchange {
         if matches!(fault, Some(Fault::ErrorEvent { .. })) {
             return Ok(self.refuse(&ApiError::of_status(500), None, standing.as_ref()));
         }
-        let mut answer = if matches!(fault, Some(Fault::Empty)) { Value::Object(serde_json::Map::new()) } else { service.answer(&request) };
+        let mut response =
+            if matches!(fault, Some(Fault::Empty)) { Value::Object(serde_json::Map::new()) } else { service.respond(&request) };
         if let Some(billing) = self.billing(&request.model) {
-            billing.bill_texts(service, &request, &mut answer);
+            billing.bill_texts(service, &request, &mut response);
         }
         let headers = self.head(200, "application/json", standing.as_ref());
-        Ok(self.send_whole(Bytes::from(answer.to_string()), 0, headers, fault))
+        Ok(self.send_whole(Bytes::from(response.to_string()), 0, headers, fault))
     }
 
     /// Waits for images, audio or a moderation to be made, and sends them.
-    pub(crate) async fn answer_media(
+    pub(crate) async fn respond_with_media(
         mut self,
         service: media::Service,
         path_model: Option<String>,
@@ -149,8 +150,8 @@ impl Exchange {
         }
     }
 
-    /// Sends the fixed answer that everyone gets. Of the request, it matters only whether a stream is wanted.
-    pub(crate) async fn answer_fixed(
+    /// Sends the fixed response that everyone gets. Of the request, it matters only whether a stream is wanted.
+    pub(crate) async fn respond_with_fixed(
         mut self,
         fixed: Arc<FixedResponse>,
         path_stream: bool,
@@ -161,7 +162,7 @@ impl Exchange {
         if streams {
             let headers = self.head(200, "text/event-stream; charset=utf-8", None);
             let (events, end) = match fault {
-                None => (Events::Fixed { answer: fixed, delay }, End::Regular),
+                None => (Events::Fixed { response: fixed, delay }, End::Regular),
                 Some(_) => self.broken_fixed(&fixed, delay, fault.as_ref()),
             };
             return Ok(respond(200, headers, SimBody::stream(events, end, self.serving)));
@@ -171,7 +172,7 @@ impl Exchange {
         Ok(self.send_whole(fixed.json.clone(), 0, headers, fault.as_ref()))
     }
 
-    /// An answer at once, or the part of it that the fault leaves.
+    /// A response at once, or the part of it that the fault leaves.
     fn send_whole(mut self, text: Bytes, tokens: u32, mut headers: HeaderMap, fault: Option<&Fault>) -> Response<SimBody> {
         let half = text.slice(..text.len() / 2);
         let end = match fault {
@@ -225,9 +226,9 @@ impl Exchange {
         respond(account.status, headers, SimBody::whole(Bytes::from(account.body.to_string()), self.serving))
     }
 
-    /// Counts the answer and makes its headers.
+    /// Counts the response and makes its headers.
     fn head(&mut self, status: u16, content_type: &'static str, standing: Option<&RateLimitStatus>) -> HeaderMap {
-        self.serving.answered(status);
+        self.serving.record_status(status);
         let mut headers = HeaderMap::with_capacity(12);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         if let Ok(id) = HeaderValue::try_from(format!("req_{:016x}", self.serving.number)) {

@@ -1,4 +1,4 @@
-//! The dialects: how a request is found and read, and how an answer or an error is written.
+//! The dialects: how a request is found and read, and how a response or an error is written.
 
 mod anthropic;
 mod gemini;
@@ -85,11 +85,11 @@ impl ApiError {
 
 pub(crate) use anthropic::{prompt_blocks, signed_prefix};
 
-/// All that an answer is written from.
+/// All that a response is written from.
 pub(crate) struct Reply<'a> {
     pub(crate) ask: &'a ChatRequest,
-    pub(crate) answer: &'a ModelOutput,
-    /// The answer's id is made from this number.
+    pub(crate) response: &'a ModelOutput,
+    /// The response's id is made from this number.
     pub(crate) number: u64,
     /// Seconds since the Unix epoch.
     pub(crate) created: u64,
@@ -107,7 +107,7 @@ pub(crate) struct Event {
 /// Where a request goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// The caller wants an answer. Gemini's path names the model and says whether to stream.
+    /// The caller wants a response. Gemini's path names the model and says whether to stream.
     Generate {
         dialect: Dialect,
         path_model: Option<String>,
@@ -173,7 +173,7 @@ impl Dialect {
         }
     }
 
-    /// The whole answer at once.
+    /// The whole response at once.
     pub(crate) fn whole(self, reply: &Reply<'_>) -> Value {
         match self {
             Self::OpenaiChat => openai::whole(reply),
@@ -183,7 +183,7 @@ impl Dialect {
         }
     }
 
-    /// The answer as a stream, with the dialect's end.
+    /// The response as a stream, with the dialect's end.
     pub(crate) fn events(self, reply: &Reply<'_>) -> Vec<Event> {
         match self {
             Self::OpenaiChat => openai::events(reply),

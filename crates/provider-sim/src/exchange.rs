@@ -1,4 +1,4 @@
-//! One request on its way to an answer: what is asked, what is to go wrong, and who is let in.
+//! Handles one request: parses it, draws its faults, and checks its credential and limits.
 
 use std::io;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::socket::ResetSwitch;
 use crate::spec::{ResponseMode, Timing};
 use crate::state::{Serving, Settings, State};
 
-/// One request on its way to an answer.
+/// One request on its way to a response.
 pub(crate) struct Exchange {
     pub(crate) state: Arc<State>,
     pub(crate) settings: Arc<Settings>,
@@ -45,7 +45,7 @@ pub(crate) enum OtherService {
 
 impl Exchange {
     /// Answers, breaks the connection, or does not answer at all.
-    pub(crate) async fn answer(
+    pub(crate) async fn respond(
         mut self,
         path_model: Option<String>,
         path_stream: bool,
@@ -58,8 +58,8 @@ impl Exchange {
         let body = self.parse();
         let named = path_model.clone();
         let model = path_model.or_else(|| Some(body.as_ref()?.get("model")?.as_str()?.to_owned()));
-        let fate = self.fate(script.as_ref(), model.as_deref().unwrap_or_default());
-        match &fate.fault {
+        let drawn = self.draw_faults(script.as_ref(), model.as_deref().unwrap_or_default());
+        match &drawn.fault {
             Some(Fault::Reset | Fault::Refuse) => {
                 reset.turn();
                 self.serving.finished();
@@ -74,13 +74,15 @@ impl Exchange {
             Some(Fault::DeadAccount(account)) => return Ok(self.turn_away(account)),
             _ => {}
         }
-        if let ResponseMode::Fixed(fixed) = &self.settings.answering {
+        if let ResponseMode::Fixed(fixed) = &self.settings.response_mode {
             let fixed = Arc::clone(fixed);
-            return self.answer_fixed(fixed, path_stream, fate.fault).await;
+            return self.respond_with_fixed(fixed, path_stream, drawn.fault).await;
         }
         match self.service {
-            Some(OtherService::Texts(service)) => return self.answer_texts(service, body.as_ref(), named, fate.fault.as_ref()).await,
-            Some(OtherService::Media(service)) => return Ok(self.answer_media(service, named, fate.fault.as_ref()).await),
+            Some(OtherService::Texts(service)) => {
+                return self.respond_with_texts(service, body.as_ref(), named, drawn.fault.as_ref()).await;
+            }
+            Some(OtherService::Media(service)) => return Ok(self.respond_with_media(service, named, drawn.fault.as_ref()).await),
             None => {}
         }
         let mut ask = match self.admit(body.as_ref()) {
@@ -103,11 +105,11 @@ impl Exchange {
             Ok(turn) => turn,
             Err(error) => return Ok(self.refuse(&ApiError::invalid(format!("<sim-answers>: {error}"), None), None, None)),
         };
-        let answer = self.compose(&mut ask, body.as_ref(), script, turn, fate.fault.as_ref());
+        let response = self.compose(&mut ask, body.as_ref(), script, turn, drawn.fault.as_ref());
         if ask.stream {
-            Ok(self.stream(&ask, &answer, fate.fault.as_ref(), standing.as_ref()))
+            Ok(self.stream(&ask, &response, drawn.fault.as_ref(), standing.as_ref()))
         } else {
-            self.whole(&ask, &answer, fate.fault.as_ref(), standing.as_ref()).await
+            self.whole(&ask, &response, drawn.fault.as_ref(), standing.as_ref()).await
         }
     }
 
@@ -120,32 +122,32 @@ impl Exchange {
         text.parse().map(Some).map_err(|error: ScriptError| ApiError::invalid(error.to_string(), None))
     }
 
-    /// The body as JSON. It is not parsed for a fixed answer, which does not need it.
+    /// The body as JSON. It is not parsed for a fixed response, which does not need it.
     fn parse(&self) -> Option<Value> {
-        match self.settings.answering {
+        match self.settings.response_mode {
             ResponseMode::Fixed(_) => None,
             ResponseMode::Written | ResponseMode::Echo => serde_json::from_slice(&self.arrived.body).ok(),
         }
     }
 
-    fn fate(&mut self, script: Option<&Script>, model: &str) -> DrawnFaults {
-        let fate = match script {
+    fn draw_faults(&mut self, script: Option<&Script>, model: &str) -> DrawnFaults {
+        let drawn = match script {
             None => {
                 let key = self.arrived.presented_key();
                 let asked = RequestFacts { model, key: key.as_deref() };
                 DrawnFaults::draw(&self.settings.faults, self.state.since_start(), asked, &mut self.random)
             }
             Some(script) => {
-                let mut fate = DrawnFaults { fault: None, slowness: 1.0 };
+                let mut drawn = DrawnFaults { fault: None, slowness: 1.0 };
                 let slow = script.slowness.map(|factor| Fault::Slow { factor });
-                slow.iter().chain(&script.fault).for_each(|fault| fate.add(fault));
+                slow.iter().chain(&script.fault).for_each(|fault| drawn.add(fault));
                 self.timing.first_token = script.first_token.unwrap_or(self.timing.first_token);
                 self.timing.tokens_per_second = script.tokens_per_second.unwrap_or(self.timing.tokens_per_second);
-                fate
+                drawn
             }
         };
-        self.timing = self.timing.slowed(fate.slowness);
-        fate
+        self.timing = self.timing.slowed(drawn.slowness);
+        drawn
     }
 
     fn admit(&self, body: Option<&Value>) -> Result<ChatRequest, ApiError> {
@@ -170,7 +172,7 @@ impl Exchange {
         body.ok_or_else(|| ApiError::invalid("We could not parse the JSON body of your request.", None))
     }
 
-    /// What the vendor that is played refuses, and what it adds to an answer.
+    /// What the vendor that is played refuses, and what it adds to a response.
     fn check_vendor(&self, ask: &mut ChatRequest, body: Option<&Value>) -> Result<(), ApiError> {
         let (Some(vendor), Some(body)) = (self.state.vendor, body) else {
             return Ok(());
@@ -219,14 +221,14 @@ impl Exchange {
         fault: Option<&Fault>,
     ) -> ModelOutput {
         let script = script.unwrap_or_default();
-        let echo = script.echo || matches!(self.settings.answering, ResponseMode::Echo);
+        let echo = script.echo || matches!(self.settings.response_mode, ResponseMode::Echo);
         let words = match (fault, script.text) {
             (Some(Fault::Empty), _) => Words::None,
             (_, Some(text)) => Words::Given(text),
             (_, None) if echo => Words::Given(self.arrived.echo()),
             (_, None) => turn.map_or(Words::Written, |(number, turn)| Words::Turn(number, turn)),
         };
-        let answer = if let (Some(billing), Some(body)) = (self.billing(&ask.model), body) {
+        let response = if let (Some(billing), Some(body)) = (self.billing(&ask.model), body) {
             billing.serve(self.dialect, ask, body, words)
         } else {
             // Anthropic caches only what the caller has marked; the others decide by themselves.
@@ -235,8 +237,8 @@ impl Exchange {
             ModelOutput::compose(ask, words, cached, self.state.seed)
         };
         match fault {
-            Some(Fault::BadCalls(how)) => answer.with_bad_calls(*how),
-            _ => answer,
+            Some(Fault::BadCalls(how)) => response.with_bad_calls(*how),
+            _ => response,
         }
     }
 }

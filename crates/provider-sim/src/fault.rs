@@ -1,4 +1,4 @@
-//! What can go wrong at a provider, how often and when.
+//! Injected provider faults: their kinds, rates and schedules.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ pub enum Fault {
         /// Value of `retry-after`, whole seconds.
         retry_after: Option<Duration>,
     },
-    /// A vendor's answer to an account that it no longer serves: spent, disabled, suspended, a leaked key, a wrong region.
+    /// A vendor's response to an account that it no longer serves: spent, disabled, suspended, a leaked key, a wrong region.
     DeadAccount(&'static DeadAccount),
     /// Nobody listens: connections are refused, open ones are reset at their next request.
     Refuse,
-    /// The connection is reset instead of an answer.
+    /// The connection is reset instead of a response.
     Reset,
     /// The request is taken and never answered.
     Hang,
@@ -28,21 +28,21 @@ pub enum Fault {
         /// Events sent before.
         after: usize,
     },
-    /// The connection breaks after so many events, or in the middle of an answer that is not streamed.
+    /// The connection breaks after so many events, or in the middle of a response that is not streamed.
     Cut {
         /// Events sent before.
         after: usize,
     },
-    /// An error event of the dialect after so many events, then the end. An answer that is not streamed becomes a 500.
+    /// An error event of the dialect after so many events, then the end. A response that is not streamed becomes a 500.
     ErrorEvent {
         /// Events sent before.
         after: usize,
     },
-    /// JSON that breaks off: the whole answer, or the first event of a stream.
+    /// JSON that breaks off: the whole response, or the first event of a stream.
     Malformed,
-    /// A regular answer without any content.
+    /// A regular response without any content.
     Empty,
-    /// A regular answer whose tool calls cannot be carried out. Without calls nothing is wrong.
+    /// A regular response whose tool calls cannot be carried out. Without calls nothing is wrong.
     BadCalls(BadCall),
     /// Everything takes so many times longer. Adds to other faults.
     Slow {

@@ -1,8 +1,8 @@
-//! A fake provider: a server on a loopback port that answers like the real ones, at the pace and with the faults one asks for.
+//! A fake provider: a server on a loopback port that responds like real providers, with configurable speed and faults.
 //!
-//! It is the upstream of `tidegate dev`, of the system tests and of the load test. It reads and writes the dialects by itself and
-//! shares no code with the gateway: a mistake in the gateway's reading of a dialect would otherwise be made on both sides and found
-//! by no test. Answers depend only on the seed and the question, so two runs say the same.
+//! It is the upstream of `tidegate dev`, of the system tests and of the load test. It reads and writes the dialects by itself and shares no
+//! code with the gateway: a mistake in the gateway's reading of a dialect would otherwise be made on both sides and found by no test.
+//! Responses depend only on the seed and the prompt, so runs are reproducible.
 //!
 //! It is not a model. It refuses only what every provider refuses, unless it is told to play a [`Vendor`]: then it refuses what that
 //! vendor's models refuse, in the vendor's words. With a vendor's [`RateCard`], it also caches, reports usage and bills as that vendor

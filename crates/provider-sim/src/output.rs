@@ -19,7 +19,7 @@ pub enum BadCall {
     SchemaMismatch,
 }
 
-/// A finished answer, in tokens.
+/// A finished response, in tokens.
 #[derive(Debug, Clone)]
 pub(crate) struct ModelOutput {
     pub(crate) reasoning: Vec<String>,
@@ -42,7 +42,7 @@ pub(crate) struct Call {
     pub(crate) is_custom: bool,
 }
 
-/// Why the answer ends.
+/// Why the response ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Finish {
     Stop,
@@ -79,18 +79,18 @@ impl Usage {
 pub(crate) enum Words {
     /// The simulation makes them up.
     Written,
-    /// The answer is this text.
+    /// The response is this text.
     Given(String),
     /// The prompt prescribes them for the turn of this number.
     Turn(usize, Turn),
-    /// There are none: the answer has no content.
+    /// There are none: the response has no content.
     None,
 }
 
 impl ModelOutput {
     pub(crate) fn compose(ask: &ChatRequest, words: Words, cached: Cached, seed: u64) -> Self {
         let mut random = text::generator(seed, &ask.question);
-        let mut answer = Self {
+        let mut response = Self {
             reasoning: Vec::new(),
             text: Vec::new(),
             calls: Vec::new(),
@@ -99,14 +99,14 @@ impl ModelOutput {
             metered: None,
         };
         match words {
-            Words::None => return answer,
-            Words::Given(given) => answer.text = text::tokens(&given),
+            Words::None => return response,
+            Words::Given(given) => response.text = text::tokens(&given),
             Words::Turn(number, turn) => {
                 if ask.reasoning {
-                    answer.reasoning = text::reasoning(seed, &ask.question);
+                    response.reasoning = text::reasoning(seed, &ask.question);
                 }
                 match turn {
-                    Turn::Say(said) => answer.text = text::tokens(&said),
+                    Turn::Say(said) => response.text = text::tokens(&said),
                     Turn::Call { tool, arguments } => {
                         // Two turns of one question must not share an id.
                         let number = text::generator(seed, &format!("{number} {}", ask.question)).u64(..);
@@ -115,23 +115,23 @@ impl ModelOutput {
                             Some(Value::String(input)) if is_custom => input.clone(),
                             _ => Value::Object(arguments).to_string(),
                         };
-                        answer.calls.push(Call { number, name: tool, arguments, is_custom });
+                        response.calls.push(Call { number, name: tool, arguments, is_custom });
                     }
                 }
             }
             Words::Written => {
                 if ask.reasoning {
-                    answer.reasoning = text::reasoning(seed, &ask.question);
+                    response.reasoning = text::reasoning(seed, &ask.question);
                 }
-                answer.calls = calls(ask, &mut random);
-                if answer.calls.is_empty() {
-                    answer.text = written(ask, seed, &mut random);
+                response.calls = calls(ask, &mut random);
+                if response.calls.is_empty() {
+                    response.text = written(ask, seed, &mut random);
                 }
             }
         }
-        answer.cut_to(ask.max_tokens);
-        answer.count();
-        answer
+        response.cut_to(ask.max_tokens);
+        response.count();
+        response
     }
 
     /// The same with calls that cannot be carried out.
@@ -184,9 +184,9 @@ impl Call {
 
 fn written(ask: &ChatRequest, seed: u64, random: &mut fastrand::Rng) -> Vec<String> {
     match &ask.format {
-        Format::Text => text::answer(seed, &ask.question),
-        Format::Json => text::pieces(&json!({"answer": text::answer(seed, &ask.question).concat()}).to_string()),
-        Format::Schema(schema) => text::pieces(&schema::instance(schema, random).to_string()),
+        Format::Text => text::response_words(seed, &ask.question),
+        Format::Json => text::chunks(&json!({"answer": text::response_words(seed, &ask.question).concat()}).to_string()),
+        Format::Schema(schema) => text::chunks(&schema::instance(schema, random).to_string()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which beginnings of prompts were seen before, and how long ago.
+//! A simulated prompt cache: the prefixes that were seen, and when.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde_json::Value;
 
-/// The facts of a request that an answer depends on.
+/// The facts of a request that a response depends on.
 #[derive(Debug, Clone)]
 pub(crate) struct ChatRequest {
     pub(crate) model: String,
@@ -13,7 +13,7 @@ pub(crate) struct ChatRequest {
     pub(crate) stream_usage: bool,
     /// Text of the last message of the user.
     pub(crate) question: String,
-    /// The last message is the result of a tool, so the answer is due.
+    /// The last message is the result of a tool, so the response is due.
     pub(crate) after_tool: bool,
     /// The prompt, one entry per message, each with all before it.
     pub(crate) prompt: Vec<Prefix>,

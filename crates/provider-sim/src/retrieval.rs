@@ -79,8 +79,8 @@ impl Service {
         Ok(request)
     }
 
-    /// The answer.
-    pub(crate) fn answer(self, request: &RetrievalRequest) -> Value {
+    /// The response.
+    pub(crate) fn respond(self, request: &RetrievalRequest) -> Value {
         let vectors = || request.texts.iter().map(|text| vector(text, request.dimensions));
         match self {
             Self::Embeddings => {

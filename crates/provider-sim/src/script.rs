@@ -20,7 +20,7 @@ pub struct Script {
     pub first_token: Option<Duration>,
     /// Speed after the first token.
     pub tokens_per_second: Option<f64>,
-    /// The answer's text, instead of a written one. The textual form of a script cannot set this.
+    /// The response's text, instead of a written one. The textual form of a script cannot set this.
     pub text: Option<String>,
     /// Answer with the request as it arrived.
     pub echo: bool,
@@ -42,7 +42,7 @@ impl Script {
         Self::fault(Fault::Status { status, retry_after: None })
     }
 
-    /// An answer with this text.
+    /// A response with this text.
     pub fn text(text: impl Into<String>) -> Self {
         Self { text: Some(text.into()), ..Self::default() }
     }

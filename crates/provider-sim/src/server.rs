@@ -58,25 +58,25 @@ pub(crate) async fn serve(state: Arc<State>, reset: ResetSwitch, request: Reques
     };
     let random = text::generator(state.seed, &serving.number.to_string());
     let exchange = Exchange { dialect, service, timing: settings.timing, random, state, settings, arrived, serving };
-    exchange.answer(path_model, path_stream, &reset).await
+    exchange.respond(path_model, path_stream, &reset).await
 }
 
 /// For tests in other processes.
 fn invoices(state: &State, mut serving: Serving) -> Response<SimBody> {
-    serving.answered(200);
+    serving.record_status(200);
     let each = |invoice: &Invoice| json!({ "request": invoice.request, "picodollars": invoice.total(), "text": invoice.to_string() });
     let text = state.invoices_after(0).iter().map(each).collect::<Value>().to_string();
     respond(200, json_headers(), SimBody::whole(Bytes::from(text), serving))
 }
 
 fn models(state: &State, settings: &Settings, dialect: Dialect, mut serving: Serving) -> Response<SimBody> {
-    serving.answered(200);
+    serving.record_status(200);
     let text = dialect.models(&settings.models, &state.name).to_string();
     respond(200, json_headers(), SimBody::whole(Bytes::from(text), serving))
 }
 
 fn nowhere(mut serving: Serving) -> Response<SimBody> {
-    serving.answered(404);
+    serving.record_status(404);
     let text = Dialect::OpenaiChat.error(&ApiError::of_status(404)).to_string();
     respond(404, json_headers(), SimBody::whole(Bytes::from(text), serving))
 }
@@ -85,7 +85,7 @@ fn json_headers() -> HeaderMap {
     HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))])
 }
 
-/// Puts an answer together.
+/// Puts a response together.
 pub(crate) fn respond(status: u16, headers: HeaderMap, body: SimBody) -> Response<SimBody> {
     let mut response = Response::new(body);
     *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

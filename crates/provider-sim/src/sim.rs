@@ -1,4 +1,4 @@
-//! Starting a simulation, and the handle to look at it and change it.
+//! Starts a simulated provider, and returns the handle to inspect and change it.
 
 use std::future::Future;
 use std::io;
@@ -108,14 +108,14 @@ impl SimHandle {
         self.state.push_script(script);
     }
 
-    /// How fast answers come from now on.
+    /// How fast responses come from now on.
     pub fn set_timing(&self, timing: Timing) {
         self.state.change(|settings| settings.timing = timing);
     }
 
-    /// How answers come about from now on.
-    pub fn set_answering(&self, answering: ResponseMode) {
-        self.state.change(|settings| settings.answering = answering);
+    /// How responses come about from now on.
+    pub fn set_response_mode(&self, response_mode: ResponseMode) {
+        self.state.change(|settings| settings.response_mode = response_mode);
     }
 
     /// The models that exist from now on; none means all.

@@ -17,7 +17,7 @@ use crate::vendor::Vendor;
 pub struct SimSpec {
     /// Where to listen; port 0 picks a free one.
     pub address: SocketAddr,
-    /// Name in answers that tell who served.
+    /// Name in responses that tell who served.
     pub name: String,
     /// Decides texts, times and chances.
     pub seed: u64,
@@ -26,7 +26,7 @@ pub struct SimSpec {
     /// Keys that are let in; empty means everyone is.
     pub keys: Vec<String>,
     /// How responses are produced.
-    pub answering: ResponseMode,
+    pub response_mode: ResponseMode,
     /// How fast they come.
     pub timing: Timing,
     /// Faults in force from the start.
@@ -53,7 +53,7 @@ impl Default for SimSpec {
             seed: 0,
             models: Vec::new(),
             keys: Vec::new(),
-            answering: ResponseMode::Written,
+            response_mode: ResponseMode::Written,
             timing: Timing::instant(),
             faults: Vec::new(),
             vendor: None,
@@ -80,9 +80,9 @@ pub enum ResponseMode {
 /// The bytes of a constant response.
 #[derive(Debug, Clone)]
 pub struct FixedResponse {
-    /// Body of an answer that is not streamed.
+    /// Body of a response that is not streamed.
     pub json: Bytes,
-    /// Events of a streamed answer, each with its blank line; the last one is the dialect's end.
+    /// Events of a streamed response, each with its blank line; the last one is the dialect's end.
     pub events: Vec<Bytes>,
     /// Time between two events; zero sends them as fast as they are taken.
     pub pace: Duration,

@@ -1,4 +1,4 @@
-//! What a running simulation knows: its settings, and what it has seen.
+//! The state of a simulated provider: its settings, and the requests that it has received.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub struct Stats {
     pub active_requests: u64,
     /// Streams that are running.
     pub active_streams: u64,
-    /// Events of streams that were handed to the connection; an answer that is not streamed counts as one.
+    /// Events of streams that were handed to the connection; a response that is not streamed counts as one.
     pub events_sent: u64,
-    /// Tokens in them, and in answers that were not streamed.
+    /// Tokens in them, and in responses that were not streamed.
     pub tokens_delivered: u64,
     /// Connections that were accepted.
     pub connections: u64,
@@ -62,7 +62,7 @@ pub struct Disconnect {
 /// What can be changed while running.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
-    pub(crate) answering: ResponseMode,
+    pub(crate) response_mode: ResponseMode,
     pub(crate) timing: Timing,
     pub(crate) faults: Vec<FaultRule>,
     pub(crate) models: Vec<String>,
@@ -114,7 +114,7 @@ impl State {
             clock: Clock::start(),
             started: Instant::now(),
             settings: Mutex::new(Arc::new(Settings {
-                answering: spec.answering,
+                response_mode: spec.response_mode,
                 timing: spec.timing,
                 faults: spec.faults,
                 models: spec.models,
@@ -164,7 +164,7 @@ impl State {
         fault::refuses(&self.settings().faults, self.since_start())
     }
 
-    /// Time until the answer of `refuses` may change by schedule.
+    /// Time until the response of `refuses` may change by schedule.
     pub(crate) fn until_refusal_change(&self) -> Option<Duration> {
         let now = self.since_start();
         let change = fault::next_refusal_change(&self.settings().faults, now)?;
@@ -330,7 +330,7 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Held by a request while it is served. If it is dropped before the answer has ended, the caller has left.
+/// Held by a request while it is served. If it is dropped before the response has ended, the caller has left.
 #[derive(Debug)]
 pub(crate) struct Serving {
     state: Arc<State>,
@@ -343,7 +343,7 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// The head goes out.
-    pub(crate) fn answered(&mut self, status: u16) {
+    pub(crate) fn record_status(&mut self, status: u16) {
         *self.state.counts.lock().by_status.entry(status).or_default() += 1;
         self.state.tell();
     }
@@ -362,7 +362,7 @@ impl Serving {
         self.state.tell();
     }
 
-    /// The answer has ended on this side: a drop after this does not mean that the caller has left.
+    /// The response has ended on this side: a drop after this does not mean that the caller has left.
     pub(crate) fn finished(&mut self) {
         self.finished = true;
     }

@@ -1,4 +1,4 @@
-//! The simulation as its callers see it: over real sockets.
+//! Tests the simulated provider over real sockets.
 
 mod billing;
 mod client;

@@ -1,12 +1,12 @@
 //! Made-up text: a few sentences that depend only on a seed and the question, already in tokens.
 //!
 //! A token here is a word with the blank before it. Real tokenizers cut finer; what matters is that the numbers agree: as many tokens
-//! are counted as pieces are sent.
+//! are counted as chunks are sent.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// An answer to a question. The first sentence repeats how the question begins, so that one can see that it arrived.
-pub(crate) fn answer(seed: u64, question: &str) -> Vec<String> {
+/// A response to a question. The first sentence repeats how the question begins, so that one can see that it arrived.
+pub(crate) fn response_words(seed: u64, question: &str) -> Vec<String> {
     let mut random = generator(seed, question);
     let mut text = format!("You asked about \"{}\".", beginning(question));
     for _ in 0..random.usize(3..=5) {
@@ -16,7 +16,7 @@ pub(crate) fn answer(seed: u64, question: &str) -> Vec<String> {
     tokens(&text)
 }
 
-/// Thoughts that come before an answer.
+/// Thoughts that come before a response.
 pub(crate) fn reasoning(seed: u64, question: &str) -> Vec<String> {
     let mut random = generator(seed ^ 0x7e_a50, question);
     let mut text = format!("The question is about \"{}\".", beginning(question));
@@ -30,11 +30,11 @@ pub(crate) fn reasoning(seed: u64, question: &str) -> Vec<String> {
 /// Words with the blank before them; joined they are the text again.
 pub(crate) fn tokens(text: &str) -> Vec<String> {
     let mut tokens: Vec<String> = Vec::new();
-    for piece in text.split_inclusive(' ') {
+    for chunk in text.split_inclusive(' ') {
         // The blank belongs to the next word, as tokenizers have it.
-        let (word, blank) = match piece.strip_suffix(' ') {
+        let (word, blank) = match chunk.strip_suffix(' ') {
             Some(word) => (word, " "),
-            None => (piece, ""),
+            None => (chunk, ""),
         };
         match tokens.last_mut() {
             Some(last) => last.push_str(word),
@@ -48,10 +48,10 @@ pub(crate) fn tokens(text: &str) -> Vec<String> {
     tokens
 }
 
-/// Pieces of about four characters, for JSON and code.
-pub(crate) fn pieces(text: &str) -> Vec<String> {
+/// Chunks of about four characters, for JSON and code.
+pub(crate) fn chunks(text: &str) -> Vec<String> {
     let letters: Vec<char> = text.chars().collect();
-    letters.chunks(4).map(|piece| piece.iter().collect()).collect()
+    letters.chunks(4).map(|chunk| chunk.iter().collect()).collect()
 }
 
 /// Random numbers that depend only on the seed and the question.
@@ -101,18 +101,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_questions_get_equal_answers() {
-        assert_eq!(answer(1, "why?"), answer(1, "why?"));
-        assert_ne!(answer(1, "why?"), answer(2, "why?"));
-        assert_ne!(answer(1, "why?"), answer(1, "how?"));
-        assert!(answer(1, "why is it so").concat().starts_with("You asked about \"why is it so\"."));
+    fn equal_questions_get_equal_responses() {
+        assert_eq!(response_words(1, "why?"), response_words(1, "why?"));
+        assert_ne!(response_words(1, "why?"), response_words(2, "why?"));
+        assert_ne!(response_words(1, "why?"), response_words(1, "how?"));
+        assert!(response_words(1, "why is it so").concat().starts_with("You asked about \"why is it so\"."));
     }
 
     #[test]
     fn tokens_join_to_the_text_again() {
         for text in ["", "one", "one two", " lead", "trail ", "a  b", "grüße an alle"] {
             assert_eq!(tokens(text).concat(), text);
-            assert_eq!(pieces(text).concat(), text);
+            assert_eq!(chunks(text).concat(), text);
         }
         assert_eq!(tokens("one two three"), ["one", " two", " three"]);
     }

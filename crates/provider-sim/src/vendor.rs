@@ -36,7 +36,7 @@ pub struct Vendor {
     /// Body of an error where it is not the dialect's own; texts such as `$message` are replaced. A text alone is sent as plain text.
     #[serde(default, deserialize_with = "json_text")]
     error: Option<Value>,
-    /// The answers to accounts that can no longer be used, by the state of the account.
+    /// The responses to accounts that can no longer be used, by the state of the account.
     #[serde(default)]
     accounts: BTreeMap<String, DeadAccount>,
     #[serde(default)]
@@ -47,7 +47,7 @@ pub struct Vendor {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeadAccount {
-    /// Status of the answer.
+    /// Status of the response.
     pub status: u16,
     /// Its body.
     #[serde(deserialize_with = "json")]
@@ -72,7 +72,7 @@ pub(crate) struct Refused {
 pub struct Refusal {
     /// Number of the request, from 1.
     pub request: u64,
-    /// Status of the answer.
+    /// Status of the response.
     pub status: u16,
     /// The vendor's words.
     pub message: String,

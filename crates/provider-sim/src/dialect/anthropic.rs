@@ -93,16 +93,16 @@ fn format(body: &Value) -> Format {
 }
 
 pub(super) fn whole(reply: &Reply<'_>) -> Value {
-    let answer = reply.answer;
+    let output = reply.response;
     let content: Vec<Value> = blocks(reply).into_iter().map(|block| block.finished(signature(reply))).collect();
     let mut message = message(reply, &usage::whole(reply));
     message["content"] = Value::Array(content);
-    message["stop_reason"] = json!(stop_reason(answer.finish));
+    message["stop_reason"] = json!(stop_reason(output.finish));
     message
 }
 
 pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
-    let answer = reply.answer;
+    let output = reply.response;
     let start = message(reply, &usage::at_start(reply));
     let mut events = vec![named(&json!({"type": "message_start", "message": start}), 0), named(&json!({"type": "ping"}), 0)];
     for (index, block) in blocks(reply).into_iter().enumerate() {
@@ -115,7 +115,7 @@ pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
     }
     let end = json!({
         "type": "message_delta",
-        "delta": {"stop_reason": stop_reason(answer.finish), "stop_sequence": null},
+        "delta": {"stop_reason": stop_reason(output.finish), "stop_sequence": null},
         "usage": usage::at_end(reply),
     });
     events.push(named(&end, 0));
@@ -127,7 +127,7 @@ fn signature<'r>(reply: &Reply<'r>) -> &'r str {
     reply.ask.signature.as_deref().unwrap_or(SIGNATURE)
 }
 
-/// A part of the answer.
+/// A part of the response.
 enum Block<'a> {
     Thinking {
         shown: &'a [String],
@@ -141,17 +141,17 @@ enum Block<'a> {
 }
 
 fn blocks<'r>(reply: &Reply<'r>) -> Vec<Block<'r>> {
-    let answer: &ModelOutput = reply.answer;
+    let response: &ModelOutput = reply.response;
     let mut blocks = Vec::new();
-    if !answer.reasoning.is_empty() {
-        let shown: &[String] = if reply.ask.reasoning_shown { &answer.reasoning } else { &[] };
-        blocks.push(Block::Thinking { shown, hidden: if shown.is_empty() { answer.usage.reasoning } else { 0 } });
+    if !response.reasoning.is_empty() {
+        let shown: &[String] = if reply.ask.reasoning_shown { &response.reasoning } else { &[] };
+        blocks.push(Block::Thinking { shown, hidden: if shown.is_empty() { response.usage.reasoning } else { 0 } });
     }
-    blocks.extend(answer.metered.iter().flat_map(|metered| server_blocks::of(metered, reply.number)).map(Block::Server));
-    if !answer.text.is_empty() {
-        blocks.push(Block::Text(&answer.text));
+    blocks.extend(response.metered.iter().flat_map(|metered| server_blocks::of(metered, reply.number)).map(Block::Server));
+    if !response.text.is_empty() {
+        blocks.push(Block::Text(&response.text));
     }
-    blocks.extend(answer.calls.iter().map(Block::ToolUse));
+    blocks.extend(response.calls.iter().map(Block::ToolUse));
     blocks
 }
 
@@ -185,19 +185,19 @@ impl Block<'_> {
         match self {
             Self::Thinking { shown, hidden } => {
                 let mut deltas: Vec<(Value, u32)> =
-                    grouped(shown, per).map(|(piece, count)| (json!({"type": "thinking_delta", "thinking": piece}), count)).collect();
+                    grouped(shown, per).map(|(chunk, count)| (json!({"type": "thinking_delta", "thinking": chunk}), count)).collect();
                 deltas.push((json!({"type": "signature_delta", "signature": signature}), *hidden));
                 deltas
             }
             Self::Server(block) => server_blocks::streamed(block).1.map(|delta| (delta, 0)).into_iter().collect(),
             Self::Text(tokens) => {
-                grouped(tokens, per).map(|(piece, count)| (json!({"type": "text_delta", "text": piece}), count)).collect()
+                grouped(tokens, per).map(|(chunk, count)| (json!({"type": "text_delta", "text": chunk}), count)).collect()
             }
             Self::ToolUse(call) => {
                 // The tool's name is one token, too.
                 let mut deltas = vec![(json!({"type": "input_json_delta", "partial_json": ""}), 1)];
-                let pieces = text::pieces(&call.arguments);
-                let rest = grouped(&pieces, per).map(|(piece, count)| (json!({"type": "input_json_delta", "partial_json": piece}), count));
+                let chunks = text::chunks(&call.arguments);
+                let rest = grouped(&chunks, per).map(|(chunk, count)| (json!({"type": "input_json_delta", "partial_json": chunk}), count));
                 deltas.extend(rest);
                 deltas
             }

@@ -81,40 +81,40 @@ fn format(settings: Option<&Value>) -> Format {
 }
 
 pub(super) fn whole(reply: &Reply<'_>) -> Value {
-    let answer = reply.answer;
+    let output = reply.response;
     let mut parts = Vec::new();
-    if !answer.reasoning.is_empty() {
-        parts.push(json!({"text": answer.reasoning.concat(), "thought": true}));
+    if !output.reasoning.is_empty() {
+        parts.push(json!({"text": output.reasoning.concat(), "thought": true}));
     }
-    if !answer.text.is_empty() {
-        parts.push(json!({"text": answer.text.concat()}));
+    if !output.text.is_empty() {
+        parts.push(json!({"text": output.text.concat()}));
     }
     parts.extend(calls(reply));
-    response(reply, parts, Some(answer.finish), &answer.usage)
+    response(reply, parts, Some(output.finish), &output.usage)
 }
 
 pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
-    let answer = reply.answer;
+    let output = reply.response;
     let per = reply.tokens_per_chunk;
-    let thoughts =
-        grouped(&answer.reasoning, per).map(|(piece, tokens)| Chunk::of(json!({"text": piece, "thought": true}), tokens, tokens));
-    let words = grouped(&answer.text, per).map(|(piece, tokens)| Chunk::of(json!({"text": piece}), tokens, 0));
-    let calls = answer.calls.iter().zip(calls(reply)).map(|(made, part)| Chunk::of(part, made.tokens(), 0));
-    let mut pieces: Vec<Chunk> = thoughts.chain(words).chain(calls).collect();
-    if pieces.is_empty() {
-        pieces.push(Chunk { parts: Vec::new(), tokens: 0, thoughts: 0 });
+    let reasoning =
+        grouped(&output.reasoning, per).map(|(chunk, tokens)| Chunk::of(json!({"text": chunk, "thought": true}), tokens, tokens));
+    let words = grouped(&output.text, per).map(|(chunk, tokens)| Chunk::of(json!({"text": chunk}), tokens, 0));
+    let calls = output.calls.iter().zip(calls(reply)).map(|(made, part)| Chunk::of(part, made.tokens(), 0));
+    let mut chunks: Vec<Chunk> = reasoning.chain(words).chain(calls).collect();
+    if chunks.is_empty() {
+        chunks.push(Chunk { parts: Vec::new(), tokens: 0, reasoning: 0 });
     }
     // Usage grows from event to event, and the last one says why it ended.
-    let mut usage = Usage { completion: 0, reasoning: 0, ..answer.usage };
-    let last = pieces.len() - 1;
-    pieces
+    let mut usage = Usage { completion: 0, reasoning: 0, ..output.usage };
+    let last = chunks.len() - 1;
+    chunks
         .into_iter()
         .enumerate()
-        .map(|(index, piece)| {
-            usage.completion += piece.tokens;
-            usage.reasoning += piece.thoughts;
-            let finish = (index == last).then_some(answer.finish);
-            data(&response(reply, piece.parts, finish, &usage), piece.tokens)
+        .map(|(index, chunk)| {
+            usage.completion += chunk.tokens;
+            usage.reasoning += chunk.reasoning;
+            let finish = (index == last).then_some(output.finish);
+            data(&response(reply, chunk.parts, finish, &usage), chunk.tokens)
         })
         .collect()
 }
@@ -122,12 +122,12 @@ pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
 struct Chunk {
     parts: Vec<Value>,
     tokens: u32,
-    thoughts: u32,
+    reasoning: u32,
 }
 
 impl Chunk {
-    fn of(part: Value, tokens: u32, thoughts: u32) -> Self {
-        Self { parts: vec![part], tokens, thoughts }
+    fn of(part: Value, tokens: u32, reasoning: u32) -> Self {
+        Self { parts: vec![part], tokens, reasoning }
     }
 }
 
@@ -142,7 +142,7 @@ fn response(reply: &Reply<'_>, parts: Vec<Value>, finish: Option<Finish>, usage:
         candidate["finishReason"] = json!(finish_reason(finish));
     }
     let mut metadata = usage_object(usage);
-    if let Some(metered) = &reply.answer.metered {
+    if let Some(metered) = &reply.response.metered {
         metadata["serviceTier"] = json!(metered.tier.as_deref().unwrap_or("standard"));
         if finish.is_some() && !metered.searches.is_empty() {
             let page = json!({"web": {"uri": "https://example.org/", "title": "example.org"}});
@@ -159,7 +159,7 @@ fn response(reply: &Reply<'_>, parts: Vec<Value>, finish: Option<Finish>, usage:
 
 /// The first call carries the signature of the thoughts that led to it.
 fn calls(reply: &Reply<'_>) -> Vec<Value> {
-    let mut calls: Vec<Value> = reply.answer.calls.iter().map(call).collect();
+    let mut calls: Vec<Value> = reply.response.calls.iter().map(call).collect();
     if let (Some(first), Some(signature)) = (calls.first_mut(), &reply.ask.signature) {
         first["thoughtSignature"] = json!(signature);
     }

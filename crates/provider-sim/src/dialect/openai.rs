@@ -94,7 +94,7 @@ fn reasons(body: &Value) -> bool {
 }
 
 pub(super) fn whole(reply: &Reply<'_>) -> Value {
-    let ModelOutput { reasoning, text, calls, finish, .. } = reply.answer;
+    let ModelOutput { reasoning, text, calls, finish, .. } = reply.response;
     let content = if calls.is_empty() { Value::String(text.concat()) } else { Value::Null };
     let mut message = json!({"role": "assistant", "content": content, "refusal": null});
     if !reasoning.is_empty() {
@@ -111,37 +111,37 @@ pub(super) fn whole(reply: &Reply<'_>) -> Value {
         "system_fingerprint": FINGERPRINT,
         "service_tier": "default",
         "choices": [{"index": 0, "message": message, "logprobs": null, "finish_reason": finish_reason(*finish)}],
-        "usage": usage_object(reply.answer),
+        "usage": usage_object(reply.response),
     });
     with_tier(whole, reply)
 }
 
 pub(super) fn events(reply: &Reply<'_>) -> Vec<Event> {
-    let answer = reply.answer;
+    let output = reply.response;
     let per = reply.tokens_per_chunk;
     let mut events = vec![chunk(reply, &json!({"role": "assistant", "content": "", "refusal": null}), None, 0)];
-    for (piece, tokens) in grouped(&answer.reasoning, per) {
-        events.push(chunk(reply, &json!({"reasoning_content": piece}), None, tokens));
+    for (fragment, tokens) in grouped(&output.reasoning, per) {
+        events.push(chunk(reply, &json!({"reasoning_content": fragment}), None, tokens));
     }
-    for (piece, tokens) in grouped(&answer.text, per) {
-        events.push(chunk(reply, &json!({"content": piece}), None, tokens));
+    for (fragment, tokens) in grouped(&output.text, per) {
+        events.push(chunk(reply, &json!({"content": fragment}), None, tokens));
     }
-    for (index, made) in answer.calls.iter().enumerate() {
+    for (index, made) in output.calls.iter().enumerate() {
         let mut first = call(made);
-        let (kind, said) = members(made);
+        let (kind, said) = fields(made);
         first["index"] = json!(index);
         first[kind][said] = json!("");
         events.push(chunk(reply, &json!({"tool_calls": [first]}), None, 1));
-        for (piece, tokens) in grouped(&text::pieces(&made.arguments), per) {
-            let delta = json!({"tool_calls": [{"index": index, kind: {said: piece}}]});
+        for (fragment, tokens) in grouped(&text::chunks(&made.arguments), per) {
+            let delta = json!({"tool_calls": [{"index": index, kind: {said: fragment}}]});
             events.push(chunk(reply, &delta, None, tokens));
         }
     }
-    events.push(chunk(reply, &json!({}), Some(answer.finish), 0));
+    events.push(chunk(reply, &json!({}), Some(output.finish), 0));
     if reply.ask.stream_usage && !always_streams_usage(reply) {
         let mut last = frame(reply);
         last["choices"] = json!([]);
-        last["usage"] = usage_object(answer);
+        last["usage"] = usage_object(output);
         events.push(data(&last, 0));
     }
     events.push(Event { bytes: Bytes::from_static(b"data: [DONE]\n\n"), tokens: 0 });
@@ -152,7 +152,7 @@ fn chunk(reply: &Reply<'_>, delta: &Value, finish: Option<Finish>, tokens: u32) 
     let mut chunk = frame(reply);
     chunk["choices"] = json!([{"index": 0, "delta": delta, "logprobs": null, "finish_reason": finish.map(finish_reason)}]);
     if finish.is_some() && always_streams_usage(reply) {
-        chunk["usage"] = usage_object(reply.answer);
+        chunk["usage"] = usage_object(reply.response);
     } else if reply.ask.stream_usage {
         chunk["usage"] = Value::Null;
     }
@@ -160,12 +160,12 @@ fn chunk(reply: &Reply<'_>, delta: &Value, finish: Option<Finish>, tokens: u32) 
 }
 
 fn always_streams_usage(reply: &Reply<'_>) -> bool {
-    reply.answer.metered.as_ref().is_some_and(|metered| metered.card.always_streams_usage)
+    reply.response.metered.as_ref().is_some_and(|metered| metered.card.always_streams_usage)
 }
 
 /// A vendor with rates names the tier that served the request, or none at all.
 fn with_tier(mut response: Value, reply: &Reply<'_>) -> Value {
-    if let (Some(metered), Some(fields)) = (&reply.answer.metered, response.as_object_mut()) {
+    if let (Some(metered), Some(fields)) = (&reply.response.metered, response.as_object_mut()) {
         if metered.card.reports_tier {
             fields.insert("service_tier".to_owned(), json!(metered.tier.as_deref().unwrap_or("default")));
         } else {
@@ -188,12 +188,12 @@ fn frame(reply: &Reply<'_>) -> Value {
 }
 
 fn call(call: &Call) -> Value {
-    let (kind, said) = members(call);
+    let (kind, said) = fields(call);
     json!({"id": format!("call_{:016x}", call.number), "type": kind, kind: {"name": call.name, said: call.arguments}})
 }
 
-/// The type of a call, which names its object too, and the member with what the tool is given.
-fn members(call: &Call) -> (&'static str, &'static str) {
+/// The type of a call, which names its object too, and the field with what the tool is given.
+fn fields(call: &Call) -> (&'static str, &'static str) {
     if call.is_custom { ("custom", "input") } else { ("function", "arguments") }
 }
 
@@ -209,8 +209,8 @@ fn finish_reason(finish: Finish) -> &'static str {
     }
 }
 
-fn usage_object(answer: &ModelOutput) -> Value {
-    let usage = &answer.usage;
+fn usage_object(response: &ModelOutput) -> Value {
+    let usage = &response.usage;
     let mut object = json!({
         "prompt_tokens": usage.prompt,
         "completion_tokens": usage.completion,
@@ -223,7 +223,7 @@ fn usage_object(answer: &ModelOutput) -> Value {
             "rejected_prediction_tokens": 0,
         },
     });
-    if let Some(metered) = &answer.metered {
+    if let Some(metered) = &response.metered {
         add_billing(&mut object, usage, metered);
     }
     object

@@ -1,4 +1,4 @@
-//! OpenAI's Responses API: the prompt is a list of items, and so is the answer.
+//! OpenAI's Responses API: the prompt is a list of items, and so is the response.
 
 mod hosted;
 mod items;
@@ -99,16 +99,16 @@ pub(super) fn whole(reply: &Reply<'_>) -> Value {
 /// The response as it is at its end.
 fn finished(reply: &Reply<'_>, output: Vec<Value>) -> Value {
     let mut response = response(reply, status(reply));
-    if reply.answer.finish == Finish::Length {
+    if reply.response.finish == Finish::Length {
         response["incomplete_details"] = json!({"reason": "max_output_tokens"});
     }
     response["output"] = Value::Array(output);
-    response["usage"] = usage_object(&reply.answer.usage);
-    if let Some(metered) = &reply.answer.metered {
+    response["usage"] = usage_object(&reply.response.usage);
+    if let Some(metered) = &reply.response.metered {
         response["service_tier"] = json!(metered.tier.as_deref().unwrap_or("default"));
         response["tool_usage"] = hosted::tool_usage(metered);
         if metered.bills_cache_writes {
-            let Usage { cache_write, cache_write_long, .. } = reply.answer.usage;
+            let Usage { cache_write, cache_write_long, .. } = reply.response.usage;
             let details = &mut response["usage"]["input_tokens_details"];
             details["cache_write_tokens"] = json!(cache_write);
             details["cache_write_tokens_details"] =
@@ -119,12 +119,12 @@ fn finished(reply: &Reply<'_>, output: Vec<Value>) -> Value {
 }
 
 fn status(reply: &Reply<'_>) -> &'static str {
-    if reply.answer.finish == Finish::Length { "incomplete" } else { "completed" }
+    if reply.response.finish == Finish::Length { "incomplete" } else { "completed" }
 }
 
 fn response(reply: &Reply<'_>, status: &str) -> Value {
     // Until its end, a response repeats the tier that was asked for.
-    let tier = reply.answer.metered.as_ref().map_or("default", |metered| metered.asked_tier.as_deref().unwrap_or("auto"));
+    let tier = reply.response.metered.as_ref().map_or("default", |metered| metered.asked_tier.as_deref().unwrap_or("auto"));
     json!({
         "id": format!("resp_{:016x}", reply.number),
         "object": "response",

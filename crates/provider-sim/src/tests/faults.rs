@@ -25,9 +25,9 @@ async fn raw(sim: &SimHandle) -> std::io::Result<Vec<u8>> {
     let body = whole().to_string();
     let head = format!("POST {PATH} HTTP/1.1\r\nhost: sim\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(format!("{head}{body}").as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    Ok(answer)
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    Ok(response)
 }
 
 #[tokio::test]
@@ -111,8 +111,8 @@ async fn bad_calls_are_bad_in_the_way_that_was_asked_for() {
         ("bad-calls=unknown-name", "tide_of_old", true),
         ("bad-calls=schema-mismatch", "tide", true),
     ] {
-        let answer = post_with(&sim, PATH, &[("x-sim-script", script)], &body).await.json();
-        let call = &answer["choices"][0]["message"]["tool_calls"][0]["function"];
+        let response = post_with(&sim, PATH, &[("x-sim-script", script)], &body).await.json();
+        let call = &response["choices"][0]["message"]["tool_calls"][0]["function"];
         let arguments = serde_json::from_str::<Value>(call["arguments"].as_str().unwrap());
         assert_eq!((call["name"].as_str(), arguments.is_ok()), (Some(name), is_json), "{script}");
         assert_eq!(arguments.is_ok_and(|arguments| arguments["port"].is_string()), script.contains("name"), "{script}");
@@ -138,7 +138,7 @@ async fn a_caller_who_leaves_a_silent_stream_is_noticed() {
 }
 
 #[tokio::test]
-async fn a_caller_who_leaves_an_unanswered_request_is_noticed() {
+async fn a_caller_who_leaves_a_pending_request_is_noticed() {
     let sim = regular();
     sim.set_fault(Some(Fault::Hang));
     let stream = TcpStream::connect(sim.addr()).await.unwrap();

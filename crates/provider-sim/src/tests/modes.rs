@@ -22,11 +22,11 @@ fn fixed(pace: Duration) -> ResponseMode {
 
 #[tokio::test]
 async fn an_echo_shows_what_arrived() {
-    let sim = start(SimSpec { answering: ResponseMode::Echo, ..SimSpec::default() });
+    let sim = start(SimSpec { response_mode: ResponseMode::Echo, ..SimSpec::default() });
     let body = json!({"model": "m", "messages": [{"role": "user", "content": "hi"}], "odd_field": [1, 2]});
     let headers = [("authorization", "Bearer key"), ("x-two", "a"), ("x-two", "b")];
-    let answered = post_with(&sim, "/v1/chat/completions?v=1", &headers, &body).await.json();
-    let text = answered["choices"][0]["message"]["content"].as_str().unwrap();
+    let response = post_with(&sim, "/v1/chat/completions?v=1", &headers, &body).await.json();
+    let text = response["choices"][0]["message"]["content"].as_str().unwrap();
     let echo: Value = serde_json::from_str(text).unwrap();
     assert_eq!(echo["body"], body);
     assert_eq!((&echo["path"], &echo["query"]), (&json!("/v1/chat/completions"), &json!("v=1")));
@@ -46,8 +46,8 @@ async fn only_the_last_requests_are_kept() {
 }
 
 #[tokio::test]
-async fn a_fixed_answer_is_the_same_for_all() {
-    let sim = start(SimSpec { answering: fixed(Duration::ZERO), keep_requests: 0, ..SimSpec::default() });
+async fn a_fixed_response_is_the_same_for_all() {
+    let sim = start(SimSpec { response_mode: fixed(Duration::ZERO), keep_requests: 0, ..SimSpec::default() });
     assert_eq!(chat(&sim, &json!({"stream": false})).await.text, "{\"fixed\":true}");
     let streamed = chat(&sim, &json!({"a": "\"stream\"", "stream": true})).await;
     assert_eq!(streamed.text, "data: 1\n\ndata: 2\n\ndata: [DONE]\n\n");
@@ -73,7 +73,7 @@ async fn time_passes_as_told() {
     // A chunk is sent when the tokens before it are made, so the stream ends one chunk early.
     assert!(began.elapsed() >= Duration::from_millis(48));
     assert_eq!(events.len(), 1 + 10 + 1);
-    sim.set_answering(fixed(Duration::from_millis(10)));
+    sim.set_response_mode(fixed(Duration::from_millis(10)));
     let began = Instant::now();
     chat(&sim, &streamed).await;
     assert!(began.elapsed() >= Duration::from_millis(50));

@@ -27,7 +27,7 @@ fn assert_fits(schema: &Value, value: &Value) {
 }
 
 #[tokio::test]
-async fn openai_answers_the_same_in_both_forms() {
+async fn openai_responds_the_same_in_both_forms() {
     let sim = regular();
     let whole = chat(&sim, &ask("why do tides turn?")).await;
     assert_eq!((whole.status, whole.header("content-type")), (200, "application/json"));
@@ -51,15 +51,15 @@ async fn openai_answers_the_same_in_both_forms() {
 }
 
 #[tokio::test]
-async fn anthropic_answers_the_same_in_both_forms() {
+async fn anthropic_responds_the_same_in_both_forms() {
     let sim = regular();
     let body = with(ask("why do tides turn?"), json!({"max_tokens": 500, "thinking": {"type": "enabled", "budget_tokens": 100}}));
     let whole = messages(&sim, &body).await.json();
-    let (thought, text) = (&whole["content"][0]["thinking"], &whole["content"][1]["text"]);
+    let (reasoning, text) = (&whole["content"][0]["thinking"], &whole["content"][1]["text"]);
     assert_eq!(whole["stop_reason"], "end_turn");
     let streamed = messages(&sim, &with(body, json!({"stream": true}))).await;
     let events = streamed.events();
-    assert_eq!(joined(&events, "/delta/thinking"), thought.as_str().unwrap());
+    assert_eq!(joined(&events, "/delta/thinking"), reasoning.as_str().unwrap());
     assert_eq!(joined(&events, "/delta/text"), text.as_str().unwrap());
     let types: Vec<&str> = events.iter().map(|event| event["type"].as_str().unwrap()).collect();
     assert_eq!(types[..3], ["message_start", "ping", "content_block_start"]);
@@ -70,7 +70,7 @@ async fn anthropic_answers_the_same_in_both_forms() {
 }
 
 #[tokio::test]
-async fn gemini_answers_the_same_in_both_forms() {
+async fn gemini_responds_the_same_in_both_forms() {
     let sim = regular();
     let body = json!({"contents": [{"role": "user", "parts": [{"text": "why do tides turn?"}]}],
         "generationConfig": {"thinkingConfig": {"includeThoughts": true}}});
@@ -79,10 +79,10 @@ async fn gemini_answers_the_same_in_both_forms() {
     assert_eq!(parts[0]["thought"], true);
     assert_eq!(whole["modelVersion"], "gem-1");
     let streamed = gemini(&sim, "streamGenerateContent?alt=sse", &body).await.events();
-    let (thoughts, answer): (Vec<Value>, Vec<Value>) =
+    let (reasoning, response): (Vec<Value>, Vec<Value>) =
         streamed.iter().cloned().partition(|event| event.pointer("/candidates/0/content/parts/0/thought").is_some());
-    assert_eq!(joined(&thoughts, "/candidates/0/content/parts/0/text"), parts[0]["text"].as_str().unwrap());
-    assert_eq!(joined(&answer, "/candidates/0/content/parts/0/text"), parts[1]["text"].as_str().unwrap());
+    assert_eq!(joined(&reasoning, "/candidates/0/content/parts/0/text"), parts[0]["text"].as_str().unwrap());
+    assert_eq!(joined(&response, "/candidates/0/content/parts/0/text"), parts[1]["text"].as_str().unwrap());
     let last = streamed.last().unwrap();
     assert_eq!(last["candidates"][0]["finishReason"], "STOP");
     assert_eq!(last["usageMetadata"], whole["usageMetadata"]);
@@ -90,7 +90,7 @@ async fn gemini_answers_the_same_in_both_forms() {
 }
 
 #[tokio::test]
-async fn a_token_limit_cuts_the_answer_in_every_dialect() {
+async fn a_token_limit_cuts_the_response_in_every_dialect() {
     let sim = regular();
     let openai = chat(&sim, &with(ask("why?"), json!({"max_tokens": 5}))).await.json();
     assert_eq!(openai["choices"][0]["finish_reason"], "length");
@@ -114,20 +114,20 @@ async fn openai_calls_tools_when_asked_or_forced() {
     assert_fits(&weather_tool(), &serde_json::from_str(&arguments).unwrap());
     assert_eq!(joined(&streamed, "/choices/0/finish_reason"), "tool_calls");
 
-    let finish = |answered: TestResponse| answered.json()["choices"][0]["finish_reason"].clone();
+    let finish = |response: TestResponse| response.json()["choices"][0]["finish_reason"].clone();
     let unstreamed = |more: Value| with(with(ask("hello"), tools.clone()), with(more, json!({"stream": false})));
     assert_eq!(finish(chat(&sim, &unstreamed(json!({}))).await), "stop");
     assert_eq!(finish(chat(&sim, &unstreamed(json!({"tool_choice": "required"}))).await), "tool_calls");
     let named = json!({"tool_choice": {"type": "function", "function": {"name": "get_weather"}}});
     assert_eq!(finish(chat(&sim, &unstreamed(named)).await), "tool_calls");
 
-    let mut answered_tool = with(ask("what is the weather like?"), tools.clone());
-    answered_tool["stream"] = json!(false);
-    answered_tool["messages"].as_array_mut().unwrap().push(json!({"role": "tool", "tool_call_id": "x", "content": "rain"}));
-    assert_eq!(finish(chat(&sim, &answered_tool).await), "stop");
+    let mut with_tool_result = with(ask("what is the weather like?"), tools.clone());
+    with_tool_result["stream"] = json!(false);
+    with_tool_result["messages"].as_array_mut().unwrap().push(json!({"role": "tool", "tool_call_id": "x", "content": "rain"}));
+    assert_eq!(finish(chat(&sim, &with_tool_result).await), "stop");
 
     let both = with(with(ask("weather in both cities"), tools), json!({"stream": false}));
-    let calls = |answered: TestResponse| answered.json()["choices"][0]["message"]["tool_calls"].as_array().unwrap().len();
+    let calls = |response: TestResponse| response.json()["choices"][0]["message"]["tool_calls"].as_array().unwrap().len();
     assert_eq!(calls(chat(&sim, &both).await), 2);
     assert_eq!(calls(chat(&sim, &with(both, json!({"parallel_tool_calls": false}))).await), 1);
 }
@@ -182,7 +182,7 @@ async fn reasoning_comes_first_and_is_counted() {
 async fn a_repeated_prompt_is_cached() {
     let sim = regular();
     let body = ask(&"a long question ".repeat(50));
-    let cached = |answered: TestResponse| answered.json()["usage"]["prompt_tokens_details"]["cached_tokens"].as_u64().unwrap();
+    let cached = |response: TestResponse| response.json()["usage"]["prompt_tokens_details"]["cached_tokens"].as_u64().unwrap();
     assert_eq!(cached(chat(&sim, &body).await), 0);
     let again = chat(&sim, &body).await;
     let prompt = again.json()["usage"]["prompt_tokens"].as_u64().unwrap();
@@ -202,8 +202,8 @@ async fn mistakes_are_refused_in_the_shape_of_the_dialect() {
     let sim = start(spec);
     let key = ("authorization", "Bearer good");
     let openai = async |body: Value| {
-        let answered = post_with(&sim, "/v1/chat/completions", &[key], &body).await;
-        (answered.status, answered.json()["error"].clone())
+        let response = post_with(&sim, "/v1/chat/completions", &[key], &body).await;
+        (response.status, response.json()["error"].clone())
     };
     assert_eq!(openai(ask("fine")).await.0, 200);
     let (status, error) = openai(json!({"model": "m-1"})).await;
@@ -244,7 +244,7 @@ async fn rate_limits_are_told_and_kept() {
 }
 
 #[tokio::test]
-async fn responses_answer_the_same_in_both_forms() {
+async fn responses_respond_the_same_in_both_forms() {
     let sim = regular();
     let body = json!({"model": "m-1", "input": "why do tides turn?", "include": ["reasoning.encrypted_content"],
         "reasoning": {"effort": "low", "summary": "auto"}});
@@ -279,31 +279,31 @@ async fn responses_call_functions_hide_reasoning_and_stop_at_the_limit() {
     assert_eq!((&call["type"], &call["name"]), (&json!("function_call"), &json!("get_weather")));
     assert_fits(&weather_tool(), &serde_json::from_str(call["arguments"].as_str().unwrap()).unwrap());
 
-    let mut answered = body;
+    let mut response = body;
     let result = json!({"type": "function_call_output", "call_id": call["call_id"], "output": "rain"});
-    answered["input"].as_array_mut().unwrap().extend([call.clone(), result]);
-    answered["reasoning"] = json!({"effort": "none"});
-    answered["max_output_tokens"] = json!(3);
-    let cut = post_with(&sim, "/v1/responses", &[], &answered).await.json();
+    response["input"].as_array_mut().unwrap().extend([call.clone(), result]);
+    response["reasoning"] = json!({"effort": "none"});
+    response["max_output_tokens"] = json!(3);
+    let cut = post_with(&sim, "/v1/responses", &[], &response).await.json();
     assert_eq!((&cut["status"], &cut["incomplete_details"]["reason"]), (&json!("incomplete"), &json!("max_output_tokens")));
     assert_eq!(cut["output"][0]["type"], "message");
 
     sim.set_fault(Some(crate::Fault::ErrorEvent { after: 2 }));
-    let broken = post_with(&sim, "/v1/responses", &[], &with(answered, json!({"stream": true}))).await.events();
+    let broken = post_with(&sim, "/v1/responses", &[], &with(response, json!({"stream": true}))).await.events();
     assert_eq!((&broken[2]["type"], &broken[3]["type"]), (&json!("error"), &json!("response.failed")));
     assert_eq!((&broken[2]["error"]["type"], &broken[3]["sequence_number"]), (&json!("server_error"), &json!(3)));
 }
 
 #[tokio::test]
-async fn a_strict_vendor_knows_its_own_thoughts_again() {
+async fn a_strict_vendor_knows_its_own_reasoning_again() {
     let vendor = crate::Vendor::named("anthropic");
     let sim = start(SimSpec { vendor, ..SimSpec::default() });
     let question = json!({"role": "user", "content": "why?"});
     let body = json!({"model": "claude-opus-5-5", "max_tokens": 900, "system": "Be brief.", "messages": [question]});
-    let answer = messages(&sim, &body).await.json();
-    assert_eq!(answer["content"][0]["type"], "thinking", "this model always thinks");
+    let response = messages(&sim, &body).await.json();
+    assert_eq!(response["content"][0]["type"], "thinking", "this model always thinks");
     let mut next = body;
-    let turns = [json!({"role": "assistant", "content": answer["content"]}), json!({"role": "user", "content": "and then?"})];
+    let turns = [json!({"role": "assistant", "content": response["content"]}), json!({"role": "user", "content": "and then?"})];
     next["messages"].as_array_mut().unwrap().extend(turns);
     assert_eq!(messages(&sim, &next).await.status, 200);
     next["system"] = json!("Be brief. Rhyme.");
@@ -323,7 +323,7 @@ async fn sambanova_refuses_in_plain_text() {
 }
 
 #[tokio::test]
-async fn a_prompt_can_prescribe_the_answers_of_its_turns() {
+async fn a_prompt_can_prescribe_the_responses_of_its_turns() {
     let sim = regular();
     let prompt = r#"Go. <sim-answers>[{"call": {"tool": "write", "arguments": {"path": "a"}}}, {"call": {"tool": "write", "arguments": {"path": "b"}}}]</sim-answers>"#;
     let tools = json!([{"type": "function", "function": {"name": "write", "parameters": {"type": "object"}}}]);

@@ -8,8 +8,8 @@ use crate::output::Usage;
 
 /// For a response that is not streamed.
 pub(super) fn whole(reply: &Reply<'_>) -> Value {
-    let mut usage = with_output(reply, reply.answer.usage.completion);
-    if let Some(metered) = &reply.answer.metered {
+    let mut usage = with_output(reply, reply.response.usage.completion);
+    if let Some(metered) = &reply.response.metered {
         add_server_work(&mut usage, reply, metered);
     }
     usage
@@ -17,24 +17,24 @@ pub(super) fn whole(reply: &Reply<'_>) -> Value {
 
 /// For `message_start`, before any server tool has run.
 pub(super) fn at_start(reply: &Reply<'_>) -> Value {
-    let warming = reply.answer.metered.as_ref().is_some_and(|metered| metered.warming);
+    let warming = reply.response.metered.as_ref().is_some_and(|metered| metered.warming);
     with_output(reply, u32::from(!warming))
 }
 
 /// For `message_delta`. Anthropic does not repeat there how the request was served.
 pub(super) fn at_end(reply: &Reply<'_>) -> Value {
     let mut usage = whole(reply);
-    if let (Some(_), Some(fields)) = (&reply.answer.metered, usage.as_object_mut()) {
+    if let (Some(_), Some(fields)) = (&reply.response.metered, usage.as_object_mut()) {
         fields.retain(|name, _| !["cache_creation", "service_tier", "speed", "inference_geo"].contains(&name.as_str()));
     }
     usage
 }
 
 fn with_output(reply: &Reply<'_>, output: u32) -> Value {
-    let mut usage = tokens(&Usage { completion: output, ..reply.answer.usage });
-    usage["output_tokens_details"] = json!({"thinking_tokens": reply.answer.usage.reasoning.min(output)});
+    let mut usage = tokens(&Usage { completion: output, ..reply.response.usage });
+    usage["output_tokens_details"] = json!({"thinking_tokens": reply.response.usage.reasoning.min(output)});
     usage["service_tier"] = json!("standard");
-    if let Some(metered) = &reply.answer.metered {
+    if let Some(metered) = &reply.response.metered {
         usage["speed"] = json!(if metered.fast { "fast" } else { "standard" });
         usage["inference_geo"] = json!(if metered.us_only { "us" } else { "global" });
     }
@@ -74,5 +74,5 @@ fn add_server_work(usage: &mut Value, reply: &Reply<'_>, metered: &Metered) {
         StepKind::Compaction => iteration("compaction", None, &step.usage),
         StepKind::Advisor(model) => iteration("advisor_message", Some(model), &step.usage),
     });
-    usage["iterations"] = steps.chain([iteration("message", Some(&reply.ask.model), &reply.answer.usage)]).collect();
+    usage["iterations"] = steps.chain([iteration("message", Some(&reply.ask.model), &reply.response.usage)]).collect();
 }

@@ -1,4 +1,4 @@
-//! What an answer consists of: reasoning, a message, calls of functions, each with an id of its own.
+//! What a response consists of: reasoning, a message, calls of functions, each with an id of its own.
 
 use serde_json::{Value, json};
 
@@ -30,29 +30,29 @@ pub(super) enum Kind<'a> {
 }
 
 pub(super) fn of<'a>(reply: &Reply<'a>) -> Vec<Item<'a>> {
-    let answer = reply.answer;
-    let cut = answer.finish == Finish::Length;
+    let response = reply.response;
+    let cut = response.finish == Finish::Length;
     let mut items = Vec::new();
-    if !answer.reasoning.is_empty() {
+    if !response.reasoning.is_empty() {
         let shown = reply.ask.reasoning_shown;
         let kind = Kind::Reasoning {
-            summary: if shown { &answer.reasoning } else { &[] },
-            hidden: if shown { 0 } else { answer.usage.reasoning },
+            summary: if shown { &response.reasoning } else { &[] },
+            hidden: if shown { 0 } else { response.usage.reasoning },
             sealed: reply.ask.reasoning_sealed.then(|| format!("{SEALED}{:016x}", reply.number)),
         };
-        items.push(Item { id: format!("rs_{:016x}", reply.number), kind, cut: cut && answer.text.is_empty() });
+        items.push(Item { id: format!("rs_{:016x}", reply.number), kind, cut: cut && response.text.is_empty() });
     }
-    if let Some(metered) = &answer.metered {
+    if let Some(metered) = &response.metered {
         if metered.warming {
             return items;
         }
         let item = |item: Value| Item { id: item["id"].as_str().unwrap_or_default().to_owned(), kind: Kind::Hosted(item), cut: false };
         items.extend(hosted::items(metered, reply.number).into_iter().map(item));
     }
-    if !answer.text.is_empty() || (answer.calls.is_empty() && answer.reasoning.is_empty()) {
-        items.push(Item { id: format!("msg_{:016x}", reply.number), kind: Kind::Message(&answer.text), cut });
+    if !response.text.is_empty() || (response.calls.is_empty() && response.reasoning.is_empty()) {
+        items.push(Item { id: format!("msg_{:016x}", reply.number), kind: Kind::Message(&response.text), cut });
     }
-    let calls = answer.calls.iter().map(|call| Item { id: call_id(call), kind: Kind::Call(call), cut: false });
+    let calls = response.calls.iter().map(|call| Item { id: call_id(call), kind: Kind::Call(call), cut: false });
     items.extend(calls);
     items
 }
@@ -97,12 +97,12 @@ impl Item<'_> {
         json!({"id": self.id, "type": kind, "status": status, said: arguments, "call_id": call_id, "name": call.name})
     }
 
-    /// The pieces in which the item is streamed.
-    pub(super) fn pieces(&self) -> Vec<String> {
+    /// The chunks in which the item is streamed.
+    pub(super) fn chunks(&self) -> Vec<String> {
         match &self.kind {
             Kind::Reasoning { summary, .. } => summary.to_vec(),
             Kind::Message(tokens) => tokens.to_vec(),
-            Kind::Call(call) => text::pieces(&call.arguments),
+            Kind::Call(call) => text::chunks(&call.arguments),
             Kind::Hosted(_) => Vec::new(),
         }
     }

@@ -1,4 +1,4 @@
-//! The answer as named events: an item begins, its parts grow, both are repeated whole at their end.
+//! The response as named events: an item begins, its parts grow, both are repeated whole at their end.
 
 use serde_json::{Map, Value, json};
 
@@ -50,7 +50,7 @@ impl Stream {
 
     /// What happens between the beginning of an item and its end.
     fn grow(&mut self, index: usize, item: &Item<'_>) {
-        let whole = item.pieces().concat();
+        let whole = item.chunks().concat();
         let at = json!({"item_id": item.id, "output_index": index});
         match &item.kind {
             Kind::Reasoning { summary: [], hidden, .. } => {
@@ -90,8 +90,8 @@ impl Stream {
     }
 
     fn deltas(&mut self, name: &str, at: &Value, item: &Item<'_>) {
-        for (piece, tokens) in grouped(&item.pieces(), self.per) {
-            self.push(name, with(at, json!({"delta": piece})), tokens);
+        for (chunk, tokens) in grouped(&item.chunks(), self.per) {
+            self.push(name, with(at, json!({"delta": chunk})), tokens);
         }
     }
 }
