@@ -40,7 +40,7 @@ fn main() {
 
 /// Six limits: every kind, two scopes. Large enough never to refuse.
 fn limits(organisation: usize) -> Arc<LimitSet> {
-    let declared = [
+    let configured = [
         Limit::new(Scope::Key, Dimension::RequestsPerMinute, 60_000_000),
         Limit::new(Scope::Key, Dimension::TokensPerMinute(TokenKind::Both), 60_000_000_000),
         Limit::new(Scope::Key, Dimension::Concurrent, 100_000),
@@ -49,7 +49,7 @@ fn limits(organisation: usize) -> Arc<LimitSet> {
         Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000_000_000),
     ];
     let subject = Subject { organisation: format!("o{organisation}").into(), workspace: None, key: "k".into() };
-    Arc::new(LimitSet::compile(subject, &declared, StoreDown::Closed).expect("valid limits"))
+    Arc::new(LimitSet::compile(subject, &configured, StoreDown::Closed).expect("valid limits"))
 }
 
 fn request(limits: &Arc<LimitSet>, now: u64) -> ReserveRequest<'_> {

@@ -1,7 +1,7 @@
-//! What every store is asked, and how its bare numbers become a decision.
+//! The request that every quota store gets, and the conversion of its result to a decision.
 //!
-//! Everything that needs division or a calendar happens here, once; a store only compares and adds integers. That is what makes the
-//! memory store and the Lua scripts decide alike.
+//! All division and calendar arithmetic happens here, so a store only compares and adds integers. That keeps the memory store and the Lua
+//! scripts equivalent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(crate) struct Ask<'a> {
     pub(crate) parts: u32,
 }
 
-/// A store's bare answer.
+/// A store's bare response.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
@@ -110,7 +110,7 @@ impl<'a> Ask<'a> {
         }
     }
 
-    /// A reservation that holds nothing: for a request whose answer was lost.
+    /// A reservation that holds nothing: for a request whose response was lost.
     pub(crate) fn blank(&self, now: Micros) -> Reservation {
         let entries = self.rows.iter().map(|row| Entry {
             bucket: row.bucket.clone(),

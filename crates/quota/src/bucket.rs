@@ -1,4 +1,4 @@
-//! A limit made ready to count: its storage key and its arithmetic.
+//! A compiled limit: its storage key and its arithmetic.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -162,7 +162,7 @@ impl Bucket {
 
     /// The default burst is ten seconds' worth of requests or a minute's worth of tokens. A declared burst shrinks with the amount.
     fn rate(&self, amount: u64, parts: u64) -> Rate {
-        let declared = |default: u64| match self.limit.burst {
+        let configured = |default: u64| match self.limit.burst {
             Some(burst) if amount == self.limit.amount => burst,
             Some(burst) => u64::try_from(u128::from(burst) * u128::from(amount) / u128::from(self.limit.amount.max(1))).unwrap_or(burst),
             None => default,
@@ -171,8 +171,8 @@ impl Bucket {
             return Rate::BLOCKED;
         }
         match self.limit.dimension {
-            Dimension::RequestsPerMinute => Rate::of_requests(amount, (declared(amount / 6) / parts).max(1), parts),
-            _ => Rate::of_tokens(amount, (declared(amount) / parts).max(1), parts),
+            Dimension::RequestsPerMinute => Rate::of_requests(amount, (configured(amount / 6) / parts).max(1), parts),
+            _ => Rate::of_tokens(amount, (configured(amount) / parts).max(1), parts),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The answer to a request for quota.
+//! The response to a request for quota.
 
 use std::sync::Arc;
 use std::time::Duration;

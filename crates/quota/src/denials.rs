@@ -1,4 +1,4 @@
-//! Remembered refusals: when a limit will refuse for two seconds, the store need not be asked about it in between.
+//! Caches rate-limit refusals, so that the store is not asked again before the limit can admit a request.
 //!
 //! Only refusals by rates are remembered. A budget may be raised or refunded and a slot may come free at any moment, so the store is asked each time.
 

@@ -1,8 +1,7 @@
-//! How many edges share a store: what each of them may do alone, and how much it buys in advance, depends on it.
+//! The number of edges that share a quota store. It sizes each edge's local allowance and its slices.
 //!
-//! The number comes from two sources: the store, in which each edge leaves a sign of life, and the control plane, which knows the edges of the
-//! region. The larger number counts, because a number that is too small lets too much in: while the store is away it keeps the number it last
-//! reported, and the control plane adds the edges that start meanwhile.
+//! There are two sources: heartbeats in the store, and the control plane. The larger number counts, because a number that is too small
+//! admits too much. While the store is unreachable, its last number is kept, and the control plane adds the edges that start meanwhile.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 

@@ -1,4 +1,4 @@
-//! How wrong each limit of a key can become, and why: the numbers behind `tidegate quota explain`.
+//! The error bounds of each limit of an API key, for `tidegate quota explain`.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! The one thing an edge asks: store, slices, remembered refusals and the rules for a store that is away, behind two calls.
+//! The edge's interface to quotas. It combines the store, slices, cached refusals and the fallback for an unreachable store.
 //!
-//! [`Gate::reserve_now`] never waits and answers most requests of hot keys; [`Gate::reserve`] makes at most one round trip and always
-//! answers. [`Gate::settle`] never waits: a [`GateWorker`] tells the store.
+//! [`Gate::reserve_now`] never waits, and decides most requests of busy API keys. [`Gate::reserve`] makes at most one round trip, and
+//! always decides. [`Gate::settle`] never waits: a [`GateWorker`] updates the store.
 
 mod leases;
 mod pending;
@@ -261,8 +261,8 @@ impl Gate {
         let now = self.now();
         let owner = Owner::of(request);
         self.wallets.note(&owner, &request.estimate, now);
-        if self.slices && self.wallets.may_buy(&owner, now) {
-            self.buy_and_take(&owner, request, now).await
+        if self.slices && self.wallets.may_reserve(&owner, now) {
+            self.reserve_and_take(&owner, request, now).await
         } else {
             self.ask_store(&owner, request, now).await
         }
@@ -345,9 +345,9 @@ impl Gate {
 
     async fn ask_store(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
         let guard = Abandoned { gate: self, blank: || Ask::reserve(request, now, 1).blank(now), armed: true };
-        let answer = self.timed("reserve", self.store.reserve(request)).await;
+        let response = self.timed("reserve", self.store.reserve(request)).await;
         guard.disarm();
-        match answer {
+        match response {
             Ok(decision) => {
                 match &decision {
                     Decision::Allowed(reservation) => self.wallets.observe(owner, reservation, now),
@@ -367,10 +367,10 @@ impl Gate {
         self.denials.remember(&Ask::reserve(request, now, 1), decision, now);
     }
 
-    async fn buy_and_take(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
+    async fn reserve_and_take(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
         let reserving = SliceReservationGuard { gate: self, owner, done: false };
-        let answer = self.buy(owner, request.limits, request.selection, &request.estimate, request.lifetime).await;
-        match answer {
+        let response = self.reserve_slices(owner, request.limits, request.selection, &request.estimate, request.lifetime).await;
+        match response {
             Ok(Decision::Allowed(slice)) => {
                 reserving.finish(Some(slice), request.lifetime);
                 let now = self.now();
@@ -392,7 +392,7 @@ impl Gate {
         }
     }
 
-    async fn buy(
+    async fn reserve_slices(
         &self,
         owner: &Owner,
         limits: &Arc<LimitSet>,
@@ -413,15 +413,15 @@ impl Gate {
             lifetime: lifetime.saturating_add(Duration::from_micros(SPENDABLE)),
         };
         let guard = Abandoned { gate: self, blank: || Ask::slice(&request, now).blank(now), armed: true };
-        let answer = self.timed("buy_slice", self.store.buy_slice(&request)).await;
-        // Without an answer the slice may have been bought all the same; it is then given back, because it will never be spent.
-        if answer.is_ok() {
+        let response = self.timed("buy_slice", self.store.reserve_slice(&request)).await;
+        // Without a response the slice may have been bought all the same; it is then given back, because it will never be spent.
+        if response.is_ok() {
             guard.disarm();
         }
-        answer
+        response
     }
 
-    /// The store gave no answer: this edge decides, and does not ask for this key again for a second.
+    /// The store gave no response: this edge decides, and does not ask for this key again for a second.
     fn decide_alone(&self, owner: &Owner, request: &ReserveRequest<'_>, error: &StoreError) -> Decision {
         let now = self.now();
         self.wallets.failed(owner, now + LOCAL_FOR);
@@ -461,9 +461,9 @@ impl Gate {
 
     async fn timed<T>(&self, operation: &'static str, call: crate::Pending<'_, T>) -> Result<T, StoreError> {
         let began = Instant::now();
-        let answer = call.await;
+        let response = call.await;
         self.metrics.called(operation, began.elapsed());
-        match &answer {
+        match &response {
             Ok(_) => {
                 if self.down.swap(false, Ordering::Relaxed) {
                     self.metrics.up.set(1);
@@ -484,7 +484,7 @@ impl Gate {
                 }
             }
         }
-        answer
+        response
     }
 }
 

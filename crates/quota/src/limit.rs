@@ -1,4 +1,4 @@
-//! What an operator declares: how much of what, for whom.
+//! A configured limit: its amount, dimension and scope.
 
 use std::fmt;
 use std::sync::Arc;
@@ -188,7 +188,7 @@ impl fmt::Display for Dimension {
 pub enum TokenKind {
     /// The prompt's.
     Input,
-    /// The answer's, reasoning included.
+    /// The response's, reasoning included.
     Output,
     /// Their sum.
     Both,

@@ -1,8 +1,8 @@
-//! Counting alone: what an edge decides while its store cannot be asked.
+//! Local fallback limits for the time when the quota store is unreachable.
 //!
-//! Rates and slots: this edge's part of the limit, or of its region's share, by the number of edges it knows of. Money: a prepaid key spends only
-//! what was bought before (slices); of a postpaid budget 5 % more may be spent than the store knows of, split over the regions that share it and
-//! their edges. The region's grant does not matter then, because only the store knows how much of it is left.
+//! For rates and concurrency, an edge gets the limit, or its region's share, divided by the number of edges. A prepaid API key can spend
+//! only the slices that were already reserved. A postpaid budget may be exceeded by 5%, split over its regions and their edges. The
+//! region's grant is ignored, because only the store knows how much of it is left.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher;

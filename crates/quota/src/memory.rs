@@ -107,7 +107,7 @@ impl QuotaStore for MemoryStore {
         ready(())
     }
 
-    fn buy_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
+    fn reserve_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
         let now = self.clock.now();
         ready(self.decide(&Ask::slice(request, now), now))
     }

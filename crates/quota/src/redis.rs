@@ -1,9 +1,10 @@
 //! Counting in Redis or Valkey: shared by the edges of a region.
 //!
-//! One round trip per decision and one per settlement, each a Lua script that sees all limits of an organisation at once (they share a cluster slot).
-//! The server's clock is the only one. Every call and every connect has our own time-out, because the client does not apply its own in all its modes.
-//! A breaker prevents that every request waits for the time-out of a server that does not answer. After a fail-over, which is noticed by a changed
-//! run id, the settlements of the last half minute are sent again. Settlements are idempotent, so those that survived do not count twice.
+//! One round trip per decision and one per settlement, each a Lua script that sees all limits of an organisation at once (they share a
+//! cluster slot). The server's clock is the only one. Every call and every connect has our own time-out, because the client does not apply
+//! its own in all its modes. A circuit breaker keeps requests from waiting for an unreachable server. After a fail-over, which is noticed
+//! by a changed run id, the settlements of the last half minute are sent again. Settlements are idempotent, so those that survived do not
+//! count twice.
 //!
 //! Counters are only ever read from primaries.
 
@@ -53,7 +54,7 @@ pub struct RedisStore {
     began: Instant,
     /// The name of this process among those that use the server.
     name: Ulid,
-    /// How many processes use the server; 0 before the first answer.
+    /// How many processes use the server; 0 before the first response.
     edges: AtomicU32,
 }
 
@@ -94,7 +95,7 @@ impl RedisStore {
         })
     }
 
-    /// The server's time, as far as the last answer told.
+    /// The server's time, as far as the last response told.
     fn server_now(&self) -> Micros {
         self.clock.now().saturating_add_signed(self.ahead.load(Ordering::Relaxed))
     }
@@ -123,14 +124,14 @@ impl RedisStore {
         if let Err(left) = self.breaker.lock().admit(self.ticks()) {
             return Err(StoreError::Broken { millis: left / 1_000 });
         }
-        let answer = match tokio::time::timeout(timeout, calling).await {
-            Ok(answer) => answer.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
+        let response = match tokio::time::timeout(timeout, calling).await {
+            Ok(response) => response.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
             Err(_) => Err(StoreError::Timeout { operation, millis: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) }),
         };
-        if self.breaker.lock().record(answer.is_ok(), self.ticks()) {
+        if self.breaker.lock().record(response.is_ok(), self.ticks()) {
             self.lines.drop_all();
         }
-        let reply = Reply::parse(operation, answer?)?;
+        let reply = Reply::parse(operation, response?)?;
         let ahead = i64::try_from(reply.now).unwrap_or(i64::MAX).saturating_sub(i64::try_from(self.clock.now()).unwrap_or(0));
         self.ahead.store(ahead, Ordering::Relaxed);
         Ok(reply)
@@ -179,7 +180,7 @@ impl QuotaStore for RedisStore {
         Box::pin(async move { self.call_in_background("renew", &self.scripts.renew(reservation)).await.map(drop) })
     }
 
-    fn buy_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
+    fn reserve_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
         Box::pin(async move {
             let mut now = self.server_now();
             for _ in 0..PERIOD_TRIES {
@@ -279,8 +280,8 @@ impl RedisStore {
             {
                 running.push(async move { self.call_in_background("replay", &call).await });
             }
-            let Some(answer) = running.next().await else { break };
-            match answer?.settled()? {
+            let Some(response) = running.next().await else { break };
+            match response?.settled()? {
                 Settled::Restored | Settled::Applied => restored += 1,
                 Settled::Repeated | Settled::Expired => repeated += 1,
             }

@@ -1,4 +1,4 @@
-//! The end of a reservation: what was really used.
+//! A settlement: the actual usage that ends a reservation.
 
 use std::borrow::Cow;
 

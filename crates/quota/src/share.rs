@@ -1,12 +1,11 @@
-//! Limits that count in several regions together (`global: true`).
+//! Global limits (`global: true`), which count across regions.
 //!
-//! Each region counts against a number with a lease: its *share* of a rate, or its *grant* of a budget. One place, home, says how much:
-//! [`Allocator`] divides rates, [`BudgetAllocator`] lends money. Each edge has a [`ShareReporter`] that says what its region asks for and spends,
-//! and takes over what home answers; decisions read the [`Share`]. Everything but the share itself is pure: messages and times in,
-//! messages out.
+//! Each region counts against a leased amount: its *share* of a rate, or its *grant* of a budget. The Raft leader allocates these:
+//! [`Allocator`] divides rates, and [`BudgetAllocator`] divides budgets. Each edge has a [`ShareReporter`], which reports demand and spend
+//! and applies the leader's response. Decisions read the [`Share`]. Everything except the share is pure.
 //!
-//! A share belongs to a *cell*: what counts in one place. The edges of a region that share a store are one cell, named like the region; an
-//! edge that counts in its own memory is a cell of its own.
+//! A share belongs to a *cell*, a group of edges that count together. The edges of a region that share a Redis are one cell, named after
+//! the region. An edge that counts in memory is its own cell.
 
 mod allocator;
 mod budget;

@@ -14,7 +14,7 @@ use crate::set::{LimitSet, Selection};
 use crate::settlement::{Settled, Settlement};
 use crate::usage::Usage;
 
-/// An answer that may have to wait for a network.
+/// A response that may have to wait for a network.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
 
 /// Where use is counted. All methods may be called again after an error: nothing counts twice.
@@ -29,7 +29,7 @@ pub trait QuotaStore: Send + Sync + 'static {
         None
     }
 
-    /// Checks every limit of the request, and holds its estimate if all pass. The same id again gives the same answer.
+    /// Checks every limit of the request, and holds its estimate if all pass. The same id again gives the same response.
     fn reserve<'a>(&'a self, request: &'a ReserveRequest<'a>) -> Pending<'a, Decision>;
 
     /// Replaces a reservation by what was used.
@@ -39,7 +39,7 @@ pub trait QuotaStore: Send + Sync + 'static {
     fn renew<'a>(&'a self, reservation: &'a Reservation) -> Pending<'a, ()>;
 
     /// Buys many requests' worth at once; gives less than was asked for rather than nothing, down to one request.
-    fn buy_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision>;
+    fn reserve_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision>;
 
     /// Gives back what a slice holds beyond `keep` (per entry). Does nothing for an entry that holds less.
     fn return_slice<'a>(&'a self, slice: &'a Reservation, keep: &'a [Cost]) -> Pending<'a, ()>;
@@ -58,7 +58,7 @@ pub trait QuotaStore: Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// The store's clock minus this process's, in microseconds, as of the last answer.
+    /// The store's clock minus this process's, in microseconds, as of the last response.
     fn ahead(&self) -> i64 {
         0
     }
@@ -141,10 +141,10 @@ pub struct SpentEntry {
     pub used: u64,
 }
 
-/// Why a store gave no answer. Never a verdict about the caller.
+/// Why a store gave no response. Never a verdict about the caller.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    /// No answer in time.
+    /// No response in time.
     #[error("the quota store did not respond to `{operation}` within {millis} ms")]
     Timeout {
         /// What was asked.
@@ -172,7 +172,7 @@ pub enum StoreError {
         /// The organisation.
         organisation: Arc<str>,
     },
-    /// The store's answer does not follow the protocol.
+    /// The store's response does not follow the protocol.
     #[error("the quota store's response to `{operation}` is not understood: {detail}")]
     Protocol {
         /// What was asked.

@@ -11,7 +11,7 @@ pub struct Usage {
     pub requests: u32,
     /// Tokens of the prompt.
     pub input_tokens: u64,
-    /// Tokens of the answer, reasoning included.
+    /// Tokens of the response, reasoning included.
     pub output_tokens: u64,
     /// Money in micro-dollars, rounded up from the exact price.
     pub micro_dollars: u64,

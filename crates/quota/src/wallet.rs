@@ -1,4 +1,4 @@
-//! Slices: quota bought in advance for hot keys, spent from memory.
+//! Slices: quota that is reserved in advance for busy API keys, and spent from memory.
 //!
 //! A slice is a reservation for many requests. It is bought before it is spent, so no limit is exceeded. The cost is the quota that lies idle in a
 //! slice. So a slice is small (at most two seconds of traffic, a twentieth of the limit, and a part of what is left), it is given back after two idle
@@ -141,7 +141,7 @@ impl Wallets {
     }
 
     /// Whether the caller should buy a slice now; if so, no other request does until [`Wallets::reserved`].
-    pub(crate) fn may_buy(&self, owner: &Owner, now: Micros) -> bool {
+    pub(crate) fn may_reserve(&self, owner: &Owner, now: Micros) -> bool {
         let mut shard = self.shard(owner).lock();
         let Some(wallet) = shard.get_mut(owner) else { return false };
         let may = !wallet.reserving && wallet.exact_until <= now && wallet.pace.rate() >= HOT;

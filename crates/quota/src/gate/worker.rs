@@ -1,4 +1,4 @@
-//! What happens beside the requests: settlements, purchases, returns and renewals.
+//! The gate's background task: settles requests, reserves and returns slices, and renews leases.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -176,7 +176,7 @@ impl Gate {
             }
             Work::Refill(refill) => {
                 let Refill { owner, limits, selection, least, lifetime } = *refill;
-                let slice = match self.buy(&owner, &limits, selection, &least, lifetime).await {
+                let slice = match self.reserve_slices(&owner, &limits, selection, &least, lifetime).await {
                     Ok(Decision::Allowed(slice)) => Some(slice),
                     Ok(Decision::Refused(_)) => None,
                     Err(error) => {

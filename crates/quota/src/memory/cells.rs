@@ -180,7 +180,7 @@ impl Counters {
         let looks: SmallVec<[(i64, Micros); 4]> = ask.rows.iter().map(|row| self.look(row.bucket, &row.rule, now)).collect();
         let held = self.reservations.get(&ask.id).filter(|held| held.until > now);
         if held.is_some() || self.settled.has(ask.id, now) {
-            // The same id was asked before: the answer is the same. A request that has been settled holds nothing.
+            // The same id was asked before: the response is the same. A request that has been settled holds nothing.
             let costs = held.map_or(&[][..], |held| &held.costs);
             let given = looks.iter().enumerate().map(|(index, &(left, full_in))| Given {
                 held: costs.get(index).copied().unwrap_or(0),

@@ -1,4 +1,4 @@
-//! When not to ask: a server that does not answer must not cost every request its time-out.
+//! The circuit breaker for Redis, which keeps every request from waiting for a timeout while the server is down.
 
 use crate::clock::Micros;
 
@@ -36,8 +36,8 @@ impl Breaker {
     }
 
     /// Records how a call ended. True when this opened the breaker: the connections are then useless, too.
-    pub(super) fn record(&mut self, answered: bool, now: Micros) -> bool {
-        if answered {
+    pub(super) fn record(&mut self, responded: bool, now: Micros) -> bool {
+        if responded {
             *self = Self::default();
             return false;
         }

@@ -1,4 +1,4 @@
-//! What the scripts answer: arrays of integers.
+//! Parses the results of the Lua scripts, which are arrays of integers.
 
 use redis::Value;
 
@@ -7,7 +7,7 @@ use crate::clock::Micros;
 use crate::settlement::Settled;
 use crate::store::StoreError;
 
-/// A parsed answer: what happened, the server's time, and the numbers that follow.
+/// A parsed response: what happened, the server's time, and the numbers that follow.
 #[derive(Debug)]
 pub(super) struct Reply {
     what: i64,

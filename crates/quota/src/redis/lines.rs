@@ -106,11 +106,11 @@ impl Lines {
         let mut retried = false;
         loop {
             let mut link = self.link(line).await?;
-            let mut answer = link.connection.send(&call.command(false, now)).await;
-            if matches!(&answer, Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript)) {
-                answer = link.connection.send(&call.command(true, now)).await;
+            let mut response = link.connection.send(&call.command(false, now)).await;
+            if matches!(&response, Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript)) {
+                response = link.connection.send(&call.command(true, now)).await;
             }
-            match answer {
+            match response {
                 Ok(value) => return Ok(value),
                 Err(error) => {
                     if is_dead(&error) {
@@ -139,7 +139,7 @@ impl Lines {
                         return Err(error);
                     }
                 }
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -147,9 +147,9 @@ impl Lines {
     /// Replaces dead connections and checks which server answers. True from when the server has changed until [`Lines::replayed`] is called.
     pub(super) async fn tend(&self) -> RedisResult<bool> {
         for line in self.lines.iter().chain([&self.slow]) {
-            self.link_patiently(line).await?;
+            self.link_with_retries(line).await?;
         }
-        let mut link = self.link_patiently(&self.lines[0]).await?;
+        let mut link = self.link_with_retries(&self.lines[0]).await?;
         let identity = match tokio::time::timeout(self.connect_timeout, link.connection.identity()).await {
             Ok(Ok(identity)) => identity,
             Ok(Err(error)) => {
@@ -181,7 +181,7 @@ impl Lines {
         self.changed.store(false, Ordering::Relaxed);
     }
 
-    async fn link_patiently(&self, line: &Line) -> RedisResult<Link> {
+    async fn link_with_retries(&self, line: &Line) -> RedisResult<Link> {
         tokio::time::timeout(self.connect_timeout, self.link(line)).await.unwrap_or_else(|_| Err(slow()))
     }
 
@@ -253,8 +253,8 @@ impl Connection {
             Self::Single(_) => ("INFO", "server", "run_id:"),
             Self::Cluster(_) => ("CLUSTER", "INFO", "cluster_current_epoch:"),
         };
-        let answer = self.send(redis::cmd(command).arg(argument)).await?;
-        let text: String = redis::from_redis_value(answer)?;
+        let response = self.send(redis::cmd(command).arg(argument)).await?;
+        let text: String = redis::from_redis_value(response)?;
         Ok(text.lines().find_map(|line| line.strip_prefix(field)).map(|value| value.trim().to_owned()))
     }
 }

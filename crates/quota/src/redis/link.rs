@@ -6,7 +6,7 @@ use super::lines::Lines;
 use super::options::RedisOptions;
 use crate::store::StoreError;
 
-/// Connections of their own, so that a large answer never holds up a decision.
+/// Connections of their own, so that a large response never holds up a decision.
 pub struct RedisLink {
     lines: Lines,
     call_timeout: std::time::Duration,
@@ -29,7 +29,7 @@ impl RedisLink {
     /// When the server does not answer in time, or refuses.
     pub async fn run(&self, operation: &'static str, command: &Cmd) -> Result<Value, StoreError> {
         match tokio::time::timeout(self.call_timeout, self.lines.run(command)).await {
-            Ok(answer) => answer.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
+            Ok(response) => response.map_err(|error| StoreError::Unavailable { operation, detail: error.to_string() }),
             Err(_) => Err(StoreError::Timeout { operation, millis: u64::try_from(self.call_timeout.as_millis()).unwrap_or(u64::MAX) }),
         }
     }

@@ -1,4 +1,4 @@
-//! Which servers, and how to reach them.
+//! The addresses and connection settings of Redis.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl RedisOptions {
     }
 }
 
-/// Enough that one large answer does not hold up the others; more only cost the server file descriptors.
+/// Enough that one large response does not hold up the others; more only cost the server file descriptors.
 const DEFAULT_CONNECTIONS: usize = 4;
 /// A request waits at most this long for its quota; ten times the usual 99th percentile within a region.
 const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_millis(50);

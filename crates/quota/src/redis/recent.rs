@@ -1,4 +1,4 @@
-//! The settlements of the last half minute, for a server that lost them.
+//! The settlements of the last 30 s, which are replayed after a failover.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The Lua scripts, and the questions put to them.
+//! The Lua scripts and their arguments.
 //!
 //! Their text is part of the protocol between versions of Tidegate that share a server during a roll-out: a test pins each digest, so that
 //! a change is made on purpose.

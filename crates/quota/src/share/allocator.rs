@@ -1,11 +1,11 @@
-//! Who may use how much of a rate that several regions share: home's side.
+//! The leader's allocator of a global rate limit to regions.
 //!
 //! Pure: messages and times in, assignments out; the transport is elsewhere. The invariant: the shares that regions may be using never add up to more
 //! than the limit, whatever messages are lost or late.
 //!
-//! - An assignment is an answer to a report, and its lease runs from when the *report was sent*, by the reporter's own clock. Home counts from when
+//! - An assignment is a response to a report, and its lease runs from when the *report was sent*, by the reporter's own clock. Home counts from when
 //!   it received the report, which is later. So a region always stops using a share before home counts the lease as over. Only the speeds of the
-//!   clocks must agree (to 1 %), not their times. An answer that arrives after its lease has no effect.
+//!   clocks must agree (to 1 %), not their times. A response that arrives after its lease has no effect.
 //! - A share grows only by what is free (*shrink before grow*). What counts as not free is, for every other cell, the largest share that any of its
 //!   edges may still hold: an assignment counts from when it is sent until it expires or a newer one is acknowledged.
 //! - After its lease a region falls back to its floor, a tenth of an equal part, which no other region is ever given. Only declared regions have a
@@ -35,7 +35,7 @@ const STEADY_PART: u64 = 20;
 /// What an edge tells about one limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareReport {
-    /// Echoed by the answer: proves when the report was sent.
+    /// Echoed by the response: proves when the report was sent.
     pub id: u64,
     /// The sequence of the assignment in use. No decision uses an older one any more.
     pub holding: u64,
@@ -115,7 +115,7 @@ pub struct Allocator {
 struct Cell {
     region: Arc<str>,
     edges: BTreeMap<Arc<str>, Edge>,
-    /// Assignments that edges may hold, oldest first. The last one is the current answer to reports.
+    /// Assignments that edges may hold, oldest first. The last one is the current response to reports.
     sent: VecDeque<Sent>,
     /// What the cell should have besides its floor.
     target: u64,
@@ -145,7 +145,7 @@ impl Allocator {
     }
 
     /// The declaration has changed.
-    pub fn declare(&mut self, amount: u64, regions: &[Arc<str>], now: Micros) {
+    pub fn set_amount(&mut self, amount: u64, regions: &[Arc<str>], now: Micros) {
         if self.amount != amount || self.regions != regions {
             (self.amount, self.regions) = (amount, regions.to_vec());
             self.allot(now);
@@ -203,7 +203,7 @@ impl Allocator {
         Assign { report: report.id, sequence: newest.sequence, amount: newest.amount, floor: newest.floor, lease: SHARE_LEASE, left: 0 }
     }
 
-    /// Computes the target of each cell. The answer to a report is at most what is free at that moment.
+    /// Computes the target of each cell. The response to a report is at most what is free at that moment.
     fn allot(&mut self, now: Micros) {
         for cell in self.cells.values_mut() {
             cell.forget_lost(now);

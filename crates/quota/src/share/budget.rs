@@ -1,4 +1,4 @@
-//! Who may spend how much of a budget that several regions share: home's side.
+//! The leader's allocator of a global budget to regions.
 //!
 //! Pure, as [`super::Allocator`]. A grant is a total since the period began: a cell admits a request only if what it has spent and holds, with the
 //! request, stays within it. So the sum of the grants bounds what can be spent, whatever messages are lost or late. Two things differ from a rate:
@@ -79,7 +79,7 @@ impl BudgetAllocator {
     }
 
     /// The declaration has changed.
-    pub fn declare(&mut self, amount: u64) {
+    pub fn set_amount(&mut self, amount: u64) {
         self.amount = amount;
     }
 

@@ -1,4 +1,4 @@
-//! What this region may use of a shared limit: a number with a lease, read by decisions and written by the [`super::ShareReporter`].
+//! This region's leased share of a global limit. Decisions read it, and the [`super::ShareReporter`] writes it.
 //!
 //! A share lives as long as its limit is used, over changes of the configuration. What may be used while home is away is decided here, too: a rate
 //! falls to its floor, which is always reserved for this region, and for a budget the key's policy says what may be spent beyond the grant.
@@ -120,7 +120,7 @@ impl LeaderLink {
         self.urgent.notified().await;
     }
 
-    /// An answer has arrived and can be taken over.
+    /// A response has arrived and can be taken over.
     pub fn arrived(&self) {
         self.urgent.notify_one();
     }
@@ -238,7 +238,7 @@ impl Share {
         }
     }
 
-    /// Whether the `missing` units that caused a refusal may come with home's next answer, so that a request should wait for it.
+    /// Whether the `missing` units that caused a refusal may come with home's next response, so that a request should wait for it.
     pub(crate) fn may_grow(&self, period_start: Micros, missing: u64) -> bool {
         let now = monotonic();
         if !self.leader.linked.load(Ordering::Relaxed) || self.leader.is_away(now) {

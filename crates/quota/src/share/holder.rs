@@ -1,7 +1,7 @@
-//! A cell's share as one edge holds it: which assignment counts, until when.
+//! Tracks which assignment of a share is valid on one edge, and until when.
 //!
-//! Pure. Only answers to the edge's own reports count, because only their sending times are known. An answer to a report from before a restart is
-//! therefore ignored.
+//! Pure. Only responses to the edge's own reports count, because only their send times are known. A response to a report from before a
+//! restart is ignored.
 
 use std::collections::VecDeque;
 

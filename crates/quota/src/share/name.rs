@@ -1,4 +1,4 @@
-//! What a shared limit is called between edges and home: enough to find its declaration, and one text for maps and logs.
+//! The name of a global limit in messages between edges and the leader, and in maps and logs.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! An edge's side of shared limits: which reports are made when, and what happens to the answers.
+//! The edge's side of global limits: schedules reports, and applies the responses.
 //!
 //! Pure, except that it writes the shares. A limit is reported while it is used: every three seconds a rate, every second a budget that has something
 //! granted ahead, at once when a request waits or a smaller share has to be confirmed. A limit that nobody uses is not reported, and its share goes
@@ -21,7 +21,7 @@ pub struct ShareReporter {
     held: HashMap<String, Held>,
     /// The id of the next report.
     next_report: u64,
-    /// Which limit each report was about, for as long as its answer can be used.
+    /// Which limit each report was about, for as long as its response can be used.
     asked: BTreeMap<u64, String>,
     swept: Micros,
 }
@@ -54,7 +54,7 @@ pub struct Due {
 
 /// The most reports in one message, which is then a few dozen KiB.
 pub const MOST_REPORTS: usize = 500;
-/// The most reports that can wait for an answer: those of four seconds.
+/// The most reports that can wait for a response: those of four seconds.
 const ASKED: usize = 16 * MOST_REPORTS;
 /// Time between two reports of a rate: five fit into a lease.
 const RATE_EVERY: Micros = 3_000_000;
@@ -108,7 +108,7 @@ impl ShareReporter {
         let mut reports = Vec::with_capacity(due.len());
         for (_, name) in due {
             let Some(held) = self.held.get_mut(&name) else { continue };
-            // All limits share one sequence of report ids, because an answer names only its report.
+            // All limits share one sequence of report ids, because a response names only its report.
             let due = held.due(self.next_report, now);
             self.asked.insert(self.next_report, name);
             self.next_report = self.next_report.wrapping_add(1);
@@ -134,7 +134,7 @@ impl ShareReporter {
         }
     }
 
-    /// Takes over an answer; `wall` as in [`ShareReporter::due`].
+    /// Takes over a response; `wall` as in [`ShareReporter::due`].
     pub fn take(&mut self, assign: &Assign, now: Micros, wall: Micros) {
         let Some(held) = self.asked.remove(&assign.report).and_then(|name| self.held.get_mut(&name)) else { return };
         let taken = held.holder.take(assign, now);

@@ -1,4 +1,4 @@
-//! How fast a key spends here. Floating point: it sizes purchases and decides nothing.
+//! Estimates how fast an API key spends on this edge. It uses floating point, because it only sizes slices.
 
 use crate::clock::Micros;
 use crate::usage::Usage;

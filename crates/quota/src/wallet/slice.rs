@@ -1,4 +1,4 @@
-//! One slice: what was bought, what is free, what was used, and how many requests still run.
+//! One slice: its reserved, free and used amounts, and its running requests.
 
 use smallvec::SmallVec;
 use ulid::Ulid;

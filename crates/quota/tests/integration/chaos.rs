@@ -1,4 +1,4 @@
-//! A real Redis that is slow, gone or lying: what callers get, and what the counters say afterwards.
+//! Tests decisions and counters with a real Redis that is slow, down or has lost data.
 //!
 //! `TIDEGATE_QUOTA_CHAOS=200 cargo test -p tidegate-quota --test integration chaos::rounds` repeats the rounds of kills and pauses.
 
@@ -193,9 +193,9 @@ async fn a_paused_server_costs_a_few_time_outs_and_nothing_afterwards() {
     let store = Arc::new(RedisStore::new(options).unwrap());
     let limits: Vec<_> = (0..12)
         .map(|number| {
-            let declared =
+            let configured =
                 [Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100 * DOLLAR), Limit::new(Scope::Key, Dimension::Concurrent, 50)];
-            set(&format!("o{number}"), &declared, StoreDown::Local)
+            set(&format!("o{number}"), &configured, StoreDown::Local)
         })
         .collect();
     with_gate(store.clone(), false, async |gate| {
@@ -318,9 +318,9 @@ async fn a_clock_far_ahead_blocks_for_one_period_and_loses_no_budget() {
     let server = Server::start(&[]);
     let hand = Arc::new(ManualClock(AtomicU64::new(SystemClock.now())));
     let store = RedisStore::with_given_clock(options(server.address()), hand.clone()).unwrap();
-    let declared =
+    let configured =
         [Limit::new(Scope::Key, Dimension::Spend(Window::Month), 10 * DOLLAR), Limit::new(Scope::Key, Dimension::RequestsPerMinute, 60)];
-    let limits = set("acme", &declared, StoreDown::Local);
+    let limits = set("acme", &configured, StoreDown::Local);
     allowed(store.reserve(&request(&limits, 9 * DOLLAR)).await.unwrap());
     let year = 365 * 86_400_000_000;
     hand.0.fetch_add(year, Ordering::SeqCst);
@@ -470,11 +470,11 @@ async fn a_cluster_slot_that_moves_under_load_counts_everything_once() {
     }
     let topology = RedisTopology::Cluster(nodes.iter().map(Server::address).collect());
     let store = Arc::new(RedisStore::new(RedisOptions { topology, connections: 2, ..options(String::new()) }).unwrap());
-    let declared = [
+    let configured = [
         Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000 * DOLLAR),
         Limit::new(Scope::Key, Dimension::Concurrent, 100),
     ];
-    let limits = set("acme", &declared, StoreDown::Local);
+    let limits = set("acme", &configured, StoreDown::Local);
     let slot: u16 = redis::from_redis_value(nodes[0].ask(&["CLUSTER", "KEYSLOT", "q:{o:acme}"]).unwrap()).unwrap();
     let ids: Vec<String> = nodes.iter().map(|node| node.text(&["CLUSTER", "MYID"])).collect();
     let owner = parts.iter().position(|(first, last)| (*first..=*last).contains(&slot)).unwrap();
@@ -622,11 +622,11 @@ async fn tls_with_a_client_certificate_and_an_acl_user() {
 async fn rounds_of_kills_and_pauses_lose_and_double_nothing() {
     let rounds: u64 = std::env::var("TIDEGATE_QUOTA_CHAOS").ok().map_or(3, |rounds| rounds.parse().unwrap());
     let mut server = Server::start(&[]);
-    let declared = [
+    let configured = [
         Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000 * DOLLAR),
         Limit::new(Scope::Key, Dimension::Concurrent, 1_000),
     ];
-    let limits = set("acme", &declared, StoreDown::Local);
+    let limits = set("acme", &configured, StoreDown::Local);
     let spent = AtomicU64::new(0);
     let running = std::sync::atomic::AtomicBool::new(true);
     let counted = std::sync::atomic::AtomicBool::new(false);

@@ -89,9 +89,9 @@ impl<'a> History<'a> {
         // Around today, so that the server keeps what the history still needs.
         let today = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_micros() as u64;
         hand.0.store(today + random.u64(0..86_400_000_000), Ordering::SeqCst);
-        let declared = limits(&mut random);
+        let configured = limits(&mut random);
         let subject = Subject { organisation: format!("o{seed}").into(), workspace: Some("w".into()), key: "k".into() };
-        let limits = Arc::new(LimitSet::compile(subject, &declared, StoreDown::Local).unwrap());
+        let limits = Arc::new(LimitSet::compile(subject, &configured, StoreDown::Local).unwrap());
         let reference = Reference::new(limits.buckets(limits.select_all()).map(|bucket| bucket.limit.clone()).collect());
         Self {
             seed,
@@ -126,7 +126,7 @@ impl<'a> History<'a> {
                 9..=12 => self.settle(&what).await,
                 13 => self.settle_again(&what).await,
                 14 => self.renew(&what).await,
-                15 => self.buy(&what).await,
+                15 => self.reserve_slices(&what).await,
                 16 => self.give_back(&what).await,
                 17 => self.look(&what).await,
                 _ => self.move_clock(),
@@ -196,7 +196,7 @@ impl<'a> History<'a> {
         self.compare(what, memory, redis, &expected);
     }
 
-    async fn buy(&mut self, what: &str) {
+    async fn reserve_slices(&mut self, what: &str) {
         let (least, mut want) = (self.usage(), self.usage());
         want.requests = self.random.u32(1..60);
         let lifetime = Duration::from_secs(self.random.u64(60..1_200));
@@ -206,8 +206,8 @@ impl<'a> History<'a> {
         let (id, selection) = self.id(selection);
         let limits = self.limits.clone();
         let request = SliceRequest { id, limits: &limits, selection, least, want, slots, divisor, lifetime };
-        let memory = self.memory.buy_slice(&request).await.unwrap();
-        let redis = self.redis.buy_slice(&request).await.unwrap();
+        let memory = self.memory.reserve_slice(&request).await.unwrap();
+        let redis = self.redis.reserve_slice(&request).await.unwrap();
         let rows = self.rows(selection);
         let expected = self.reference.reserve(self.hand.now(), id, &rows, &least, Some((want, slots, divisor)), lifetime);
         self.compare(what, memory, redis, &expected);
@@ -281,8 +281,8 @@ impl<'a> History<'a> {
     }
 
     fn compare(&mut self, what: &str, memory: Decision, redis: Decision, expected: &crate::reference::ExpectedDecision) {
-        assert_eq!(&answer(&memory), expected, "{what}: memory against the reference");
-        assert_eq!(&answer(&redis), expected, "{what}: redis against the reference");
+        assert_eq!(&as_expected(&memory), expected, "{what}: memory against the reference");
+        assert_eq!(&as_expected(&redis), expected, "{what}: redis against the reference");
         if let (Decision::Allowed(memory), Decision::Allowed(redis)) = (memory, redis) {
             assert_eq!(memory.expires_at, redis.expires_at, "{what}");
             let resets = |reservation: &Reservation| reservation.entries.iter().map(|entry| entry.reset_after).collect::<Vec<_>>();
@@ -303,7 +303,7 @@ impl<'a> History<'a> {
     }
 }
 
-fn answer(decision: &Decision) -> crate::reference::ExpectedDecision {
+fn as_expected(decision: &Decision) -> crate::reference::ExpectedDecision {
     match decision {
         Decision::Allowed(reservation) => {
             crate::reference::ExpectedDecision::Allowed(reservation.entries.iter().map(|entry| (entry.held, entry.remaining)).collect())

@@ -1,4 +1,4 @@
-//! The gate over a store that is a call away, in virtual time. Here is the store; what is tested stands in the modules.
+//! Tests the gate with a simulated remote store, in virtual time. This file has the store, and its modules have the tests.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -77,8 +77,8 @@ impl QuotaStore for Remote {
     fn renew<'a>(&'a self, reservation: &'a Reservation) -> Pending<'a, ()> {
         self.call(self.store.renew(reservation))
     }
-    fn buy_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
-        self.call(self.store.buy_slice(request))
+    fn reserve_slice<'a>(&'a self, request: &'a SliceRequest<'a>) -> Pending<'a, Decision> {
+        self.call(self.store.reserve_slice(request))
     }
     fn return_slice<'a>(&'a self, slice: &'a Reservation, keep: &'a [Cost]) -> Pending<'a, ()> {
         self.call(self.store.return_slice(slice, keep))

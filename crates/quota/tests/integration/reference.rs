@@ -1,4 +1,4 @@
-//! The rules of quotas, written down a second time as plainly as possible: wide integers, lists, no sharing of code with the crate.
+//! A simple reference implementation of the quota rules, which shares no code with the crate.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 #![expect(unreachable_pub, reason = "modules of a test binary")]

@@ -120,11 +120,11 @@ impl World {
             shared_stores,
             prolonged: 0,
         };
-        world.new_home(0, Quiet::NONE);
+        world.new_leader(0, Quiet::NONE);
         world
     }
 
-    fn new_home(&mut self, at: u64, quiet: Quiet) {
+    fn new_leader(&mut self, at: u64, quiet: Quiet) {
         let sequence = (self.leaders.len() as u64 + 1) << 32;
         let allocation = match self.kind {
             Shared::Rate => Allocation::Rate(Allocator::new(self.limit, self.regions.iter().cloned(), sequence, quiet)),
@@ -252,7 +252,7 @@ impl World {
         }
         let settled = self.leaders.len() < 2 || at >= self.leaders[self.leaders.len() - 2].acts_until;
         if self.random.u32(0..200) == 0 && settled {
-            self.new_home(at, Quiet::after(at, OVERLAP));
+            self.new_leader(at, Quiet::after(at, OVERLAP));
         }
     }
 
@@ -410,7 +410,7 @@ fn after_a_shift_of_demand_the_limit_lies_idle_for_at_most_25_seconds() {
 }
 
 #[test]
-fn a_new_home_prolongs_what_is_held_and_makes_nobody_larger_before_the_old_leases_are_over() {
+fn a_new_leader_prolongs_what_is_held_and_makes_nobody_larger_before_the_old_leases_are_over() {
     let mut pair = Pair::new();
     for second in 0..60 {
         pair.second([Some(300), Some(100)], second * 1_000 * MS);

@@ -1,4 +1,4 @@
-//! The store gives no answer: what each edge lets in by itself, and what the store is told afterwards.
+//! Tests what an edge admits while the store is unreachable, and what it settles afterwards.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -138,7 +138,7 @@ async fn settlements_beyond_the_queue_are_counted_and_made_good_from_the_ledger(
 }
 
 #[tokio::test(start_paused = true)]
-async fn credits_are_spent_from_what_was_bought_and_then_not_at_all() {
+async fn credits_are_spent_from_what_was_purchased_and_then_not_at_all() {
     bench(async |bench| {
         let credits = Limit { funding: Funding::Prepaid, ..Limit::new(Scope::Organisation, Dimension::Spend(Window::Total), 100_000_000) };
         let limits = set(&[credits]);
@@ -148,23 +148,23 @@ async fn credits_are_spent_from_what_was_bought_and_then_not_at_all() {
             pause(5).await;
         }
         bench.remote.away.store(true, Ordering::SeqCst);
-        let mut bought = 0;
+        let mut reserved = 0;
         let refusal = loop {
             match bench.gate.reserve(&bench.request(&limits, usage(100))).await {
                 Decision::Allowed(reservation) => {
                     assert_eq!(reservation.mode, Mode::Slice);
-                    bought += 1;
+                    reserved += 1;
                     bench.gate.settle(reservation, &usage(100));
                 }
                 Decision::Refused(refusal) => break refusal,
             }
             pause(1).await;
         };
-        assert!(bought > 50, "{bought} requests from the slice");
+        assert!(reserved > 50, "{reserved} requests from the slice");
         assert_eq!(refusal.kind.status(), 503);
         bench.remote.away.store(false, Ordering::SeqCst);
         pause(6_000).await;
-        assert_eq!(bench.used(&limits).await, [(600 + bought) * 100]);
+        assert_eq!(bench.used(&limits).await, [(600 + reserved) * 100]);
     })
     .await;
 }
@@ -177,9 +177,9 @@ async fn a_request_that_was_refused_alone_is_not_asked_again_when_its_share_grow
         shares.leader().link(true);
         shares.leader().heard(monotonic());
         let regions: [Arc<str>; 2] = ["eu".into(), "us".into()];
-        let declared = Limit { global: true, ..Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000) };
+        let configured = Limit { global: true, ..Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000) };
         let subject = Subject { organisation: "acme".into(), workspace: None, key: "k".into() };
-        let limits = LimitSet::compile(subject, &[declared], StoreDown::Local).unwrap();
+        let limits = LimitSet::compile(subject, &[configured], StoreDown::Local).unwrap();
         let limits = Arc::new(limits.with_shares(&shares, &regions, "eu"));
         let mut reporter = ShareReporter::new(Arc::clone(&shares), 1);
         let mut served = Vec::new();

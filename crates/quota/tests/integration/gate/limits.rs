@@ -1,4 +1,4 @@
-//! What the kinds of limits count, refuse and tell.
+//! Tests what each kind of limit counts, rejects and reports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -205,10 +205,10 @@ async fn a_global_limit_is_counted_against_the_share_and_falls_to_the_floor() {
     use tidegate_quota::{Shares, monotonic};
     let shares = Shares::default();
     let regions: [Arc<str>; 2] = ["eu".into(), "us".into()];
-    let declared = Limit { global: true, ..Limit::new(Scope::Key, Dimension::Concurrent, 100) };
+    let configured = Limit { global: true, ..Limit::new(Scope::Key, Dimension::Concurrent, 100) };
     let subject = || Subject { organisation: "acme".into(), workspace: None, key: "k".into() };
     let compile = || {
-        let limits = LimitSet::compile(subject(), std::slice::from_ref(&declared), StoreDown::Local).unwrap();
+        let limits = LimitSet::compile(subject(), std::slice::from_ref(&configured), StoreDown::Local).unwrap();
         Arc::new(limits.with_shares(&shares, &regions, "eu"))
     };
     let limits = compile();

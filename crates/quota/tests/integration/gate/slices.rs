@@ -1,4 +1,4 @@
-//! Hot keys buy in advance: how seldom the store is asked, and that nothing is lost or counted twice by it.
+//! Tests slices: the store is rarely called, and nothing is lost or counted twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -166,7 +166,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
     let clock = Arc::new(Virtual { start: NOON, began: Instant::now() });
     let remote = Remote::new(clock.clone());
     let (stop, stopped) = tokio::sync::watch::channel(false);
-    let declared = [
+    let configured = [
         Limit::new(Scope::Organisation, Dimension::RequestsPerMinute, 1_000_000),
         Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000_000_000),
         Limit::new(Scope::Key, Dimension::RequestsPerMinute, 200_000),
@@ -175,7 +175,7 @@ async fn the_keys_of_a_large_organisation_ask_their_store_seldom_because_they_ar
     let limits: Vec<_> = (0..KEYS)
         .map(|number| {
             let subject = Subject { organisation: "acme".into(), workspace: None, key: format!("k{number}").into() };
-            Arc::new(LimitSet::compile(subject, &declared, StoreDown::Local).unwrap())
+            Arc::new(LimitSet::compile(subject, &configured, StoreDown::Local).unwrap())
         })
         .collect();
     // The n-th key is used an n-th as much as the first, as keys are: from 240 requests per second and edge down to 2.4.
