@@ -93,7 +93,7 @@ fn epoch(now: Timestamp) -> u64 {
 const EXPIRY: u64 = 10;
 /// One hedge, in the unit of the budget.
 const HEDGE: i64 = 1_000_000;
-/// Most hedges that can be saved up: a burst of slow answers after a quiet hour must not double the traffic.
+/// Most hedges that can be saved up: a burst of slow responses after a quiet hour must not double the traffic.
 const MOST_SAVED: i64 = 10 * HEDGE;
 
 /// Requests add to it, hedges take from it; in millionths of a hedge.

@@ -14,9 +14,9 @@ use crate::{ModalitySet, ParameterSet, Price, Provider, Quantization, residency}
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub struct EndpointSpec {
-    /// Longest prompt plus answer, tokens.
+    /// Longest prompt plus response, tokens.
     pub context_length: u32,
-    /// Longest answer, tokens; `None` when only the context bounds it.
+    /// Longest response, tokens; `None` when only the context bounds it.
     pub max_output: Option<u32>,
     /// Most requests at once, as agreed with the provider; never exceeded.
     pub max_concurrency: Option<u32>,
@@ -96,7 +96,7 @@ impl EndpointSpec {
 pub struct DataPolicy {
     /// Uses them to train models.
     pub trains: bool,
-    /// Keeps them after the answer.
+    /// Keeps them after the response.
     pub retains: bool,
 }
 

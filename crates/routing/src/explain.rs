@@ -1,5 +1,5 @@
-//! Why a request went where it went: reads the record of a decision. Names are looked up in the snapshot, and a replay makes the choices again from
-//! the record alone, which proves that nothing else influenced them.
+//! Explains a routing decision from its record. Names come from the snapshot. A replay repeats the choices from the record alone, which
+//! proves that nothing else influenced them.
 
 mod named;
 mod render;

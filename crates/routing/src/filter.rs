@@ -46,7 +46,7 @@ pub enum Exclusion {
     MaxPrice,
     /// The prompt is longer than the context.
     ContextLength,
-    /// The answer may be longer than the endpoint gives.
+    /// The response may be longer than the endpoint gives.
     OutputLength,
     /// Does not accept an input modality of the request.
     Inputs,

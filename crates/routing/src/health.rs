@@ -1,4 +1,4 @@
-//! What was measured: one cell per endpoint, one per credential, one retry budget per model.
+//! Measured health: one cell per endpoint, one per credential, and one retry budget per model.
 //!
 //! Health is shared by all worker threads and outlives snapshots: [`Health::new`] takes over every cell whose endpoint or
 //! credential still has the same name. Locks are per cell and short; nothing here grows with traffic.
@@ -179,7 +179,7 @@ impl Health {
         }
     }
 
-    /// Learns whether the tool calls of an answer were valid, long after the answer has ended.
+    /// Learns whether the tool calls of a response were valid, long after the response has ended.
     pub fn observe_tools(&self, endpoint: EndpointIndex, valid: bool, now: Timestamp) {
         if let Some(cell) = self.endpoints.get(endpoint.get()) {
             cell.with(|state| state.measured.get_or_insert_default().learn_tools(valid, &self.settings, now));
@@ -212,8 +212,8 @@ impl Health {
     }
 
     /// Why a credential was refused; `None` as soon as a request has succeeded with it. Cheap enough to call for every attempt.
-    pub fn trouble(&self, credential: CredentialIndex) -> Option<BlockReason> {
-        self.account(credential)?.trouble().map(|(_, reason)| reason)
+    pub fn block_reason(&self, credential: CredentialIndex) -> Option<BlockReason> {
+        self.account(credential)?.block_reason().map(|(_, reason)| reason)
     }
 
     /// Requests of this edge at an endpoint now.
@@ -230,7 +230,7 @@ impl Health {
     }
 
     /// Attempts that worked, and attempts that failed by the endpoint's fault, since the endpoint was first used. Both counts wrap around.
-    pub fn answers(&self, endpoint: EndpointIndex) -> ResponseCounts {
+    pub fn responses(&self, endpoint: EndpointIndex) -> ResponseCounts {
         let total = |cell: &Arc<EndpointCell>| cell.with(|state| state.measured.as_ref().map(|all| all.history.total()));
         self.endpoints.get(endpoint.get()).and_then(total).unwrap_or_default()
     }
@@ -248,9 +248,9 @@ impl Health {
     }
 
     /// Records whether the endpoint's host answered when it was probed. Only the region uses this: it is no attempt, and no breaker learns of it.
-    pub fn host_probed(&self, endpoint: EndpointIndex, answers: bool) {
+    pub fn host_probed(&self, endpoint: EndpointIndex, is_reachable: bool) {
         if let Some(cell) = self.endpoints.get(endpoint.get()) {
-            cell.with(|state| state.measured.get_or_insert_default().pending.host(answers));
+            cell.with(|state| state.measured.get_or_insert_default().pending.host(is_reachable));
         }
     }
 

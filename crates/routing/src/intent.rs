@@ -71,15 +71,15 @@ impl Intent {
 pub struct Needs {
     /// Estimated prompt size.
     pub prompt_tokens: u32,
-    /// Expected answer size: the smaller of the caller's bound and what such calls usually need.
+    /// Expected response size: the smaller of the caller's bound and what such calls usually need.
     pub expected_output: u32,
-    /// The caller's bound on the answer.
+    /// The caller's bound on the response.
     pub max_output: Option<u32>,
     /// Parameters present in the request.
     pub parameters: ParameterSet,
     /// Inputs present in the request. Text need not be named.
     pub inputs: ModalitySet,
-    /// The answer comes in one piece: the first byte then takes as long as the last token, and is waited for accordingly.
+    /// The response comes at once: the first byte then takes as long as the last token, and is waited for accordingly.
     pub buffered: bool,
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Outcome {
     /// How it ended.
     pub end: AttemptEnd,
-    /// From the start of the attempt to the first token; only for streamed answers.
+    /// From the start of the attempt to the first token; only for streamed responses.
     pub first_token: Option<Duration>,
     /// From the start of the attempt to its end.
     pub elapsed: Duration,
@@ -51,7 +51,7 @@ pub struct RateHint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AttemptEnd {
-    /// A complete answer.
+    /// A complete response.
     Success,
     /// No connection: name resolution, TCP, TLS.
     Connect,
@@ -84,13 +84,13 @@ pub enum AttemptEnd {
     Rejected(u16),
     /// The caller's own limit for this provider or this model, or the queue of an inference server, has no room: nothing was sent.
     OverLimit,
-    /// The answer broke off after it had been relayed in part.
+    /// The response broke off after it had been relayed in part.
     Cut,
-    /// Silence in the middle of an answer.
+    /// Silence in the middle of a response.
     IdleTimeout,
-    /// The answer could not be understood.
+    /// The response could not be understood.
     Malformed,
-    /// The answer had no content.
+    /// The response had no content.
     Empty,
     /// The caller left, or we were told to stop.
     Cancelled,
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn account_trouble_is_not_endpoint_trouble() {
+    fn an_account_failure_is_not_an_endpoint_failure() {
         for end in [AttemptEnd::RateLimited, AttemptEnd::CreditExhausted, AttemptEnd::Unauthorized, AttemptEnd::Forbidden] {
             assert_eq!(end.verdict(), Verdict::Neutral);
             assert!(end.retry_elsewhere());

@@ -108,7 +108,7 @@ const fn bit(name: &str) -> u64 {
 /// Preferred but never demanded. `structured_outputs` travels inside `response_format`, so asking for the latter is enough.
 const STEERING: u64 = bit("tools") | bit("response_format") | bit("verbosity");
 
-/// Parameters that the gateway itself understands, or that do not change the answer: an endpoint that lacks them still does what was asked.
+/// Parameters that the gateway itself understands, or that do not change the response: an endpoint that lacks them still does what was asked.
 const GATEWAY: u64 = bit("service_tier")
     | bit("user")
     | bit("metadata")

@@ -246,7 +246,7 @@ impl Plan {
         Next::Attempt(self.start(slot, &chosen, &considered, ruling, (snapshot, health), now))
     }
 
-    /// Learns the time to first token as soon as it is known, instead of when a long answer ends. Optional.
+    /// Learns the time to first token as soon as it is known, instead of when a long response ends. Optional.
     pub fn first_token(&mut self, snapshot: &Snapshot, health: &Health, attempt: &AttemptPlan, after: Duration, now: Timestamp) {
         let Some(running) = self.running_mut(attempt) else {
             return;
@@ -307,7 +307,7 @@ impl Plan {
         &self.decision
     }
 
-    /// Whether the tool calls of the answer can be used to compare its endpoint with others: only if enough other endpoints could have been
+    /// Whether the tool calls of the response can be used to compare its endpoint with others: only if enough other endpoints could have been
     /// chosen. If a caller insists on one endpoint, bad tool definitions would count against that endpoint alone.
     pub fn is_comparable(&self) -> bool {
         self.is_comparable

@@ -157,14 +157,14 @@ pub struct Considered {
     /// Whether this request may renew the endpoint's old latency and speed, by which it is sorted.
     #[serde(default)]
     pub stale: bool,
-    /// How good its answers are, if the strategy compares that.
+    /// How good its responses are, if the strategy compares that.
     #[serde(default)]
     pub quality: Quality,
     /// Hash of conversation and endpoint, if conversations are assigned to endpoints by hash; otherwise 0.
     pub affinity: u64,
     /// Calculated by the strategy: share of traffic relative to the other candidates.
     pub weight: f64,
-    /// Calculated by the strategy: expected seconds until the answer is complete, corrected for load and failures.
+    /// Calculated by the strategy: expected seconds until the response is complete, corrected for load and failures.
     pub cost: f64,
 }
 

@@ -163,7 +163,7 @@ impl World {
     }
 }
 
-/// An answer after 300 ms with 100 tokens within a second, or a failure after 10 ms.
+/// A response after 300 ms with 100 tokens within a second, or a failure after 10 ms.
 pub(crate) fn outcome(end: AttemptEnd) -> Outcome {
     let mut outcome = Outcome::new(end, Duration::from_millis(10));
     outcome.prompt_tokens = 100;
@@ -175,11 +175,11 @@ pub(crate) fn outcome(end: AttemptEnd) -> Outcome {
     outcome
 }
 
-/// A streamed answer of this speed.
-pub(crate) fn answer(first_token: Duration, tokens_per_second: u32) -> Outcome {
-    let mut answer = outcome(AttemptEnd::Success);
-    answer.first_token = Some(first_token);
-    answer.elapsed = first_token + Duration::from_secs(1);
-    answer.output_tokens = Some(tokens_per_second);
-    answer
+/// A streamed response of this speed.
+pub(crate) fn success(first_token: Duration, tokens_per_second: u32) -> Outcome {
+    let mut response = outcome(AttemptEnd::Success);
+    response.first_token = Some(first_token);
+    response.elapsed = first_token + Duration::from_secs(1);
+    response.output_tokens = Some(tokens_per_second);
+    response
 }

@@ -1,4 +1,4 @@
-//! A decision as text, for the operator who asks why.
+//! Renders a routing decision as text for operators.
 
 use std::fmt::{self, Write};
 use std::time::Duration;

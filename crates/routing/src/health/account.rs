@@ -1,4 +1,4 @@
-//! What a credential may do: blocks, and rate limits as the provider states them.
+//! The state of a provider credential: blocks, and the rate limits that the provider reports.
 //!
 //! There are two scopes. No credit, or a credential that is not accepted, concerns the account everywhere. A rate limit concerns the account *at
 //! one endpoint*: providers count per model, and if we blocked an account for all models because one is busy, we would cause an outage ourselves.
@@ -54,14 +54,14 @@ impl AccountCell {
     }
 
     /// Why the account was refused, and when its block ends or has ended. Also known after the end of the block, until a request succeeds.
-    pub(crate) fn trouble(&self) -> Option<(Timestamp, BlockReason)> {
+    pub(crate) fn block_reason(&self) -> Option<(Timestamp, BlockReason)> {
         let word = self.0.load(Ordering::Relaxed);
         (word != 0).then(|| read(word))
     }
 
     /// A copy whose block has ended, so that one request tries the account.
     pub(crate) fn to_try_again(&self) -> AccountCell {
-        AccountCell(AtomicU64::new(self.trouble().map_or(0, |(_, reason)| write(Timestamp(1), reason))))
+        AccountCell(AtomicU64::new(self.block_reason().map_or(0, |(_, reason)| write(Timestamp(1), reason))))
     }
 }
 
@@ -153,13 +153,13 @@ const REASON: u64 = 0b111;
 const TRIAL: u64 = 0b1000;
 /// Where the end of the block begins.
 const UNTIL_AT: u32 = 4;
-/// How long the others wait for the request that tries an account out: longer than most answers take to begin.
+/// How long the others wait for the request that tries an account out: longer than most responses take to begin.
 const TRIAL_TIME: Duration = Duration::from_secs(10);
 /// 2^16 times the first block is longer than any cap.
 const MOST_DOUBLINGS: u32 = 16;
 /// How long a remaining share is believed when the provider does not say when the limit resets; its window is usually a minute.
 const HINT_LIFETIME: Duration = Duration::from_secs(10);
-/// Longest time a remaining share is believed. Daily limits reset hours later, but the next answer brings a new value anyway.
+/// Longest time a remaining share is believed. Daily limits reset hours later, but the next response brings a new value anyway.
 const LONGEST_HINT: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
@@ -205,7 +205,7 @@ mod tests {
         let (earlier, account) = (&account, account.to_try_again());
         // The old secret is rejected once more, after it was replaced.
         earlier.block(Timestamp(u64::MAX), BlockReason::Unauthorized);
-        assert_eq!((account.blocked(second(304)), account.trouble().unwrap().1), (None, BlockReason::KeyLeaked));
+        assert_eq!((account.blocked(second(304)), account.block_reason().unwrap().1), (None, BlockReason::KeyLeaked));
         assert!(account.admit(second(304)) && !account.admit(second(304)), "by one request");
     }
 

@@ -1,4 +1,4 @@
-//! Stops sending to an endpoint that does not work, and lets it prove that it works again.
+//! The circuit breaker of an endpoint.
 //!
 //! Three things open it: several hard failures in a row, a high failure ratio, or a failure ratio far above that of the peers. Each time it fails
 //! again soon, it stays open twice as long; then one probe at a time is sent, and successful probes close it. The breaker does not decide whether
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn an_abandoned_probe_is_neutral_and_late_answers_do_not_close_it() {
+    fn an_abandoned_probe_is_neutral_and_late_responses_do_not_close_it() {
         let settings = Settings::default();
         let mut breaker = opened(&settings, second(0));
         assert!(breaker.begin_probe(second(10)));

@@ -1,4 +1,4 @@
-//! Everything one edge knows about one endpoint, behind one short lock.
+//! One edge's health state of one endpoint, behind one short lock.
 //!
 //! A cell outlives snapshots: the old and the new health share it, so requests that began under one snapshot still count
 //! under the next. Requests in flight are an atomic outside the lock.
@@ -194,7 +194,7 @@ impl State {
 
     /// Expected time to first token of a prompt class, in seconds. A class without data uses the value of the nearest class that has some.
     pub(crate) fn first_token(&self, class: usize, settings: &Settings, now: Timestamp) -> Option<f64> {
-        // No time to first token is known as long as no answer was streamed.
+        // No time to first token is known as long as no response was streamed.
         if self.timed == 0 {
             return None;
         }
@@ -374,7 +374,7 @@ impl State {
             measured.history.speed(f64::from(tokens) / total, now);
             measured.pending.speed(f64::from(tokens) / total);
         }
-        // A handful of tokens, or an answer that came in one piece, says little about speed.
+        // A handful of tokens, or a response that came at once, says little about speed.
         if writing > LEAST_WRITING && (tokens >= LEAST_TOKENS || outcome.first_token.is_none()) {
             self.speed.observe(f64::from(tokens) / writing, settings.speed_fade, now);
         }
@@ -400,8 +400,8 @@ impl State {
 
     fn learn_allowance(&mut self, outcome: &Outcome, context: &Context, settings: &Settings, now: Timestamp) {
         let refused = outcome.end == AttemptEnd::RateLimited;
-        let answered = outcome.end == AttemptEnd::Success;
-        let says_something = refused || answered || outcome.rate.is_some();
+        let succeeded = outcome.end == AttemptEnd::Success;
+        let says_something = refused || succeeded || outcome.rate.is_some();
         if self.measured.is_none() && !says_something {
             return;
         }
@@ -422,7 +422,7 @@ impl State {
         }
         if refused {
             allowance.refused(outcome.retry_after, context.jitter, settings, now);
-        } else if answered {
+        } else if succeeded {
             allowance.accepted(u64::from(outcome.prompt_tokens) + u64::from(outcome.output_tokens.unwrap_or(0)), now);
         }
         self.limited |= allowance.is_limited();
@@ -446,12 +446,12 @@ impl State {
 }
 
 impl Measured {
-    /// How good the answers are.
+    /// How good the responses are.
     pub(crate) fn quality(&mut self, settings: &Settings, now: Timestamp) -> Quality {
         self.assessed.get(&self.history, settings, now)
     }
 
-    /// Learns whether the tool calls of an answer were valid.
+    /// Learns whether the tool calls of a response were valid.
     pub(crate) fn learn_tools(&mut self, valid: bool, settings: &Settings, now: Timestamp) {
         self.history.tools(valid, settings, now);
         self.assessed.forget();

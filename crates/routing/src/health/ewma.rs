@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_slow_answers_still_counts() {
+    fn a_burst_of_slow_responses_still_counts() {
         let settings = Settings::default();
         let mut estimate = PeakEwma::default();
         estimate.observe(1.0, &settings, at(0));

@@ -1,4 +1,4 @@
-//! Distributions that can be added up: what an edge reports, what a region merges.
+//! Mergeable histograms, which edges report and regions add up.
 //!
 //! A log-linear histogram in the manner of DDSketch (Masson, Rim, Lee, VLDB 2019) with fixed buckets, so that two histograms are merged by adding
 //! their counts: exactly, in any order and grouping. A quantile is off by at most 2 %. The [`Sketch`](super::sketch) that a decision reads is
@@ -277,12 +277,12 @@ mod tests {
 
         #[test]
         fn a_quantile_is_within_two_percent(values in prop::collection::vec(0.1_f64..600_000.0, 1..300), quantile in 0.0_f64..=1.0) {
-            let answer = of(&values).quantile(quantile).unwrap();
+            let response = of(&values).quantile(quantile).unwrap();
             let mut sorted = values;
             sorted.sort_by(f64::total_cmp);
             let rank = ((quantile * sorted.len() as f64).ceil() as usize).max(1);
             let exact = sorted[rank - 1];
-            prop_assert!((answer / exact - 1.0).abs() < 0.020_001, "{} for {}", answer, exact);
+            prop_assert!((response / exact - 1.0).abs() < 0.020_001, "{} for {}", response, exact);
         }
 
         #[test]

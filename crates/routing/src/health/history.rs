@@ -96,14 +96,14 @@ impl History {
         (total >= u64::from(least.max(1))).then(|| f64::from(ok) / total as f64 * 100.0)
     }
 
-    /// Counts an answer whose tool calls were judged.
+    /// Counts a response whose tool calls were judged.
     pub(crate) fn tools(&mut self, valid: bool, settings: &Settings, now: Timestamp) {
         let tally = self.tools.at(tool_slot(settings), now);
         let count = if valid { &mut tally.ok } else { &mut tally.failed };
         *count = count.saturating_add(1);
     }
 
-    /// Share of the judged answers whose tool calls were all valid; `None` while too few were judged.
+    /// Share of the judged responses whose tool calls were all valid; `None` while too few were judged.
     pub(crate) fn valid_tools(&self, settings: &Settings, now: Timestamp) -> Option<f64> {
         let live = self.tools.live(tool_slot(settings), now);
         let (valid, wrong) = live.fold((0_u64, 0_u64), |(ok, failed), tally| (ok + u64::from(tally.ok), failed + u64::from(tally.failed)));

@@ -33,7 +33,7 @@ impl FailureClass {
         FailureClass::Malformed,
     ];
 
-    /// How much one failure counts: 1, or a half if the account or the answer may be the cause. The local window does the same.
+    /// How much one failure counts: 1, or a half if the account or the response may be the cause. The local window does the same.
     #[must_use]
     pub const fn weight(self) -> f64 {
         match self {
@@ -186,8 +186,8 @@ impl Pending {
     }
 
     /// Counts a probe of the host, and whether it answered.
-    pub(crate) fn host(&mut self, answers: bool) {
-        let count = if answers { &mut self.counts.host_ok } else { &mut self.counts.host_failed };
+    pub(crate) fn host(&mut self, is_reachable: bool) {
+        let count = if is_reachable { &mut self.counts.host_ok } else { &mut self.counts.host_failed };
         *count = count.saturating_add(1);
     }
 

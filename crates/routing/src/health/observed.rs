@@ -136,8 +136,8 @@ pub struct Observations {
     pub edges: u32,
     /// How many of these edges have a breaker that is not closed.
     pub open_breakers: u32,
-    /// Its last answers.
-    pub answers: ResponseCounts,
+    /// Its last responses.
+    pub responses: ResponseCounts,
     /// Failures since the last success at any edge.
     pub failures_in_a_row: u32,
     /// Whether its host answered a probe after the last of these failures; `None` without a probe.
@@ -148,8 +148,8 @@ impl Observations {
     /// Decides which state the endpoint is in. Nothing else decides that.
     #[must_use]
     pub fn state(&self) -> ObservedState {
-        let ResponseCounts { ok, failed } = self.answers;
-        let (all, failed_share) = (ok.saturating_add(failed), self.answers.failed_share());
+        let ResponseCounts { ok, failed } = self.responses;
+        let (all, failed_share) = (ok.saturating_add(failed), self.responses.failed_share());
         let every_breaker_is_open = self.edges > 0 && self.open_breakers >= self.edges;
         let nearly_all_fail = self.failures_in_a_row >= LEAST_IN_A_ROW || (all >= LEAST_IN_A_ROW && failed_share >= DOWN_SHARE);
         if self.drained {
@@ -173,7 +173,7 @@ impl Observations {
 
 /// Fewer failures than a breaker needs: an endpoint that begins to fail loses its traffic before it has five failures in a row.
 const LEAST_IN_A_ROW: u32 = 3;
-/// Nearly all answers.
+/// Nearly all responses.
 const DOWN_SHARE: f64 = 0.9;
 /// A single failure can be chance.
 const LEAST_FAILURES: u32 = 2;

@@ -32,7 +32,7 @@ struct Burst {
 }
 
 impl Pace {
-    /// Learns of an answer and the tokens it used, prompt and completion.
+    /// Learns of a response and the tokens it used, prompt and completion.
     pub(crate) fn used(&mut self, tokens: u64, now: Timestamp) {
         let epoch = slot_of(now);
         let slot = &mut self.used[(epoch % SLOTS as u64) as usize];

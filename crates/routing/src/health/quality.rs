@@ -1,4 +1,4 @@
-//! How good the answers of an endpoint are, and not only whether they come: the tiers of [`Mode::Exacto`](crate::Mode::Exacto) compare this.
+//! How good the responses of an endpoint are, and not only whether they come: the tiers of [`Mode::Exacto`](crate::Mode::Exacto) compare this.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::{Settings, Timestamp};
 pub struct Quality {
     /// Median output tokens per second over five minutes, including the wait for the first token.
     pub speed: Option<f32>,
-    /// Share of the judged answers with tool calls in which every call was valid.
+    /// Share of the judged responses with tool calls in which every call was valid.
     pub tools: Option<f32>,
 }
 

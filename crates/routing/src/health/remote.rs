@@ -45,7 +45,7 @@ pub struct RegionEvidence {
     pub confidence: f64,
 }
 
-/// Makes one piece of evidence of two: success and confidence are those of this edge's own region if it has any evidence, otherwise those of other
+/// Makes one chunk of evidence of two: success and confidence are those of this edge's own region if it has any evidence, otherwise those of other
 /// regions. The verdict is the worse of the two, but only the own region can eject.
 #[must_use]
 pub fn combine(region: RegionEvidence, others: Option<Elsewhere>, received: Timestamp) -> RemoteEvidence {

@@ -1,6 +1,6 @@
 //! Percentiles in constant memory.
 //!
-//! Counts in buckets whose bounds grow by a fixed factor: 2^(1/4), so an answer is off by at most 9 %. That is enough for
+//! Counts in buckets whose bounds grow by a fixed factor: 2^(1/4), so a response is off by at most 9 %. That is enough for
 //! timeouts, for the caller's percentile bounds and for what the public lists show.
 
 use serde::{Deserialize, Serialize};
@@ -162,8 +162,8 @@ mod tests {
             sorted.sort_by(f64::total_cmp);
             let rank = ((quantile * sorted.len() as f64).ceil() as usize).max(1);
             let exact = sorted[rank - 1];
-            let answer = sketch.quantiles([quantile])[0];
-            prop_assert!((answer / exact - 1.0).abs() < 0.1, "{} for {}", answer, exact);
+            let response = sketch.quantiles([quantile])[0];
+            prop_assert!((response / exact - 1.0).abs() < 0.1, "{} for {}", response, exact);
         }
     }
 }

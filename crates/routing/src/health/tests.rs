@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::outcome::Outcome;
-use crate::testing::{World, answer, endpoint, outcome};
+use crate::testing::{World, endpoint, outcome, success};
 use crate::{RateHint, Settings};
 
 fn view(world: &World, name: &str) -> EndpointView {
@@ -95,7 +95,7 @@ fn a_region_wide_ejection_holds_fifteen_seconds_after_its_last_word() {
 fn public_figures_need_enough_requests() {
     let world = World::new(vec![endpoint("a", 1)]);
     for _ in 0..95 {
-        world.observe_outcome("a", &answer(Duration::from_millis(500), 50));
+        world.observe_outcome("a", &success(Duration::from_millis(500), 50));
     }
     assert_eq!(view(&world, "a").succeeded, [None; 4]);
     world.observe("a", AttemptEnd::Server(502), 4);
@@ -117,7 +117,7 @@ fn public_figures_need_enough_requests() {
 #[test]
 fn a_fast_failure_does_not_look_fast() {
     let mut world = World::new(vec![endpoint("a", 1)]);
-    world.observe_outcome("a", &answer(Duration::from_millis(300), 50));
+    world.observe_outcome("a", &success(Duration::from_millis(300), 50));
     let mut failed = Outcome::new(AttemptEnd::Server(503), Duration::from_millis(2));
     failed.retry_after = Some(Duration::from_secs(8));
     world.observe_outcome("a", &failed);
@@ -130,23 +130,23 @@ fn a_fast_failure_does_not_look_fast() {
 fn an_outlier_is_clipped() {
     let mut world = World::new(vec![endpoint("a", 1)]);
     for _ in 0..64 {
-        world.observe_outcome("a", &answer(Duration::from_millis(300), 50));
+        world.observe_outcome("a", &success(Duration::from_millis(300), 50));
         world.pass(Duration::from_millis(20));
     }
-    world.observe_outcome("a", &answer(Duration::from_secs(60), 50));
+    world.observe_outcome("a", &success(Duration::from_secs(60), 50));
     assert!(view(&world, "a").first_token.unwrap() < Duration::from_millis(700));
 }
 
 #[test]
 fn long_prompts_do_not_make_an_endpoint_look_slow_for_short_ones() {
     let mut world = World::new(vec![endpoint("a", 1)]);
-    let mut long = answer(Duration::from_secs(10), 50);
+    let mut long = success(Duration::from_secs(10), 50);
     long.prompt_tokens = 100_000;
     world.observe_outcome("a", &long);
     let borrowed = view(&world, "a").first_token.unwrap();
     assert_eq!(borrowed, Duration::from_secs(2), "borrowed by the usual ratio");
     for _ in 0..20 {
-        world.observe_outcome("a", &answer(Duration::from_millis(300), 50));
+        world.observe_outcome("a", &success(Duration::from_millis(300), 50));
         world.observe_outcome("a", &long);
         world.pass(Duration::from_millis(100));
     }
@@ -173,10 +173,10 @@ fn a_little_left_of_the_rate_limit_lowers_the_weight() {
         Settings { exploration_share: 0.0, ..Settings::default() },
     );
     for name in ["a", "b"] {
-        world.observe_outcome(name, &answer(Duration::from_millis(300), 100));
+        world.observe_outcome(name, &success(Duration::from_millis(300), 100));
     }
     let usual = world.share("a", 1_000, |_| ());
-    let mut hinted = answer(Duration::from_millis(300), 100);
+    let mut hinted = success(Duration::from_millis(300), 100);
     hinted.rate = Some(RateHint { remaining_ratio: 0.01, reset: Some(Duration::from_secs(5)) });
     world.observe_outcome("a", &hinted);
     let little = world.share("a", 1_000, |_| ());

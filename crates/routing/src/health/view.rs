@@ -29,7 +29,7 @@ pub struct EndpointView {
     pub latency_30m: Option<Percentiles>,
     /// Output tokens per second over half an hour, from sending the request to the last token.
     pub throughput_30m: Option<Percentiles>,
-    /// Percent of the judged answers with tool calls in which every call was valid; absent while too few were judged.
+    /// Percent of the judged responses with tool calls in which every call was valid; absent while too few were judged.
     pub valid_tools: Option<f64>,
     /// Attempts in half an hour that say something about the endpoint.
     pub requests_30m: u32,
@@ -104,10 +104,10 @@ impl Health {
 
     /// One credential now.
     pub fn credential_view(&self, credential: CredentialIndex, now: Timestamp) -> CredentialView {
-        let trouble = self.account(credential).and_then(AccountCell::trouble);
+        let block = self.account(credential).and_then(AccountCell::block_reason);
         CredentialView {
-            blocked_until: trouble.map(|(until, _)| until).filter(|until| *until > now),
-            reason: trouble.map(|(_, reason)| reason),
+            blocked_until: block.map(|(until, _)| until).filter(|until| *until > now),
+            reason: block.map(|(_, reason)| reason),
         }
     }
 }

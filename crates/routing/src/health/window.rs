@@ -34,7 +34,7 @@ impl Counts {
     pub(crate) const HARD: Counts = Counts { ok: 0.0, failed: 1.0, missing: 0.0 };
     /// One soft failure: half a failure and half a success, so that it is still one sample.
     pub(crate) const SOFT: Counts = Counts { ok: 0.5, failed: 0.5, missing: 0.0 };
-    /// One answer that the model is unknown.
+    /// One response that the model is unknown.
     pub(crate) const MISSING: Counts = Counts { ok: 0.0, failed: 0.0, missing: 1.0 };
 
     /// Samples that speak about health.

@@ -1,7 +1,7 @@
 //! Hedging: asking a second provider when the first one keeps a request waiting.
 //!
 //! Both providers bill their attempts, so the caller must choose it, and a budget limits it. It is never done for long prompts, for requests with
-//! reasoning, or for answers that are not streamed, whose first byte comes only when everything is written.
+//! reasoning, or for responses that are not streamed, whose first byte comes only when everything is written.
 
 use std::time::Duration;
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn long_prompts_whole_answers_and_thinkers_are_not_hedged() {
+    fn long_prompts_whole_responses_and_thinkers_are_not_hedged() {
         let world = world();
         let asked = |change: &dyn Fn(&mut Intent)| {
             let mut intent = world.intent(1);

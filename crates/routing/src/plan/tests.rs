@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::preferences::SortBy;
-use crate::testing::{MODEL, World, answer, endpoint, outcome, spec};
+use crate::testing::{MODEL, World, endpoint, outcome, spec, success};
 use crate::{
     Affinity, AttemptEnd, CredentialSpec, EndpointIndex, EndpointSpec, Mode, ParameterSet, Preferences, Price, RateHint, Settings, Tier,
     TierChoice,
@@ -190,9 +190,9 @@ fn sort_by_price_is_strict_and_falls_back_upwards() {
 fn sort_by_speed_and_latency_follow_what_was_measured() {
     let mut world = three();
     for _ in 0..20 {
-        world.observe_outcome("a", &answer(Duration::from_millis(900), 30));
-        world.observe_outcome("b", &answer(Duration::from_millis(400), 90));
-        world.observe_outcome("c", &answer(Duration::from_millis(200), 60));
+        world.observe_outcome("a", &success(Duration::from_millis(900), 30));
+        world.observe_outcome("b", &success(Duration::from_millis(400), 90));
+        world.observe_outcome("c", &success(Duration::from_millis(200), 60));
         world.pass(Duration::from_millis(100));
     }
     for seed in 0..50 {
@@ -204,7 +204,7 @@ fn sort_by_speed_and_latency_follow_what_was_measured() {
 #[test]
 fn a_strict_sort_tries_the_unmeasured_once() {
     let world = three();
-    world.observe_outcome("a", &answer(Duration::from_millis(500), 50));
+    world.observe_outcome("a", &success(Duration::from_millis(500), 50));
     let first = world.first(preferring(&world, 1, r#"{"sort":"latency"}"#));
     assert_eq!(first, "b");
 }
@@ -261,7 +261,7 @@ fn dead_accounts_cost_neither_attempts_nor_retries() {
     }
     let good = world.attempt(&mut plan);
     world.end(&mut plan, &good, AttemptEnd::Success);
-    let reason = |credential: u32| world.health.trouble(crate::CredentialIndex::new(credential));
+    let reason = |credential: u32| world.health.block_reason(crate::CredentialIndex::new(credential));
     assert_eq!((0..6).filter_map(reason).count(), 4, "one was only too small for this request");
 }
 
@@ -289,7 +289,7 @@ fn a_new_configuration_lets_one_request_try_a_dead_account() {
     assert!(matches!(next(3).1, Next::Exhausted(_)), "the others wait for it");
     trial.ended(&world.snapshot, &health, &attempt, &outcome(AttemptEnd::Success), world.now);
     assert!(matches!(next(4).1, Next::Attempt(_)) && matches!(next(5).1, Next::Attempt(_)));
-    assert_eq!(health.trouble(attempt.credential), None);
+    assert_eq!(health.block_reason(attempt.credential), None);
 }
 
 #[test]
@@ -429,9 +429,9 @@ fn a_conversation_leaves_an_endpoint_twice_as_slow_as_the_best() {
     endpoints[2].price = Price { cache_read: Some(1), ..endpoints[2].price };
     let mut world = World::new(endpoints);
     for _ in 0..30 {
-        world.observe_outcome("a", &answer(Duration::from_millis(200), 100));
-        world.observe_outcome("b", &answer(Duration::from_millis(200), 100));
-        world.observe_outcome("c", &answer(Duration::from_millis(4_000), 100));
+        world.observe_outcome("a", &success(Duration::from_millis(200), 100));
+        world.observe_outcome("b", &success(Duration::from_millis(200), 100));
+        world.observe_outcome("c", &success(Duration::from_millis(4_000), 100));
         world.pass(Duration::from_millis(200));
     }
     let mut intent = world.intent(1);
@@ -452,7 +452,7 @@ fn the_wait_for_a_first_token_follows_the_endpoint_and_the_deadline() {
     assert_eq!(timeout(&world, 100, "{}"), Duration::from_secs(50), "half of what is left while there is a fallback");
     assert_eq!(timeout(&world, 100, r#"{"only":["a"]}"#), Duration::from_secs(100));
     for _ in 0..64 {
-        world.observe_outcome("a", &answer(Duration::from_secs(4), 50));
+        world.observe_outcome("a", &success(Duration::from_secs(4), 50));
         world.pass(Duration::from_millis(10));
     }
     let mut plan = world.plan(preferring(&world, 1, r#"{"order":["a"]}"#));
@@ -500,7 +500,7 @@ fn a_deadline_that_has_come_stops_the_plan() {
 fn an_endpoint_too_slow_for_the_deadline_is_left_out() {
     let mut world = three();
     for _ in 0..64 {
-        world.observe_outcome("a", &answer(Duration::from_secs(10), 50));
+        world.observe_outcome("a", &success(Duration::from_secs(10), 50));
         world.pass(Duration::from_millis(10));
     }
     for seed in 0..50 {
@@ -515,8 +515,8 @@ fn missed_bounds_move_an_endpoint_to_the_end_and_never_out() {
     let measured = || {
         let mut world = three();
         for _ in 0..10 {
-            world.observe_outcome("a", &answer(Duration::from_secs(3), 20));
-            world.observe_outcome("b", &answer(Duration::from_millis(300), 80));
+            world.observe_outcome("a", &success(Duration::from_secs(3), 20));
+            world.observe_outcome("b", &success(Duration::from_millis(300), 80));
             world.pass(Duration::from_millis(50));
         }
         world

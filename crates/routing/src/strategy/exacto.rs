@@ -1,6 +1,6 @@
 //! Tiers by measured quality, balanced within the best tier: the default for requests with tools.
 //!
-//! Quality is how fast an endpoint writes, and in how many of its answers the tool calls can be carried out. Each measure is compared with the
+//! Quality is how fast an endpoint writes, and in how many of its responses the tool calls can be carried out. Each measure is compared with the
 //! median of the model's endpoints, in units of their usual spread, and only if it is known for enough endpoints. Without any measure, the choice
 //! is the same as the balanced one.
 

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::testing::{World, answer, endpoint};
+use crate::testing::{World, endpoint, success};
 use crate::{AttemptEnd, EndpointSpec, Intent, Settings};
 
 fn mode(mode: Mode) -> impl Fn(&mut Intent) {
@@ -55,8 +55,8 @@ fn balanced_lets_price_and_speed_both_move_traffic() {
     let measured = |cheap_speed, dear_speed| {
         let mut world = quiet(prices(&[("cheap", 1_000_000), ("dear", 1_500_000)]));
         for _ in 0..20 {
-            world.observe_outcome("cheap", &answer(Duration::from_millis(400), cheap_speed));
-            world.observe_outcome("dear", &answer(Duration::from_millis(400), dear_speed));
+            world.observe_outcome("cheap", &success(Duration::from_millis(400), cheap_speed));
+            world.observe_outcome("dear", &success(Duration::from_millis(400), dear_speed));
             world.pass(Duration::from_millis(200));
         }
         world.share("cheap", 4_000, mode(Mode::Balanced))
@@ -70,8 +70,8 @@ fn balanced_lets_price_and_speed_both_move_traffic() {
 fn balanced_does_not_pay_ten_times_for_a_little_speed() {
     let mut world = quiet(prices(&[("cheap", 1_000_000), ("dear", 10_000_000)]));
     for _ in 0..20 {
-        world.observe_outcome("cheap", &answer(Duration::from_millis(500), 50));
-        world.observe_outcome("dear", &answer(Duration::from_millis(400), 60));
+        world.observe_outcome("cheap", &success(Duration::from_millis(500), 50));
+        world.observe_outcome("dear", &success(Duration::from_millis(400), 60));
         world.pass(Duration::from_millis(200));
     }
     let share = world.share("cheap", 2_000, mode(Mode::Balanced));
@@ -82,8 +82,8 @@ fn balanced_does_not_pay_ten_times_for_a_little_speed() {
 fn latency_and_throughput_modes_follow_their_measure_whatever_the_price() {
     let mut world = quiet(prices(&[("quick", 9_000_000), ("steady", 1_000_000)]));
     for _ in 0..20 {
-        world.observe_outcome("quick", &answer(Duration::from_millis(100), 20));
-        world.observe_outcome("steady", &answer(Duration::from_millis(2_000), 200));
+        world.observe_outcome("quick", &success(Duration::from_millis(100), 20));
+        world.observe_outcome("steady", &success(Duration::from_millis(2_000), 200));
         world.pass(Duration::from_millis(200));
     }
     let short = |intent: &mut Intent| {
@@ -113,9 +113,9 @@ fn sticky_spreads_conversations_and_keeps_each() {
     };
     let mut counts = std::collections::BTreeMap::new();
     for key in 0..300 {
-        let home = of(key, 1);
-        assert!((2..5).all(|seed| of(key, seed) == home));
-        *counts.entry(home).or_insert(0) += 1;
+        let preferred = of(key, 1);
+        assert!((2..5).all(|seed| of(key, seed) == preferred));
+        *counts.entry(preferred).or_insert(0) += 1;
     }
     assert!(counts.len() == 3 && counts.values().all(|count| *count > 60), "{counts:?}");
 }
@@ -123,18 +123,18 @@ fn sticky_spreads_conversations_and_keeps_each() {
 #[test]
 fn only_the_lost_endpoints_conversations_move() {
     let world = quiet(prices(&[("a", 1), ("b", 1), ("c", 1)]));
-    let homes = || -> Vec<&str> {
-        let home = |key| {
+    let preferences = || -> Vec<&str> {
+        let preferred = |key| {
             let mut intent = world.intent(1);
             intent.mode = Mode::Sticky;
             intent.affinity = Some(crate::Affinity { key, endpoint: None, placement: crate::Placement::MemoryThenRandom });
             world.first(intent)
         };
-        (0..200).map(home).collect()
+        (0..200).map(preferred).collect()
     };
-    let before = homes();
+    let before = preferences();
     world.observe("b", AttemptEnd::Server(500), 5);
-    for (before, after) in before.into_iter().zip(homes()) {
+    for (before, after) in before.into_iter().zip(preferences()) {
         assert_ne!(after, "b");
         if before != "b" {
             assert_eq!(before, after);
@@ -149,7 +149,7 @@ fn exacto_avoids_the_outlier_and_compares_nobody_among_few() {
         for _ in 0..120 {
             for name in names {
                 let speed = if *name == "slow" { 10 } else { 100 };
-                world.observe_outcome(name, &answer(Duration::from_millis(300), speed));
+                world.observe_outcome(name, &success(Duration::from_millis(300), speed));
             }
             world.pass(Duration::from_millis(500));
         }
@@ -227,7 +227,7 @@ fn edge(dear: u64, seed: u64) -> World {
     let (world, mut rng) = (World::new(endpoints), Rng::with_seed(seed));
     for name in ["cheap", "dear"] {
         for _ in 0..rng.u32(1..100) {
-            world.observe_outcome(name, &answer(Duration::from_millis(rng.u64(300..900)), rng.u32(80..120)));
+            world.observe_outcome(name, &success(Duration::from_millis(rng.u64(300..900)), rng.u32(80..120)));
         }
     }
     world

@@ -1,4 +1,4 @@
-//! The fastest over a long answer: as a mode, the better of two draws; as a sort, the highest median speed.
+//! The fastest over a long response: as a mode, the better of two draws; as a sort, the highest median speed.
 
 use fastrand::Rng;
 

@@ -14,7 +14,7 @@ use traffic::{END, FAULT, MENDED, Scenario};
 
 const OUTAGES: [Scenario; 7] = [
     Scenario::Errors,
-    Scenario::Cuts,
+    Scenario::TruncatedStreams,
     Scenario::StreamsHang,
     Scenario::WholeResponsesHang,
     Scenario::ClientsGiveUp,

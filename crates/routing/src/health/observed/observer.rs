@@ -31,7 +31,7 @@ pub enum Judge {
 impl Observer {
     /// Updates the state of an endpoint.
     pub fn look(&mut self, health: &Health, endpoint: EndpointIndex, drained: bool, judge: Judge, now: Timestamp) {
-        let total = health.answers(endpoint);
+        let total = health.responses(endpoint);
         let new = total.since(std::mem::replace(&mut self.counted, total));
         if new != ResponseCounts::default() {
             self.host_answers = None;
@@ -48,7 +48,7 @@ impl Observer {
                 is_out: confirmed.is_some(),
                 edges: 1,
                 open_breakers: u32::from(health.breaker(endpoint, now) != BreakerState::Closed),
-                answers: self.recent.last(now),
+                responses: self.recent.last(now),
                 failures_in_a_row: self.recent.failures_in_a_row(now),
                 host_answers: self.host_answers,
             }

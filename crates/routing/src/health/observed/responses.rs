@@ -1,4 +1,4 @@
-//! The last answers of an endpoint: the newest twenty, or all of the last minute if these are fewer.
+//! The last responses of an endpoint: the newest twenty, or all of the last minute if these are fewer.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -49,42 +49,42 @@ pub struct RecentResponses {
 }
 
 impl RecentResponses {
-    /// Adds the answers that came in since the last call.
-    pub fn add(&mut self, answers: ResponseCounts, now: Timestamp) {
-        if answers == ResponseCounts::default() {
+    /// Adds the responses that came in since the last call.
+    pub fn add(&mut self, responses: ResponseCounts, now: Timestamp) {
+        if responses == ResponseCounts::default() {
             return;
         }
         // Answers that are added together have no order: if one of them succeeded, we assume that it was the last.
-        if answers.ok > 0 {
+        if responses.ok > 0 {
             (self.failures_in_a_row, self.worked) = (0, now);
         } else {
-            self.failures_in_a_row = self.failures_in_a_row.saturating_add(answers.failed);
+            self.failures_in_a_row = self.failures_in_a_row.saturating_add(responses.failed);
         }
         let second = now.micros() / 1_000_000;
         match self.seconds.back_mut() {
-            Some((newest, sum)) if *newest >= second => sum.add(answers),
-            _ => self.seconds.push_back((second, answers)),
+            Some((newest, sum)) if *newest >= second => sum.add(responses),
+            _ => self.seconds.push_back((second, responses)),
         }
-        let mut newer: u32 = self.seconds.iter().skip(1).map(|(_, answers)| answers.all()).fold(0, u32::saturating_add);
+        let mut newer: u32 = self.seconds.iter().skip(1).map(|(_, responses)| responses.all()).fold(0, u32::saturating_add);
         while newer >= ENOUGH {
             self.seconds.pop_front();
-            newer -= self.seconds.front().map_or(newer, |(_, answers)| answers.all().min(newer));
+            newer -= self.seconds.front().map_or(newer, |(_, responses)| responses.all().min(newer));
         }
         while self.seconds.front().is_some_and(|(of, _)| of + MEMORY_SECONDS <= second) {
             self.seconds.pop_front();
         }
     }
 
-    /// The last answers as of now.
+    /// The last responses as of now.
     #[must_use]
     pub fn last(&self, now: Timestamp) -> ResponseCounts {
         let second = now.micros() / 1_000_000;
         let mut last = ResponseCounts::default();
-        for (_, answers) in self.seconds.iter().rev().take_while(|(of, _)| of + MEMORY_SECONDS > second) {
+        for (_, responses) in self.seconds.iter().rev().take_while(|(of, _)| of + MEMORY_SECONDS > second) {
             if last.all() >= ENOUGH {
                 break;
             }
-            last.add(*answers);
+            last.add(*responses);
         }
         last
     }
@@ -96,7 +96,7 @@ impl RecentResponses {
         if now.since(self.worked) < CHANCE { 0 } else { self.failures_in_a_row }
     }
 
-    /// Forgets all answers, because the endpoint has shown since then that it works.
+    /// Forgets all responses, because the endpoint has shown since then that it works.
     pub fn clear(&mut self) {
         *self = RecentResponses::default();
     }
@@ -104,7 +104,7 @@ impl RecentResponses {
 
 /// If an endpoint has had no success for this long, its failures in a row are not chance.
 const CHANCE: Duration = Duration::from_secs(1);
-/// If there are this many newer answers, older ones say nothing about the present.
+/// If there are this many newer responses, older ones say nothing about the present.
 const ENOUGH: u32 = 20;
 /// Older answers say nothing about the present. Longer than the wait between two attempts at an endpoint that is down.
 const MEMORY_SECONDS: u64 = 60;

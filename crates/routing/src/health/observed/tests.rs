@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::Timestamp;
 
-fn answers(ok: u32, failed: u32) -> ResponseCounts {
+fn responses(ok: u32, failed: u32) -> ResponseCounts {
     ResponseCounts { ok, failed }
 }
 
@@ -13,7 +13,7 @@ fn second(second: u64) -> Timestamp {
 
 #[test]
 fn each_state_has_its_reason() {
-    let seen = |ok, failed| Observations { edges: 4, answers: answers(ok, failed), ..Observations::default() };
+    let seen = |ok, failed| Observations { edges: 4, responses: responses(ok, failed), ..Observations::default() };
     let cases = [
         ("nobody asked", seen(0, 0), ObservedState::Unknown),
         ("all work", seen(20, 0), ObservedState::Up),
@@ -45,27 +45,27 @@ fn each_state_has_its_reason() {
 }
 
 #[test]
-fn only_the_newest_answers_speak_and_no_old_ones() {
+fn only_the_newest_responses_speak_and_no_old_ones() {
     let mut recent = RecentResponses::default();
-    recent.add(answers(0, 15), second(10));
-    recent.add(answers(3, 0), second(30));
-    assert_eq!(recent.last(second(30)), answers(3, 15));
-    recent.add(answers(0, 2), second(30));
-    recent.add(answers(0, 1), second(30));
+    recent.add(responses(0, 15), second(10));
+    recent.add(responses(3, 0), second(30));
+    assert_eq!(recent.last(second(30)), responses(3, 15));
+    recent.add(responses(0, 2), second(30));
+    recent.add(responses(0, 1), second(30));
     assert_eq!([30, 31, 9_000].map(|now| recent.failures_in_a_row(second(now))), [0, 3, 3]);
-    recent.add(answers(20, 0), second(31));
-    assert_eq!(recent.last(second(31)), answers(20, 0), "twenty newer ones");
-    assert_eq!(recent.last(second(90)), answers(20, 0));
-    assert_eq!(recent.last(second(91)), answers(0, 0), "a minute old");
+    recent.add(responses(20, 0), second(31));
+    assert_eq!(recent.last(second(31)), responses(20, 0), "twenty newer ones");
+    assert_eq!(recent.last(second(90)), responses(20, 0));
+    assert_eq!(recent.last(second(91)), responses(0, 0), "a minute old");
     for now in 100..1_000 {
-        recent.add(answers(1, 0), second(now));
+        recent.add(responses(1, 0), second(now));
     }
-    assert_eq!(recent.last(second(999)), answers(20, 0));
+    assert_eq!(recent.last(second(999)), responses(20, 0));
 }
 
 #[test]
 fn counts_that_began_anew_still_tell_what_is_new() {
-    assert_eq!(answers(4, 7).since(answers(u32::MAX, 5)), answers(5, 2));
+    assert_eq!(responses(4, 7).since(responses(u32::MAX, 5)), responses(5, 2));
 }
 
 #[test]

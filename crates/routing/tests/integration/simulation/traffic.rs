@@ -16,7 +16,7 @@ pub(super) const DEADLINE: f64 = 600.0;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scenario {
     Errors,
-    Cuts,
+    TruncatedStreams,
     StreamsHang,
     WholeResponsesHang,
     /// As before, and clients give up after 20 s.
@@ -73,7 +73,7 @@ impl Scenario {
                 model: cumulative.partition_point(|sum| *sum < point),
                 tenant,
                 is_streamed: match self {
-                    Scenario::Cuts | Scenario::StreamsHang | Scenario::Stalls => true,
+                    Scenario::TruncatedStreams | Scenario::StreamsHang | Scenario::Stalls => true,
                     Scenario::WholeResponsesHang | Scenario::ClientsGiveUp => false,
                     _ => rng.f64() < 0.7,
                 },
@@ -109,7 +109,7 @@ impl Scenario {
             _ if rng.f64() < 0.005 => error,
             _ if !is_during || provider != ALPHA => healthy,
             Scenario::Errors => error,
-            Scenario::Cuts => Behavior { ends_at: first_token + 0.1, end: AttemptEnd::Cut, ..healthy },
+            Scenario::TruncatedStreams => Behavior { ends_at: first_token + 0.1, end: AttemptEnd::Cut, ..healthy },
             Scenario::StreamsHang | Scenario::WholeResponsesHang | Scenario::ClientsGiveUp => {
                 Behavior { first_token: f64::INFINITY, ends_at: f64::INFINITY, ..healthy }
             }
