@@ -68,12 +68,12 @@ impl DevCa {
             DevCertificates { ca_cert_path: dir.join("ca.pem"), cert_path: dir.join("localhost.pem"), key_path: dir.join("localhost.key") };
         let ca_key_path = dir.join("ca.key");
         make_private_directory(dir)?;
-        let authority = match CertificateAuthority::read(&paths.ca_cert_path, &ca_key_path, unix_now) {
-            Some(authority) => authority,
+        let ca = match CertificateAuthority::read(&paths.ca_cert_path, &ca_key_path, unix_now) {
+            Some(ca) => ca,
             None => CertificateAuthority::make(unix_now)?.write(&paths.ca_cert_path, &ca_key_path)?,
         };
-        if !leaf_is_good(&paths, &authority, unix_now) {
-            let (cert, key) = authority.issue(unix_now)?;
+        if !leaf_is_good(&paths, &ca, unix_now) {
+            let (cert, key) = ca.issue(unix_now)?;
             // The key first: between the two writes a reader sees a mismatch, which it reports, rather than an old pair for ever.
             write_atomically(&paths.key_path, key.as_bytes(), PRIVATE)?;
             write_atomically(&paths.cert_path, cert.as_bytes(), PUBLIC)?;
@@ -100,8 +100,8 @@ impl CertificateAuthority {
 
     fn make(unix_now: u64) -> Result<Self, DevCaError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let mut params = authority_params();
-        set_validity(&mut params, unix_now, AUTHORITY_LIFE);
+        let mut params = ca_params();
+        set_validity(&mut params, unix_now, CA_LIFETIME);
         let cert_pem = params.self_signed(&key)?.pem();
         Ok(Self { cert_pem, key })
     }
@@ -123,13 +123,13 @@ impl CertificateAuthority {
         params.use_authority_key_identifier_extension = true;
         set_validity(&mut params, unix_now, LEAF_LIFE);
         // Name and key are all that a signature takes from the authority, so its certificate need not be parsed back.
-        let issuer = Issuer::new(authority_params(), &self.key);
+        let issuer = Issuer::new(ca_params(), &self.key);
         let cert = params.signed_by(&key, &issuer)?;
         Ok((cert.pem(), key.serialize_pem()))
     }
 }
 
-fn authority_params() -> CertificateParams {
+fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "Tidegate development authority");
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -138,7 +138,7 @@ fn authority_params() -> CertificateParams {
 }
 
 /// Whether the leaf is there, matches its key, comes from this authority and lasts.
-fn leaf_is_good(paths: &DevCertificates, authority: &CertificateAuthority, unix_now: u64) -> bool {
+fn leaf_is_good(paths: &DevCertificates, ca: &CertificateAuthority, unix_now: u64) -> bool {
     let read = || {
         let cert = fs::read(&paths.cert_path).ok()?;
         let key = KeyPair::from_pem(&fs::read_to_string(&paths.key_path).ok()?).ok()?;
@@ -147,7 +147,7 @@ fn leaf_is_good(paths: &DevCertificates, authority: &CertificateAuthority, unix_
     let Some((der, key)) = read() else {
         return false;
     };
-    belongs_and_lasts(&der, &key, unix_now) && authority.signed(&der, unix_now)
+    belongs_and_lasts(&der, &key, unix_now) && ca.signed(&der, unix_now)
 }
 
 impl CertificateAuthority {
@@ -229,7 +229,7 @@ const PRIVATE: u32 = 0o600;
 const PUBLIC: u32 = 0o644;
 const A_DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Long, because trusting it again is manual work.
-const AUTHORITY_LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
+const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 /// Operating systems refuse leaves that live longer than 825 days (Apple, since 2019).
 const LEAF_LIFE: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// A development server may run for weeks after its start.

@@ -107,7 +107,7 @@ impl Tasks {
 
     /// How many tasks run.
     pub fn len(&self) -> usize {
-        self.set.members.lock().len()
+        self.set.entries.lock().len()
     }
 
     /// Whether no task runs.
@@ -175,7 +175,7 @@ impl std::error::Error for Unfinished {}
 
 #[derive(Debug, Default)]
 struct TaskSet {
-    members: Mutex<HashMap<u64, TaskEntry>>,
+    entries: Mutex<HashMap<u64, TaskEntry>>,
     next_id: AtomicU64,
     panics: AtomicU64,
     emptied: Notify,
@@ -192,25 +192,25 @@ impl TaskSet {
     /// Joins before the task starts: it may end before its starter runs on, and must find itself in the set to leave it.
     fn join(set: &Arc<Self>, name: &'static str) -> Membership {
         let id = set.next_id.fetch_add(1, Ordering::Relaxed);
-        set.members.lock().insert(id, TaskEntry { name, abort: None });
+        set.entries.lock().insert(id, TaskEntry { name, abort: None });
         Membership { set: Arc::clone(set), id, name }
     }
 
     fn started(&self, id: u64, task: &JoinHandle<()>) {
-        if let Some(member) = self.members.lock().get_mut(&id) {
+        if let Some(member) = self.entries.lock().get_mut(&id) {
             member.abort = Some(task.abort_handle());
         }
     }
 
     fn running(&self) -> Vec<(&'static str, usize)> {
-        let mut names: Vec<&'static str> = self.members.lock().values().map(|m| m.name).collect();
+        let mut names: Vec<&'static str> = self.entries.lock().values().map(|m| m.name).collect();
         names.sort_unstable();
         names.chunk_by(|a, b| a == b).filter_map(|same| Some((*same.first()?, same.len()))).collect()
     }
 
     fn abort_all(&self) {
         // Collected first: an abort may drop the task on this thread, and the drop leaves the set.
-        let handles: Vec<AbortHandle> = self.members.lock().values().filter_map(|m| m.abort.clone()).collect();
+        let handles: Vec<AbortHandle> = self.entries.lock().values().filter_map(|m| m.abort.clone()).collect();
         for handle in handles {
             handle.abort();
         }
@@ -249,9 +249,9 @@ impl Drop for Membership {
             tracing::error!(task = self.name, "a task panicked");
         }
         let emptied = {
-            let mut members = self.set.members.lock();
-            members.remove(&self.id);
-            members.is_empty()
+            let mut entries = self.set.entries.lock();
+            entries.remove(&self.id);
+            entries.is_empty()
         };
         if emptied {
             self.set.emptied.notify_waiters();

@@ -16,7 +16,7 @@ use rcgen::{
     SanType,
 };
 
-use super::{AUTHORITY_LIFE, DevCaError, PRIVATE, PUBLIC, make_private_directory, set_validity, write_atomically};
+use super::{CA_LIFETIME, DevCaError, PRIVATE, PUBLIC, make_private_directory, set_validity, write_atomically};
 use crate::mesh::{IdentityFiles, MeshName, NameError, Role};
 use crate::tls::{TlsError, describe};
 
@@ -103,7 +103,7 @@ impl MeshCa {
         make_private_directory(dir)?;
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let mut params = params(trust)?;
-        set_validity(&mut params, unix_now, AUTHORITY_LIFE);
+        set_validity(&mut params, unix_now, CA_LIFETIME);
         let cert_pem = params.self_signed(&key)?.pem();
         write_atomically(&key_path, key.serialize_pem().as_bytes(), PRIVATE)?;
         write_atomically(&cert_path, cert_pem.as_bytes(), PUBLIC)?;
@@ -118,7 +118,7 @@ impl MeshCa {
         let unusable = |path: &Path, problem: String| MeshCaError::Unusable { path: path.to_owned(), problem };
         let key = KeyPair::from_pem(&key_pem).map_err(|error| unusable(&key_path, format!("not a private key: {error}")))?;
         let described = describe(&cert_path)?;
-        let trust = match described.first().map(|authority| authority.uris.as_slice()) {
+        let trust = match described.first().map(|ca| ca.uris.as_slice()) {
             Some([uri]) => uri.strip_prefix("spiffe://").map(str::to_owned),
             _ => None,
         };

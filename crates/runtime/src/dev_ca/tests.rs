@@ -27,7 +27,7 @@ fn certificates_are_private_made_once_and_verify() {
 }
 
 #[test]
-fn an_expiring_leaf_is_renewed_by_the_same_authority() {
+fn an_expiring_leaf_is_renewed_by_the_same_ca() {
     let home = tempfile::tempdir().unwrap();
     let paths = DevCa::ensure_at(home.path(), NOW).unwrap();
     let first = read_all(&paths);
@@ -36,8 +36,8 @@ fn an_expiring_leaf_is_renewed_by_the_same_authority() {
     let second = read_all(&paths);
     assert_eq!(second[0], first[0]);
     assert!(second[1] != first[1] && second[2] != first[2]);
-    let authority = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), later).unwrap();
-    assert!(leaf_is_good(&paths, &authority, later));
+    let ca = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), later).unwrap();
+    assert!(leaf_is_good(&paths, &ca, later));
 }
 
 #[test]
@@ -53,8 +53,8 @@ fn broken_files_are_replaced() {
     DevCa::ensure_at(home.path(), NOW).unwrap();
     let third = read_all(&paths);
     assert_ne!(third[0], first[0]);
-    let authority = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), NOW).unwrap();
-    assert!(leaf_is_good(&paths, &authority, NOW));
+    let ca = CertificateAuthority::read(&paths.ca_cert_path, &home.path().join("ca.key"), NOW).unwrap();
+    assert!(leaf_is_good(&paths, &ca, NOW));
 }
 
 #[test]

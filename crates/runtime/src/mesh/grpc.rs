@@ -24,7 +24,7 @@ pub struct ChannelOptions {
     pub timeout: Option<Duration>,
     /// Time without traffic after which a ping is sent, also while no call runs.
     pub keep_alive_interval: Duration,
-    /// Time without an answer to a ping after which the connection counts as dead.
+    /// Time without a response to a ping after which the connection counts as dead.
     pub keep_alive_timeout: Duration,
     /// HTTP/2 window of one stream, bytes.
     pub stream_window: u32,
@@ -67,7 +67,7 @@ pub fn channel(dial: Arc<dyn Dial>, address: impl Into<String>, expect: Expect, 
 pub fn server() -> Server {
     let options = ChannelOptions::default();
     Server::builder()
-        // Listeners offer both versions of HTTP. A tool that takes the older one then gets an answer that it can read.
+        // Listeners offer both versions of HTTP. A tool that takes the older one then gets a response that it can read.
         .accept_http1(true)
         .max_connection_age(ASK_TO_MOVE.mul_f64(0.8 + 0.2 * fastrand::f64()))
         .max_connection_age_grace(MOVE_GRACE)

@@ -60,7 +60,7 @@ impl Identity {
     /// Reads the files. `overlap` is how long an authority is still trusted after it left the files; it is kept in memory only, so a
     /// restart trusts only what is in the files. `unix_now` is the time that expiry is judged by, seconds.
     pub fn load(files: IdentityFiles, overlap: Duration, unix_now: u64) -> Result<Arc<Self>, TlsError> {
-        let trust = Trust::build(read_authorities(&files.authorities)?, HashMap::new())?;
+        let trust = Trust::build(read_ca_certificates(&files.authorities)?, HashMap::new())?;
         let leaf = Leaf::build(&files.pair, material::read_certificates(&files.pair.cert)?, &trust, unix_now)?;
         let name = leaf.name.clone();
         let state = ArcSwap::from_pointee(State { trust: Arc::new(trust), leaf: Arc::new(leaf) });
@@ -156,12 +156,12 @@ impl Identity {
 
     /// `None` when nothing changed.
     fn renew_trust(&self, current: &Trust, unix_now: u64) -> Result<Option<Trust>, TlsError> {
-        let listed = read_authorities(&self.files.authorities)?;
+        let listed = read_ca_certificates(&self.files.authorities)?;
         let mut retired = current.retired.clone();
-        for gone in current.listed.iter().filter(|authority| !listed.contains(authority)) {
+        for gone in current.listed.iter().filter(|ca| !listed.contains(ca)) {
             retired.insert(gone.clone(), unix_now.saturating_add(self.overlap.as_secs()));
         }
-        retired.retain(|authority, until| *until > unix_now && !listed.contains(authority));
+        retired.retain(|ca, until| *until > unix_now && !listed.contains(ca));
         if listed == current.listed && retired == current.retired {
             return Ok(None);
         }
@@ -208,8 +208,8 @@ pub(super) struct Trust {
 impl Trust {
     fn build(listed: Vec<CertificateDer<'static>>, retired: HashMap<CertificateDer<'static>, u64>) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
-        for authority in listed.iter().chain(retired.keys()) {
-            roots.add(authority.clone()).map_err(|error| TlsError::Config(format!("an authority of the mesh: {error}")))?;
+        for ca in listed.iter().chain(retired.keys()) {
+            roots.add(ca.clone()).map_err(|error| TlsError::Config(format!("an authority of the mesh: {error}")))?;
         }
         let callers = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider())
             .build()
@@ -268,7 +268,7 @@ impl Leaf {
 }
 
 /// All certificates of the files, each once, in a fixed order.
-fn read_authorities(paths: &[PathBuf]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn read_ca_certificates(paths: &[PathBuf]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let mut all = Vec::new();
     for path in paths {
         all.extend(material::read_certificates(path)?);

@@ -112,11 +112,11 @@ mod tests {
         assert_eq!(talk(&Security::Plain, &Security::Plain, &tasks).await, None);
 
         let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
-        let authority = MeshCa::create(dir.path(), "mesh.test", false, clock.unix_seconds()).unwrap();
+        let ca = MeshCa::create(dir.path(), "mesh.test", false, clock.unix_seconds()).unwrap();
         let secured = |role: Role| {
             let name = MeshName::new("mesh.test", "eu", role, role.as_str()).unwrap();
             let options = LeafOptions { dns: Vec::new(), ips: Vec::new(), life: Duration::from_secs(3_600) };
-            let issued = authority.issue(&dir.path().join(role.as_str()), &name, &options, clock.unix_seconds()).unwrap();
+            let issued = ca.issue(&dir.path().join(role.as_str()), &name, &options, clock.unix_seconds()).unwrap();
             Security::mtls(issued.files, &Registry::new(), clock, &tasks).unwrap()
         };
         let (control, edge) = (secured(Role::Control), secured(Role::Edge));

@@ -65,7 +65,7 @@ impl KekStore {
     /// Asks the source, again and again for a while: a key management service may be away for a moment when a whole mesh starts. Blocks.
     ///
     /// # Errors
-    /// The last answer of the source.
+    /// The last response of the source.
     pub fn open(source: KekSource) -> Result<KekStore, KekError> {
         let mut pauses = RETRY_PAUSES.iter();
         loop {
@@ -103,7 +103,7 @@ impl KekStore {
     }
 
     fn ask_again(&self) -> Arc<Keyring> {
-        // Others wait for the same answer.
+        // Others wait for the same response.
         let mut held = self.held.lock();
         if held.asked.elapsed() >= ASK_EVERY {
             match self.source.read() {

@@ -17,7 +17,7 @@ pub struct CertificateDescription {
     /// Distinguished name of who signed it.
     pub issuer: String,
     /// Whether it may sign others.
-    pub authority: bool,
+    pub is_ca: bool,
     /// URI names, as they stand there.
     pub uris: Vec<String>,
     /// DNS names, as they stand there.
@@ -46,7 +46,7 @@ fn description(path: &Path, der: &[u8]) -> Result<CertificateDescription, TlsErr
     let mut described = CertificateDescription {
         subject: parsed.subject().to_string(),
         issuer: parsed.issuer().to_string(),
-        authority: parsed.is_ca(),
+        is_ca: parsed.is_ca(),
         uris: Vec::new(),
         dns: Vec::new(),
         ips: Vec::new(),

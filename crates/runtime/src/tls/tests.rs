@@ -44,26 +44,26 @@ impl CertificateAuthority {
 
 struct Setup {
     dir: tempfile::TempDir,
-    authority: CertificateAuthority,
+    ca: CertificateAuthority,
 }
 
 impl Setup {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let authority = CertificateAuthority::new(dir.path());
-        Self { dir, authority }
+        let ca = CertificateAuthority::new(dir.path());
+        Self { dir, ca }
     }
 
     fn pair(&self, stem: &str, names: &[&str]) -> CertificateFiles {
         let files =
             CertificateFiles { cert: self.dir.path().join(format!("{stem}.pem")), key: self.dir.path().join(format!("{stem}.key")) };
-        self.authority.write(&files, names, NOW + 10 * YEAR);
+        self.ca.write(&files, names, NOW + 10 * YEAR);
         files
     }
 
     fn client(&self, identity: Option<CertificateFiles>) -> Arc<ClientConfig> {
         let options = ClientTlsOptions {
-            extra_roots: vec![self.authority.pem.clone()],
+            extra_roots: vec![self.ca.pem.clone()],
             trusted: TrustedRoots::OnlyExtra,
             identity,
             ..ClientTlsOptions::default()
@@ -142,7 +142,7 @@ async fn sessions_are_resumed_in_both_versions() {
     let tls13 = setup.client(None);
     let tls12 = {
         let mut roots = rustls::RootCertStore::empty();
-        roots.add(material::read_certificates(&setup.authority.pem).unwrap().remove(0)).unwrap();
+        roots.add(material::read_certificates(&setup.ca.pem).unwrap().remove(0)).unwrap();
         let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
         Arc::new(builder.with_root_certificates(roots).with_no_client_auth())
     };
@@ -158,8 +158,7 @@ async fn sessions_are_resumed_in_both_versions() {
 async fn a_client_without_a_certificate_is_refused_where_one_is_asked_for() {
     let setup = Setup::new();
     let store = CertificateStore::load(vec![setup.pair("one", &["localhost"])], NOW).unwrap();
-    let options =
-        ServerTlsOptions { client_ca: Some(setup.authority.pem.clone()), min_version: TlsVersion::Tls13, ..ServerTlsOptions::default() };
+    let options = ServerTlsOptions { client_ca: Some(setup.ca.pem.clone()), min_version: TlsVersion::Tls13, ..ServerTlsOptions::default() };
     let server = server_config(&store, &options).unwrap();
     assert!(connect(&server, &setup.client(None), "localhost").await.is_err());
     let identity = setup.pair("caller", &["caller.example.org"]);
@@ -180,14 +179,14 @@ async fn a_renewed_pair_is_shown_and_a_bad_one_is_not() {
     let other = setup.pair("other", &["localhost"]);
     fs::copy(&other.cert, &files.cert).unwrap();
     assert!(matches!(reloader.reload_now().errors[..], [TlsError::Mismatch { .. }]));
-    setup.authority.write(&files, &["localhost"], 1_000_000_000);
+    setup.ca.write(&files, &["localhost"], 1_000_000_000);
     assert!(matches!(reloader.reload_now().errors[..], [TlsError::Expired { not_after: 1_000_000_000, .. }]));
     fs::write(&files.cert, "no certificate").unwrap();
     assert!(matches!(reloader.reload_now().errors[..], [TlsError::Content { .. }]));
     let client = setup.client(None);
     assert_eq!(connect(&server, &client, "localhost").await.unwrap().leaf, before);
 
-    setup.authority.write(&files, &["localhost"], NOW + 9 * YEAR);
+    setup.ca.write(&files, &["localhost"], NOW + 9 * YEAR);
     assert_eq!(reloader.reload_now().replaced[0].not_after, NOW + 9 * YEAR);
     // A fresh client, because the other one may resume and then sees what it saw.
     let seen = connect(&server, &setup.client(None), "localhost").await.unwrap();
@@ -208,7 +207,7 @@ async fn polling_finds_a_renewal_and_ends_with_the_tasks() {
     let store = CertificateStore::load(vec![files.clone()], NOW).unwrap();
     let tasks = Tasks::new();
     Reloader::new(Arc::clone(&store), Clock::start()).start(Duration::from_millis(1), &tasks);
-    setup.authority.write(&files, &["localhost"], NOW + 8 * YEAR);
+    setup.ca.write(&files, &["localhost"], NOW + 8 * YEAR);
     let renewed = async {
         while store.certificates()[0].not_after != NOW + 8 * YEAR {
             tokio::task::yield_now().await;

@@ -24,11 +24,11 @@ impl UnaryService<String> for Echo {
     type Future = std::future::Ready<Result<tonic::Response<String>, Status>>;
 
     fn call(&mut self, request: tonic::Request<String>) -> Self::Future {
-        let answer = match request.extensions().get::<Peer>() {
+        let response = match request.extensions().get::<Peer>() {
             Some(peer) => Ok(tonic::Response::new(format!("{peer} said {}", request.get_ref()))),
             None => Err(Status::internal("no peer")),
         };
-        std::future::ready(answer)
+        std::future::ready(response)
     }
 }
 
@@ -69,19 +69,19 @@ async fn listen() -> (PlainListener, SocketAddr) {
 }
 
 #[tokio::test]
-async fn a_call_arrives_with_its_peer_and_is_answered() {
+async fn a_call_arrives_with_its_peer_and_gets_a_response() {
     let tasks = Tasks::new();
     let (listener, address) = listen().await;
     serve(Arc::new(listener), &tasks);
     let channel = channel(Arc::new(PlainDialer::default()), address.to_string(), Expect::role(Role::Control), ChannelOptions::default());
-    let answer = call(&channel, "hello").await.unwrap();
-    assert!(answer.starts_with("127.0.0.1:") && answer.ends_with(" said hello"), "{answer}");
+    let response = call(&channel, "hello").await.unwrap();
+    assert!(response.starts_with("127.0.0.1:") && response.ends_with(" said hello"), "{response}");
     drop(channel);
     tasks.close(LONG).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_channel_outlives_its_server_and_says_why_nobody_answers() {
+async fn a_channel_outlives_its_server_and_says_why_nobody_responds() {
     let tasks = Tasks::new();
     let (listener, address) = listen().await;
     serve(Arc::new(listener), &tasks);
@@ -103,14 +103,14 @@ async fn a_channel_outlives_its_server_and_says_why_nobody_answers() {
 
     let again = Tasks::new();
     serve(Arc::new(PlainListener::new(tokio::net::TcpListener::bind(address).await.unwrap())), &again);
-    let answer = tokio::time::timeout(LONG, async {
+    let response = tokio::time::timeout(LONG, async {
         loop {
-            if let Ok(answer) = call(&channel, "three").await {
-                return answer;
+            if let Ok(response) = call(&channel, "three").await {
+                return response;
             }
         }
     });
-    assert!(answer.await.unwrap().ends_with("said three"));
+    assert!(response.await.unwrap().ends_with("said three"));
     drop(channel);
     again.close(LONG).await.unwrap();
 }

@@ -63,7 +63,7 @@ impl PeerFiles {
     }
 
     fn trust(&self, authorities: &[&CertificateAuthority]) {
-        let bundle: String = authorities.iter().map(|authority| authority.pem.as_str()).collect();
+        let bundle: String = authorities.iter().map(|ca| ca.pem.as_str()).collect();
         fs::write(self.dir.path().join("ca.crt"), bundle).unwrap();
     }
 
@@ -154,9 +154,8 @@ fn edges() -> Admit {
 
 #[tokio::test]
 async fn two_members_of_one_mesh_talk_and_know_each_other() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
     let (mut ours, (mut theirs, peer)) = (dialled.unwrap(), accepted.unwrap());
@@ -174,9 +173,8 @@ async fn two_members_of_one_mesh_talk_and_know_each_other() {
 
 #[tokio::test]
 async fn a_handshake_that_began_before_the_stop_is_finished() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let socket = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     let state = client.load().state();
@@ -196,15 +194,15 @@ async fn a_handshake_that_began_before_the_stop_is_finished() {
 
 #[tokio::test]
 async fn what_a_caller_may_not_do_is_said_on_both_sides() {
-    let authority = CertificateAuthority::new("one");
-    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]).load();
+    let ca = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]).load();
     let table = [
         ("spiffe://other.test/region/eu/edge/e1", "trust_domain", "is of trust domain other.test, another mesh; ours is mesh.test"),
         ("spiffe://mesh.test/region/eu/admin/a", "role", "has role admin; this listener admits edge"),
         (US_EDGE, "region", "is in region us; this listener admits eu only"),
     ];
     for (name, class, words) in table {
-        let client = PeerFiles::new(&authority, &[name], &[&authority]);
+        let client = PeerFiles::new(&ca, &[name], &[&ca]);
         let pair = Pair::new(Arc::clone(&server), edges(), client.load()).await;
         // The dialling side finds another trust domain by itself too, and says so first.
         let (dial_class, theirs) = if class == "trust_domain" { ("trust_domain", "it refused us too: ") } else { ("peer", "refused us: ") };
@@ -216,14 +214,14 @@ async fn what_a_caller_may_not_do_is_said_on_both_sides() {
 
 #[tokio::test]
 async fn what_a_server_is_not_is_said_on_both_sides() {
-    let authority = CertificateAuthority::new("one");
-    let client = PeerFiles::new(&authority, &[EU_EDGE], &[&authority]).load();
+    let ca = CertificateAuthority::new("one");
+    let client = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]).load();
     let table = [
         ("spiffe://mesh.test/region/eu/edge/e9", "role", "has role edge; the caller wants control"),
         ("spiffe://mesh.test/region/us/control/c9", "region", "is in region us; the caller wants eu only"),
     ];
     for (name, class, words) in table {
-        let server = PeerFiles::new(&authority, &[name], &[&authority]);
+        let server = PeerFiles::new(&ca, &[name], &[&ca]);
         let pair = Pair::new(server.load(), edges(), Arc::clone(&client)).await;
         let error = pair.refused(control(), "peer", class).await;
         let text = error.to_string();
@@ -235,14 +233,14 @@ async fn what_a_server_is_not_is_said_on_both_sides() {
 
 #[tokio::test]
 async fn a_certificate_must_have_exactly_one_name() {
-    let authority = CertificateAuthority::new("one");
+    let ca = CertificateAuthority::new("one");
     for (uris, words) in [(&[EU_EDGE, US_EDGE][..], "has 2 URI names"), (&["https://example.org/"][..], "is not of the form spiffe://")] {
-        let broken = PeerFiles::new(&authority, uris, &[&authority]);
-        // Such an identity does not even load, so the connection is made with the pieces of a good one.
+        let broken = PeerFiles::new(&ca, uris, &[&ca]);
+        // Such an identity does not even load, so the connection is made with the chunks of a good one.
         let error = broken.load_at(now()).unwrap_err().to_string();
         assert!(error.contains(words) && error.contains("tls.crt"), "{error}");
 
-        let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
+        let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
         let pair = Pair::new(server.load(), edges(), server.load()).await;
         let files = IdentityFiles::in_dir(broken.dir.path()).pair;
         let stranger = crate::tls::ClientTlsOptions {
@@ -265,7 +263,7 @@ async fn a_certificate_must_have_exactly_one_name() {
 }
 
 #[tokio::test]
-async fn another_authority_is_not_believed_by_either_side() {
+async fn another_ca_is_not_believed_by_either_side() {
     let (ours, other) = (CertificateAuthority::new("ours"), CertificateAuthority::new("other"));
     // The server does not trust the client.
     let server = PeerFiles::new(&ours, &[EU_CONTROL], &[&ours]);
@@ -293,10 +291,9 @@ async fn another_authority_is_not_believed_by_either_side() {
 
 #[tokio::test]
 async fn an_expired_certificate_is_refused_and_named() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
-    authority.issue(client.dir.path(), &[EU_EDGE], now() - DAY);
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
+    ca.issue(client.dir.path(), &[EU_EDGE], now() - DAY);
     assert!(matches!(client.load_at(now()), Err(TlsError::Expired { .. })));
     // It was good when this process started, and was never renewed.
     let pair = Pair::new(server.load(), edges(), client.load_at(now() - 2 * DAY).unwrap()).await;
@@ -308,12 +305,11 @@ async fn an_expired_certificate_is_refused_and_named() {
 /// Two leaves that end within seconds: what is open goes on for as long as it would, and nothing new is opened with them.
 #[tokio::test]
 async fn a_certificate_that_expires_ends_nothing_that_is_open() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let ends = now() + 3;
     for (member, uri) in [(&server, EU_CONTROL), (&client, EU_EDGE)] {
-        authority.issue(member.dir.path(), &[uri], ends);
+        ca.issue(member.dir.path(), &[uri], ends);
     }
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let (near, far) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -341,14 +337,14 @@ async fn a_certificate_that_expires_ends_nothing_that_is_open() {
 
 #[tokio::test]
 async fn who_does_not_speak_tls_is_told_apart() {
-    let authority = CertificateAuthority::new("one");
-    let member = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
+    let ca = CertificateAuthority::new("one");
+    let member = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     let pair = Pair::new(member.load(), edges(), member.load()).await;
     let mut plain = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-    // The answer is an alert, which is not HTTP, and then the end.
-    let mut answer = Vec::new();
-    let _ = plain.read_to_end(&mut answer).await;
+    // The response is an alert, which is not HTTP, and then the end.
+    let mut response = Vec::new();
+    let _ = plain.read_to_end(&mut response).await;
     drop(plain);
     pair.accepting.wait_refused("accept", "protocol").await;
 
@@ -367,10 +363,10 @@ async fn who_does_not_speak_tls_is_told_apart() {
 /// `curl` and its like offer `http/1.1` and know nothing of verdicts.
 #[tokio::test]
 async fn an_ordinary_tool_is_judged_the_same_way() {
-    let authority = CertificateAuthority::new("one");
-    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
+    let ca = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     for (name, may) in [(EU_EDGE, true), (US_EDGE, false)] {
-        let tool = PeerFiles::new(&authority, &[name], &[&authority]);
+        let tool = PeerFiles::new(&ca, &[name], &[&ca]);
         let pair = Pair::new(server.load(), edges(), tool.load()).await;
         let state = tool.load().state();
         let mut config = client_config(&state, PeerVerifier::new(Arc::clone(&state))).unwrap();
@@ -399,8 +395,8 @@ async fn an_ordinary_tool_is_judged_the_same_way() {
 
 #[tokio::test]
 async fn who_shows_no_certificate_is_refused() {
-    let authority = CertificateAuthority::new("one");
-    let server = PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]);
+    let ca = CertificateAuthority::new("one");
+    let server = PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]);
     let pair = Pair::new(server.load(), edges(), server.load()).await;
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -421,17 +417,16 @@ async fn who_shows_no_certificate_is_refused() {
 #[tokio::test]
 async fn grpc_knows_its_peer_and_why_it_was_refused() {
     use crate::mesh::grpc::tests::{call, serve};
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     serve(Arc::clone(&pair.listener) as _, &pair.tasks);
     let address = pair.listener.local_addr().to_string();
     let channel = crate::mesh::channel(Arc::new(pair.dialer.clone()), &*address, control(), Default::default());
-    let answer = call(&channel, "hello").await.unwrap();
-    assert!(answer.starts_with(EU_EDGE) && answer.ends_with("said hello"), "{answer}");
+    let response = call(&channel, "hello").await.unwrap();
+    assert!(response.starts_with(EU_EDGE) && response.ends_with("said hello"), "{response}");
 
-    let foreign = PeerFiles::new(&authority, &[US_EDGE], &[&authority]);
+    let foreign = PeerFiles::new(&ca, &[US_EDGE], &[&ca]);
     let dialer = MtlsDialer::new(foreign.load(), Metrics::new().metrics, MtlsOptions { timeout: LONG, ..MtlsOptions::default() });
     let channel = crate::mesh::channel(Arc::new(dialer), &*address, control(), Default::default());
     let status = call(&channel, "hello").await.unwrap_err();
@@ -443,9 +438,8 @@ async fn grpc_knows_its_peer_and_why_it_was_refused() {
 
 #[tokio::test]
 async fn a_silent_caller_delays_nobody() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let pair = Pair::new(server.load(), edges(), client.load()).await;
     let silent = tokio::net::TcpStream::connect(pair.listener.local_addr()).await.unwrap();
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -457,9 +451,8 @@ async fn a_silent_caller_delays_nobody() {
 
 #[tokio::test]
 async fn a_connection_ends_at_its_age() {
-    let authority = CertificateAuthority::new("one");
-    let (server, client) =
-        (PeerFiles::new(&authority, &[EU_CONTROL], &[&authority]), PeerFiles::new(&authority, &[EU_EDGE], &[&authority]));
+    let ca = CertificateAuthority::new("one");
+    let (server, client) = (PeerFiles::new(&ca, &[EU_CONTROL], &[&ca]), PeerFiles::new(&ca, &[EU_EDGE], &[&ca]));
     let options = MtlsOptions { timeout: LONG, max_age: Duration::from_millis(20) };
     let pair = Pair::with_options(server.load(), edges(), client.load(), options).await;
     let (dialled, accepted) = tokio::join!(pair.dial(control()), pair.listener.accept());
@@ -471,8 +464,8 @@ async fn a_connection_ends_at_its_age() {
 
 #[test]
 fn a_renewal_is_checked_like_a_stranger() {
-    let (authority, other) = (CertificateAuthority::new("one"), CertificateAuthority::new("other"));
-    let member = PeerFiles::new(&authority, &[EU_EDGE], &[&authority]);
+    let (ca, other) = (CertificateAuthority::new("one"), CertificateAuthority::new("other"));
+    let member = PeerFiles::new(&ca, &[EU_EDGE], &[&ca]);
     let identity = member.load();
     let before = identity.certificate();
     let refused = |words: &str| {
@@ -483,15 +476,15 @@ fn a_renewal_is_checked_like_a_stranger() {
     };
     other.issue(member.dir.path(), &[EU_EDGE], now() + DAY);
     refused("would not be believed by the mesh");
-    authority.issue(member.dir.path(), &[US_EDGE], now() + DAY);
+    ca.issue(member.dir.path(), &[US_EDGE], now() + DAY);
     refused("a renewal keeps the name");
-    authority.issue(member.dir.path(), &[EU_EDGE, US_EDGE], now() + DAY);
+    ca.issue(member.dir.path(), &[EU_EDGE, US_EDGE], now() + DAY);
     refused("it must have exactly one");
-    authority.issue(member.dir.path(), &[EU_EDGE], now() - 1);
+    ca.issue(member.dir.path(), &[EU_EDGE], now() - 1);
     refused("expired at");
     fs::write(member.dir.path().join("tls.crt"), "garbage").unwrap();
     refused("holds no PEM certificate");
-    authority.issue(member.dir.path(), &[EU_EDGE], now() + 2 * DAY);
+    ca.issue(member.dir.path(), &[EU_EDGE], now() + 2 * DAY);
     assert_eq!(identity.reload_now(now()).replaced.len(), 1);
     fs::write(member.dir.path().join("ca.crt"), "").unwrap();
     assert!(identity.reload_now(now()).errors[0].to_string().contains("ca.crt"));
@@ -506,7 +499,7 @@ fn a_renewal_is_checked_like_a_stranger() {
 }
 
 #[test]
-fn an_authority_that_left_the_files_counts_for_a_while() {
+fn a_ca_that_left_the_files_counts_for_a_while() {
     let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
     let member = PeerFiles::new(&old, &[EU_EDGE], &[&old]);
     let identity = member.load();
@@ -533,13 +526,13 @@ fn an_authority_that_left_the_files_counts_for_a_while() {
 /// Kubernetes mounts a secret as links through `..data`, which it swaps as a whole.
 #[test]
 fn a_secret_is_renewed_behind_its_symlinks() {
-    let authority = CertificateAuthority::new("one");
+    let ca = CertificateAuthority::new("one");
     let dir = tempfile::tempdir().unwrap();
     let version = |name: &str, not_after: u64| {
         let version = dir.path().join(name);
         fs::create_dir(&version).unwrap();
-        authority.issue(&version, &[EU_EDGE], not_after);
-        fs::write(version.join("ca.crt"), &authority.pem).unwrap();
+        ca.issue(&version, &[EU_EDGE], not_after);
+        fs::write(version.join("ca.crt"), &ca.pem).unwrap();
         let fresh = dir.path().join("..data_tmp");
         std::os::unix::fs::symlink(name, &fresh).unwrap();
         fs::rename(&fresh, dir.path().join("..data")).unwrap();
@@ -557,7 +550,7 @@ fn a_secret_is_renewed_behind_its_symlinks() {
 /// Leaf and authority change under open connections and running traffic: first the authorities of everyone, then the leaves, then the
 /// old authority goes. Nothing that is open breaks, and no dial fails in between.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leaf_and_authority_rotate_under_traffic() {
+async fn leaf_and_ca_rotate_under_traffic() {
     let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
     let (server, client) = (PeerFiles::new(&old, &[EU_CONTROL], &[&old]), PeerFiles::new(&old, &[EU_EDGE], &[&old]));
     let (server_identity, client_identity) = (server.load(), client.load());
