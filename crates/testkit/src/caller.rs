@@ -22,7 +22,7 @@ pub struct Caller {
     http2: bool,
 }
 
-/// A whole answer.
+/// A whole response.
 #[derive(Debug)]
 pub struct TestResponse {
     /// HTTP status.
@@ -33,7 +33,7 @@ pub struct TestResponse {
     pub body: Bytes,
 }
 
-/// An answer that streams.
+/// A response that streams.
 pub struct Stream {
     /// HTTP status.
     pub status: u16,
@@ -43,7 +43,7 @@ pub struct Stream {
     buffered: BytesMut,
 }
 
-/// A piece of an event stream.
+/// A chunk of an event stream.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// `data:` with JSON.
@@ -97,17 +97,17 @@ impl Caller {
         self
     }
 
-    /// Posts JSON and reads the whole answer.
+    /// Posts JSON and reads the whole response.
     pub async fn post(&self, path: &str, body: &Value) -> TestResponse {
         self.send(Method::POST, path, body.to_string().into()).await
     }
 
-    /// Gets a path and reads the whole answer.
+    /// Gets a path and reads the whole response.
     pub async fn get(&self, path: &str) -> TestResponse {
         self.send(Method::GET, path, Bytes::new()).await
     }
 
-    /// Sends any request and reads the whole answer.
+    /// Sends any request and reads the whole response.
     pub async fn send(&self, method: Method, path: &str, body: Bytes) -> TestResponse {
         let stream = self.open(method, path, body).await;
         let Stream { status, headers, body, .. } = stream;
@@ -115,7 +115,7 @@ impl Caller {
         TestResponse { status, headers, body }
     }
 
-    /// Posts JSON and gives the answer as it streams.
+    /// Posts JSON and gives the response as it streams.
     pub async fn stream(&self, path: &str, body: &Value) -> Stream {
         self.open(Method::POST, path, body.to_string().into()).await
     }
@@ -197,7 +197,7 @@ impl TestResponse {
 }
 
 impl Stream {
-    /// The whole body as JSON, for an answer that turned out not to stream.
+    /// The whole body as JSON, for a response that turned out not to stream.
     pub async fn json(self) -> Value {
         let body = self.body.collect().await.expect("the answer ends well").to_bytes();
         serde_json::from_slice(&body).unwrap_or_default()

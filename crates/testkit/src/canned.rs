@@ -1,4 +1,4 @@
-//! A provider that gives one answer to everything: error bodies and oddities that no simulation makes up.
+//! A provider that gives one response to everything: error bodies and oddities that no simulation makes up.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,12 +12,12 @@ use crate::topology::ProviderDraft;
 /// A running provider of this kind. It ends with the test's runtime.
 pub struct Canned {
     url: String,
-    answer: Arc<Mutex<CannedResponse>>,
+    response: Arc<Mutex<CannedResponse>>,
     hits: Arc<AtomicU64>,
     otherwise: Fallback,
 }
 
-/// The text of requests that get the answer, and the body that all other requests get.
+/// The text of requests that get the response, and the body that all other requests get.
 type Fallback = Arc<Mutex<Option<(String, String)>>>;
 
 #[derive(Clone)]
@@ -35,14 +35,14 @@ impl Canned {
         let upstream = RawUpstream::bind().await;
         let url = upstream.url();
         let said = CannedResponse { status: status.to_owned(), headers: String::new(), body: body.to_owned() };
-        let answer = Arc::new(Mutex::new(said));
+        let response = Arc::new(Mutex::new(said));
         let hits = Arc::new(AtomicU64::new(0));
         let otherwise = Fallback::default();
-        spawn(serve(upstream, Arc::clone(&answer), Arc::clone(&hits), Arc::clone(&otherwise)));
-        Self { url, answer, hits, otherwise }
+        spawn(serve(upstream, Arc::clone(&response), Arc::clone(&hits), Arc::clone(&otherwise)));
+        Self { url, response, hits, otherwise }
     }
 
-    /// Gives its answer only to requests whose head or body holds this text, such as a secret; the others get `well`, with status 200.
+    /// Gives its response only to requests whose head or body holds this text, such as a secret; the others get `well`, with status 200.
     pub fn only_to(&self, text: &str, well: &Value) {
         *self.otherwise.lock() = Some((text.to_owned(), well.to_string()));
     }
@@ -55,7 +55,7 @@ impl Canned {
 
     /// Answers with this from now on. `headers` are whole lines, such as `retry-after: 5\r\n`.
     pub fn set(&self, status: &str, headers: &str, body: &str) {
-        *self.answer.lock() = CannedResponse { status: status.to_owned(), headers: headers.to_owned(), body: body.to_owned() };
+        *self.response.lock() = CannedResponse { status: status.to_owned(), headers: headers.to_owned(), body: body.to_owned() };
     }
 
     /// Requests answered so far.
@@ -73,12 +73,12 @@ impl ProviderDraft {
     }
 }
 
-/// One connection after the other: an answer each, then the connection is closed.
-async fn serve(upstream: RawUpstream, answer: Arc<Mutex<CannedResponse>>, hits: Arc<AtomicU64>, otherwise: Fallback) {
+/// One connection after the other: a response each, then the connection is closed.
+async fn serve(upstream: RawUpstream, response: Arc<Mutex<CannedResponse>>, hits: Arc<AtomicU64>, otherwise: Fallback) {
     loop {
         let mut exchange = upstream.accept().await;
         hits.fetch_add(1, Ordering::SeqCst);
-        let mut said = answer.lock().clone();
+        let mut said = response.lock().clone();
         if let Some((text, well)) = &*otherwise.lock()
             && !exchange.head.contains(text)
             && !String::from_utf8_lossy(&exchange.body).contains(text)
@@ -87,7 +87,7 @@ async fn serve(upstream: RawUpstream, answer: Arc<Mutex<CannedResponse>>, hits: 
         }
         let kind = if said.headers.contains("content-type") { "" } else { "content-type: application/json\r\n" };
         let headers = format!("{kind}connection: close\r\n{}", said.headers);
-        exchange.answer(&said.status, &headers, &said.body).await;
+        exchange.respond(&said.status, &headers, &said.body).await;
     }
 }
 

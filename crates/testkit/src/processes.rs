@@ -24,7 +24,7 @@ pub const REGIONS: [&str; 2] = ["eu", "us"];
 /// The model that both providers serve; `near` costs a tenth of `spare`.
 pub const MODEL: &str = "acme/one";
 /// Far above what any step takes, so that only a hang reaches it.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 const PROVIDERS: [(&str, u16); 2] = [("near", 9001), ("spare", 9002)];
 /// Region of each control node, as `tidegate certs dev` spreads them.
@@ -52,7 +52,7 @@ struct Process {
     said: Arc<Mutex<Vec<String>>>,
 }
 
-/// An answer as it came over the wire.
+/// A response as it came over the wire.
 #[derive(Debug, Clone)]
 pub struct Raw {
     /// Status; 0 when nobody answered.
@@ -322,12 +322,12 @@ impl Processes {
     }
 
     /// How an edge sees a provider's endpoint when it chooses, without sending anything there: what `/explain` says of it for a request that
-    /// goes to `elsewhere` first. `None` while there is no answer.
+    /// goes to `elsewhere` first. `None` while there is no response.
     #[must_use]
     pub fn considered(&self, edge: &str, key: &str, provider: &str, elsewhere: &str) -> Option<Value> {
         let request = post_preferring(key, false, elsewhere);
-        let answer = self.wan.inside(place(edge).1, || exchange(listener(edge), &request)).expect("the region").json()?;
-        let explained = self.operations(edge, &format!("/explain/{}", answer["id"].as_str()?)).json()?;
+        let response = self.wan.inside(place(edge).1, || exchange(listener(edge), &request)).expect("the region").json()?;
+        let explained = self.operations(edge, &format!("/explain/{}", response["id"].as_str()?)).json()?;
         let considered = explained["decision"]["choices"][0]["considered"].as_array()?;
         considered.iter().find(|one| one["provider"] == provider).cloned()
     }
@@ -395,15 +395,15 @@ fn get(path: &str, key: &str) -> String {
 }
 
 fn exchange(address: SocketAddr, request: &str) -> Raw {
-    let answer = || -> io::Result<String> {
+    let response = || -> io::Result<String> {
         let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         stream.write_all(request.as_bytes())?;
         let mut text = Vec::new();
         stream.read_to_end(&mut text)?;
         Ok(String::from_utf8_lossy(&text).into_owned())
     };
-    match answer() {
+    match response() {
         Ok(text) => Raw { status: text.get(9..12).and_then(|status| status.parse().ok()).unwrap_or(0), text },
         Err(error) => Raw { status: 0, text: error.to_string() },
     }
@@ -412,12 +412,12 @@ fn exchange(address: SocketAddr, request: &str) -> Raw {
 /// Waits until a condition holds and returns how long it took.
 ///
 /// # Panics
-/// After [`PATIENCE`], with what was waited for.
+/// After [`TIMEOUT`], with what was waited for.
 #[track_caller]
 pub fn until(what: impl std::fmt::Display, mut holds: impl FnMut() -> bool) -> Duration {
     let start = Instant::now();
     while !holds() {
-        assert!(start.elapsed() < PATIENCE, "waited in vain for {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
     start.elapsed()

@@ -93,8 +93,8 @@ impl RawExchange {
         self.event(&chunk(text)).await;
     }
 
-    /// A whole answer: status line, these headers, the body and its length.
-    pub async fn answer(&mut self, status: &str, headers: &str, body: &str) {
+    /// A whole response: status line, these headers, the body and its length.
+    pub async fn respond(&mut self, status: &str, headers: &str, body: &str) {
         let length = body.len();
         self.send(format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n{headers}\r\n{body}")).await;
     }
@@ -130,7 +130,7 @@ pub fn stream_end() -> String {
     format!("data: {finish}\n\ndata: {usage}\n\ndata: [DONE]\n\n")
 }
 
-/// A whole answer of such a provider.
+/// A whole response of such a provider.
 #[must_use]
 pub fn completion(text: &str) -> Value {
     serde_json::json!({

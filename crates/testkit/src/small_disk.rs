@@ -34,10 +34,10 @@ impl SmallDisk {
     /// Writes a file until only so much is left.
     pub fn fill(&self, name: &str, leave: u64) {
         let mut file = std::fs::File::create(self.0.join(name)).expect("an empty file needs no room");
-        let piece = vec![7; 1 << 20];
+        let chunk = vec![7; 1 << 20];
         while self.free() > leave {
-            let length = (self.free() - leave).min(piece.len() as u64) as usize;
-            if file.write(&piece[..length]).is_err() {
+            let length = (self.free() - leave).min(chunk.len() as u64) as usize;
+            if file.write(&chunk[..length]).is_err() {
                 return;
             }
         }

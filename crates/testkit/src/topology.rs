@@ -315,9 +315,9 @@ impl Mesh {
     pub async fn generation(&self, id: &str) -> Value {
         let found = async {
             loop {
-                let answer = self.get(&format!("/v1/generation?id={id}")).await;
-                if answer.status == 200 {
-                    return answer.json()["data"].clone();
+                let response = self.get(&format!("/v1/generation?id={id}")).await;
+                if response.status == 200 {
+                    return response.json()["data"].clone();
                 }
                 tokio::time::sleep(POLL).await;
             }

@@ -151,10 +151,10 @@ async fn look_at_generation(mesh: &Mesh, key: &str, id: &str) {
     clean("an explanation", &explained.to_string().replace(r#""app":"canary-title""#, ""));
 }
 
-fn look_at_error(what: &str, answer: &TestResponse) {
-    assert!(answer.status >= 400, "{what}: {}", answer.text());
-    clean(what, &answer.text());
-    for (name, value) in &answer.headers {
+fn look_at_error(what: &str, response: &TestResponse) {
+    assert!(response.status >= 400, "{what}: {}", response.text());
+    clean(what, &response.text());
+    for (name, value) in &response.headers {
         clean(what, &format!("{name}: {value:?}"));
     }
 }
@@ -182,24 +182,24 @@ async fn what_comes_in_does_not_come_out_elsewhere() {
             request["provider"] = json!({ "only": [slug] });
             request["model"] = json!("m@preset/careful");
             mesh.sim(slug).push_script(tidegate_provider_sim::Script::text("canary-answer"));
-            let answer = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
-            assert_eq!(answer.status, 200, "{slug}: {}", answer.text());
-            assert!(answer.text().contains("canary-answer"));
+            let response = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
+            assert_eq!(response.status, 200, "{slug}: {}", response.text());
+            assert!(response.text().contains("canary-answer"));
             for secret in [CREDENTIAL, PEPPER, CALLER_KEY] {
-                assert!(!answer.text().contains(secret), "{slug}: {}", answer.text());
+                assert!(!response.text().contains(secret), "{slug}: {}", response.text());
             }
             let seen = mesh.sim(slug).last_request().expect("a request");
             assert!(String::from_utf8_lossy(&seen.body).contains(PROMPT), "the provider is who it is meant for");
             assert!(!String::from_utf8_lossy(&seen.body).contains("canary-user"), "end users are hashed");
-            look_at_generation(&mesh, CALLER_KEY, answer.header("x-generation-id")).await;
+            look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
         }
         for fault in ["status=401", "status=402", "status=429", "status=500", "reset", "malformed", "cut=3"] {
             let mut request = marked(fault == "cut=3");
             request["provider"] = json!({ "only": [slug] });
             mesh.edge.reload(renamed(secretive(&mesh.config), fault)).expect("a good configuration");
             mesh.sim(slug).push_script(fault.parse().expect("a script"));
-            let answer = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
-            look_at_generation(&mesh, CALLER_KEY, answer.header("x-generation-id")).await;
+            let response = caller(&mesh, CALLER_KEY).post("/v1/chat/completions", &request).await;
+            look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
         }
     }
     let unknown = json!({ "model": "m", "messages": [{ "role": PROMPT, "content": PROMPT }] });
@@ -213,9 +213,9 @@ async fn what_comes_in_does_not_come_out_elsewhere() {
     let google = json!({ "contents": [{ "role": "user", "parts": [{ "text": PROMPT }] }] });
     for (key, expected) in [(CALLER_KEY, 200), (WRONG_KEY, 401)] {
         for caller in [mesh.caller().without_key(), mesh.caller().without_key().over_http2()] {
-            let answer = caller.post(&format!("/v1beta/models/m:generateContent?key={key}"), &google).await;
-            assert_eq!(answer.status, expected, "{}", answer.text());
-            assert!(!answer.text().contains(key), "{}", answer.text());
+            let response = caller.post(&format!("/v1beta/models/m:generateContent?key={key}"), &google).await;
+            assert_eq!(response.status, expected, "{}", response.text());
+            assert!(!response.text().contains(key), "{}", response.text());
             let nowhere = caller.post(&format!("/v1beta/nothing?key={key}"), &google).await;
             look_at_error("a path that Google has", &nowhere);
         }
@@ -313,12 +313,12 @@ async fn a_providers_own_words_stay_inside() {
         mesh.edge.reload(renamed(secretive(&mesh.config), line)).expect("a good configuration");
         let request = marked(false);
         let caller = caller(&mesh, CALLER_KEY);
-        let (answer, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
-            upstream.accept().await.answer(line, "content-type: application/json\r\nx-request-id: canary-id\r\n", &inside).await;
+        let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+            upstream.accept().await.respond(line, "content-type: application/json\r\nx-request-id: canary-id\r\n", &inside).await;
         });
-        let text = answer.text();
-        assert!(answer.status >= 400 && !text.contains("db-7"), "{line}: {text}");
-        look_at_generation(&mesh, CALLER_KEY, answer.header("x-generation-id")).await;
+        let text = response.text();
+        assert!(response.status >= 400 && !text.contains("db-7"), "{line}: {text}");
+        look_at_generation(&mesh, CALLER_KEY, response.header("x-generation-id")).await;
     }
     mesh.edge.shutdown().await;
     clean("the log", &log.text());
@@ -335,11 +335,11 @@ async fn a_provider_that_repeats_our_credential_does_not_give_it_away() {
             mesh.edge.reload(renamed(secretive(&mesh.config), &format!("{line} {user}"))).expect("a good configuration");
             let caller = mesh.caller().with_key(key);
             let request = chat("m", "hello");
-            let (answer, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
-                upstream.accept().await.answer(line, "content-type: application/json\r\n", &repeating).await;
+            let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+                upstream.accept().await.respond(line, "content-type: application/json\r\n", &repeating).await;
             });
-            assert!(answer.status >= 400);
-            assert!(!answer.text().contains(CREDENTIAL), "{line}: {}", answer.text());
+            assert!(response.status >= 400);
+            assert!(!response.text().contains(CREDENTIAL), "{line}: {}", response.text());
         }
     }
     mesh.edge.reload(secretive(&mesh.config)).expect("a good configuration");
@@ -384,10 +384,10 @@ async fn one_key_does_not_see_anothers_generations() {
     mesh.edge.reload(secretive(&mesh.config)).expect("a good configuration");
     let caller = mesh.caller().with_key(CALLER_KEY);
     let request = marked(false);
-    let (answer, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
-        upstream.accept().await.answer("200 OK", "content-type: application/json\r\n", &completion("hi").to_string()).await;
+    let (response, ()) = tokio::join!(caller.post("/v1/chat/completions", &request), async {
+        upstream.accept().await.respond("200 OK", "content-type: application/json\r\n", &completion("hi").to_string()).await;
     });
-    let path = format!("/v1/generation?id={}", answer.header("x-generation-id"));
+    let path = format!("/v1/generation?id={}", response.header("x-generation-id"));
     assert_eq!(caller.get(&path).await.status, 200);
     let other = mesh.caller().with_key(RAW_KEY).get(&path).await;
     assert_eq!(other.status, 404, "{}", other.text());

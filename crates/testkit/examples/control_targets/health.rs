@@ -29,8 +29,8 @@ pub(crate) async fn reporter(address: String, number: usize, endpoints: u32) {
         ..Hello::default()
     };
     let _ = say.send(EdgeMessage { body: Some(edge_message::Body::Hello(hello)) }).await;
-    let Ok(answer) = SyncClient::new(channel).follow(ReceiverStream::new(queue)).await else { return };
-    let mut incoming = answer.into_inner();
+    let Ok(response) = SyncClient::new(channel).follow(ReceiverStream::new(queue)).await else { return };
+    let mut incoming = response.into_inner();
     let begun = Instant::now();
     let (mut seq, mut tick) = (0, tokio::time::interval(Duration::from_millis(250)));
     loop {

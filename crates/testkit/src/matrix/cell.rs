@@ -31,7 +31,7 @@ pub struct Cell {
 pub enum Outcome {
     /// Served as asked.
     CatalogEndpoint,
-    /// Served by the nearest possible request: these members were changed, and the caller was told.
+    /// Served by the nearest possible request: these fields were changed, and the caller was told.
     Nearest(String),
     /// Refused by the edge, which named the field.
     Refused,
@@ -60,7 +60,7 @@ impl Outcome {
 }
 
 impl Cell {
-    /// Asks, and looks at the answer and at what the provider got and billed. The provider begins with an empty cache.
+    /// Asks, and looks at the response and at what the provider got and billed. The provider begins with an empty cache.
     pub async fn fill(edge: &Caller, fleet: &Fleet, served: &CatalogEndpoint, ask: &Feature, stream: bool) -> Self {
         let sim = fleet.sim(&served.provider);
         let before = sim.stats().requests;
@@ -84,7 +84,7 @@ impl Cell {
         let difference = Charge::difference(edge, &served.provider, &charges, &invoices).await;
         let refusal = sim.refusals().into_iter().rfind(|refusal| refusal.request > before);
         let outcome = match refusal {
-            Some(refusal) if ask.passed_on && refusal.message.contains(ask.member) && reply.status == 400 => Outcome::PassedOn,
+            Some(refusal) if ask.passed_on && refusal.message.contains(ask.field) && reply.status == 400 => Outcome::PassedOn,
             Some(refusal) => Outcome::VendorRefused(format!("{} {} [{}]", refusal.status, refusal.message, refusal.source)),
             None => {
                 let sent = sim.last_request().filter(|request| request.number > before).map(|request| request.json()).unwrap_or_default();
@@ -117,7 +117,7 @@ fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> Outcome {
     if let Some(error) = &reply.error {
         let text = error.to_string();
         return match reply.status {
-            400..500 if text.contains(ask.member) => Outcome::Refused,
+            400..500 if text.contains(ask.field) => Outcome::Refused,
             400..500 => Outcome::Unnamed(text),
             _ => Outcome::Broken(text),
         };
@@ -139,7 +139,7 @@ fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> Outcome {
 fn missing(kept: &Expectation, seen: &Seen<'_>) -> Option<String> {
     let Seen { reply, sent, invoices } = *seen;
     match kept {
-        Expectation::Answered => None,
+        Expectation::Success => None,
         Expectation::Sent(value) => (!holds(sent, value)).then(|| format!("{value} did not reach the provider")),
         Expectation::Calls(least, most) => {
             let calls = reply.calls().len();
@@ -153,15 +153,15 @@ fn missing(kept: &Expectation, seen: &Seen<'_>) -> Option<String> {
             let billed = invoices.iter().flat_map(Invoice::kinds).any(|kind| kinds.contains(&kind));
             (!billed).then(|| format!("the invoice has no {}", kinds.join(" or ")))
         }
-        Expectation::Members(names) => {
+        Expectation::Fields(names) => {
             let text = reply.message["content"].as_str().unwrap_or_default();
-            let answer: Value = serde_json::from_str(text).unwrap_or_default();
-            let fits = answer.is_object() && names.iter().all(|name| answer.get(name).is_some());
+            let response: Value = serde_json::from_str(text).unwrap_or_default();
+            let fits = response.is_object() && names.iter().all(|name| response.get(name).is_some());
             (!fits).then(|| format!("not the JSON that was asked for: {}", text.chars().take(60).collect::<String>()))
         }
-        Expectation::Thought(wanted) => {
-            let thought = reply.reasoning_tokens > 0;
-            (thought != *wanted).then(|| if *wanted { "it did not think".to_owned() } else { "it thought".to_owned() })
+        Expectation::Reasoning(wanted) => {
+            let reasoned = reply.reasoning_tokens > 0;
+            (reasoned != *wanted).then(|| if *wanted { "it did not think".to_owned() } else { "it thought".to_owned() })
         }
     }
 }

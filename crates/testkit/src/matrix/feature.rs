@@ -8,15 +8,15 @@ use super::api::Api;
 pub struct Feature {
     /// A few words for the table.
     pub name: &'static str,
-    /// The member of the request that a refusal has to name.
-    pub member: &'static str,
+    /// The field of the request that a refusal has to name.
+    pub field: &'static str,
     /// The API of the request.
     pub api: Api,
     /// The request without model and provider.
     pub body: Value,
     /// How to see that it was done.
     pub kept: Expectation,
-    /// What follows in a second request. Before it, the answer is sent back with its thoughts, and with a result for each call.
+    /// What follows in a second request. Before it, the response is sent back with its thoughts, and with a result for each call.
     pub then: Option<Value>,
     /// The request is sent a second time, unchanged.
     pub repeated: bool,
@@ -35,36 +35,36 @@ pub struct Feature {
 /// How to see that a wish was carried out.
 #[derive(Debug, Clone)]
 pub enum Expectation {
-    /// An answer is enough.
-    Answered,
+    /// A response is enough.
+    Success,
     /// The provider got this text or this number somewhere in the request.
     Sent(Value),
     /// The number of calls that came back is between these two.
     Calls(usize, usize),
     /// A call of the tool with this name came back.
     Called(&'static str),
-    /// The text is JSON with these members.
-    Members(Vec<&'static str>),
+    /// The text is JSON with these fields.
+    Fields(Vec<&'static str>),
     /// The model thought, or did not.
-    Thought(bool),
+    Reasoning(bool),
     /// An invoice has one of these units or terms.
     Billed(&'static [&'static str]),
 }
 
 impl Feature {
-    fn new(name: &'static str, member: &'static str, more: Value) -> Self {
+    fn new(name: &'static str, field: &'static str, more: Value) -> Self {
         let mut body = json!({ "messages": [{ "role": "user", "content": format!("hello, this is {name}") }] });
         if let (Value::Object(body), Value::Object(more)) = (&mut body, more) {
             body.extend(more);
         }
-        Self::of(Api::Chat, name, member, body)
+        Self::of(Api::Chat, name, field, body)
     }
 
-    pub(super) fn of(api: Api, name: &'static str, member: &'static str, body: Value) -> Self {
-        let kept = Expectation::Answered;
+    pub(super) fn of(api: Api, name: &'static str, field: &'static str, body: Value) -> Self {
+        let kept = Expectation::Success;
         Self {
             name,
-            member,
+            field,
             api,
             body,
             kept,
@@ -146,7 +146,7 @@ fn conversation(turns: &[&[Value]]) -> Value {
 /// The rows about what a model accepts.
 pub(super) fn asks() -> Vec<Feature> {
     let part = |part: Value| json!([{ "role": "user", "content": [{ "type": "text", "text": "what is this?" }, part] }]);
-    let picture = json!({ "type": "image_url", "image_url": { "url": format!("data:image/png;base64,{PNG}") } });
+    let image = json!({ "type": "image_url", "image_url": { "url": format!("data:image/png;base64,{PNG}") } });
     let pdf = json!({ "type": "file", "file": { "filename": "tides.pdf", "file_data": format!("data:application/pdf;base64,{PDF}") } });
     let audio = json!({ "type": "input_audio", "input_audio": { "data": WAV, "format": "wav" } });
     let marked = json!([{ "role": "system", "content": [{ "type": "text", "text": "Know the tides. ".repeat(400),
@@ -163,10 +163,10 @@ pub(super) fn asks() -> Vec<Feature> {
             "properties": { "since": { "type": "string", "format": "date" } } } } });
     let open = json!({ "type": "object", "properties": { "years": { "type": "integer" } }, "required": ["years"] });
     let effort = |name, effort: &str| {
-        Feature::new(name, "reasoning", json!({ "reasoning": { "effort": effort } })).kept(Expectation::Thought(effort != "none"))
+        Feature::new(name, "reasoning", json!({ "reasoning": { "effort": effort } })).kept(Expectation::Reasoning(effort != "none"))
     };
-    let with_tools = |name, member, more: Value| {
-        let ask = Feature::new(name, member, json!({ "messages": user("look up the tide"), "tools": tools(&harbour()) }));
+    let with_tools = |name, field, more: Value| {
+        let ask = Feature::new(name, field, json!({ "messages": user("look up the tide"), "tools": tools(&harbour()) }));
         let mut body = ask.body.clone();
         if let (Value::Object(body), Value::Object(more)) = (&mut body, more) {
             body.extend(more);
@@ -230,7 +230,7 @@ pub(super) fn asks() -> Vec<Feature> {
             "a picture as result",
             "messages",
             json!({ "messages": conversation(&[&called("call_a",
-            &json!([{ "type": "text", "text": "a photo:" }, picture]))]) }),
+            &json!([{ "type": "text", "text": "a photo:" }, image]))]) }),
         )
         .kept(Expectation::Sent(json!(PNG))),
         with_tools(
@@ -253,19 +253,19 @@ pub(super) fn asks() -> Vec<Feature> {
             "response_format",
             json!({ "messages": user("answer in JSON"), "response_format": { "type": "json_object" } }),
         )
-        .kept(Expectation::Members(vec![])),
+        .kept(Expectation::Fields(vec![])),
         Feature::new("an open schema", "response_format", json!({ "response_format": schema(false, &open) }))
-            .kept(Expectation::Members(vec!["years"])),
+            .kept(Expectation::Fields(vec!["years"])),
         Feature::new("a strict schema with many words", "response_format", json!({ "response_format": schema(true, &words) }))
-            .kept(Expectation::Members(vec!["years", "kind", "marks", "next"])),
+            .kept(Expectation::Fields(vec!["years", "kind", "marks", "next"])),
         with_tools(
             "a schema beside tools",
             "response_format",
             json!({ "messages": user("how old is the oak?"),
             "response_format": schema(false, &open) }),
         )
-        .kept(Expectation::Members(vec!["years"])),
-        Feature::new("reasoning on", "reasoning", json!({ "reasoning": { "enabled": true } })).kept(Expectation::Thought(true)),
+        .kept(Expectation::Fields(vec!["years"])),
+        Feature::new("reasoning on", "reasoning", json!({ "reasoning": { "enabled": true } })).kept(Expectation::Reasoning(true)),
         effort("reasoning off", "none"),
         effort("effort minimal", "minimal"),
         effort("effort low", "low"),
@@ -274,7 +274,7 @@ pub(super) fn asks() -> Vec<Feature> {
         effort("effort xhigh", "xhigh"),
         effort("effort max", "max"),
         Feature::new("reasoning by a budget", "reasoning", json!({ "reasoning": { "max_tokens": 2_000 }, "max_tokens": 4_000 }))
-            .kept(Expectation::Thought(true)),
+            .kept(Expectation::Reasoning(true)),
         with_tools("tools with reasoning", "tools", json!({ "reasoning": { "effort": "high" } })).kept(Expectation::Calls(1, 1)),
         with_tools("thoughts handed back", "messages", json!({ "reasoning": { "effort": "high" } }))
             .then(json!({ "role": "user", "content": "and tomorrow?" })),
@@ -315,7 +315,7 @@ pub(super) fn asks() -> Vec<Feature> {
         Feature::of(Api::Responses, "metadata", "metadata", json!({ "input": "hello", "metadata": { "run": "run-375" } }))
             .required_at(&["openai"], Expectation::Sent(json!("run-375"))),
         Feature::new("more output than the model allows", "max_tokens", json!({ "max_tokens": 900_000 }))
-            .required_at(&["*"], Expectation::Answered),
+            .required_at(&["*"], Expectation::Success),
         Feature::new(
             "a long tool name",
             "tools",
@@ -325,7 +325,7 @@ pub(super) fn asks() -> Vec<Feature> {
         .kept(Expectation::Called(LONG_NAME))
         .required_at(&["openai", "anthropic", "google-ai-studio"], Expectation::Called(LONG_NAME)),
         Feature::new("storage and a label", "store", json!({ "store": false, "user": "sailor" })),
-        Feature::new("a picture", "messages", json!({ "messages": part(picture.clone()) })).kept(Expectation::Sent(json!(PNG))),
+        Feature::new("a picture", "messages", json!({ "messages": part(image.clone()) })).kept(Expectation::Sent(json!(PNG))),
         Feature::new("a file", "messages", json!({ "messages": part(pdf) })).kept(Expectation::Sent(json!(PDF))),
         Feature::new("audio", "messages", json!({ "messages": part(audio) })).kept(Expectation::Sent(json!(WAV))),
     ]
@@ -333,7 +333,7 @@ pub(super) fn asks() -> Vec<Feature> {
 
 /// More than the 64 characters that OpenAI allows.
 const LONG_NAME: &str = "mcp__harbour_authority_of_brest__find_the_next_turn_of_the_tide_at_a_berth";
-/// A picture of one point.
+/// An image of one point.
 const PNG: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
 /// `%PDF-1.4`: nothing here reads more of a PDF file.
 const PDF: &str = "JVBERi0xLjQK";

@@ -99,7 +99,7 @@ fn cache() -> Vec<Feature> {
 }
 
 fn server_tools() -> Vec<Feature> {
-    let search = |api, name, member, more| ask(api, name, member, more).required_at(SEARCHING, Billed(&["web_search", "grounded_prompt"]));
+    let search = |api, name, field, more| ask(api, name, field, more).required_at(SEARCHING, Billed(&["web_search", "grounded_prompt"]));
     let image = |name, tool: Value| {
         ask(Responses, name, "tools", json!({ "tools": [tool] })).only(WRITING_OPENAI).required_at(OPENAI, Billed(&["image_output"]))
     };
@@ -123,7 +123,7 @@ fn server_tools() -> Vec<Feature> {
 }
 
 /// A short question in the form of an API, with more fields.
-fn ask(api: Api, name: &'static str, member: &'static str, more: Value) -> Feature {
+fn ask(api: Api, name: &'static str, field: &'static str, more: Value) -> Feature {
     let question = json!([{ "role": "user", "content": "when does the tide turn?" }]);
     let mut body = match api {
         Chat => json!({ "messages": question }),
@@ -134,7 +134,7 @@ fn ask(api: Api, name: &'static str, member: &'static str, more: Value) -> Featu
     if let (Value::Object(body), Value::Object(more)) = (&mut body, more) {
         body.extend(more);
     }
-    Feature::of(api, name, member, body)
+    Feature::of(api, name, field, body)
 }
 
 /// The simulator counts 4 characters as a token.

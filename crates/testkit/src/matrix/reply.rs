@@ -1,4 +1,4 @@
-//! What a caller reads from an answer, streamed or whole.
+//! What a caller reads from a response, streamed or whole.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::api::cost_in;
 use super::charge::{Charge, GENERATION};
 use crate::caller::{Caller, Event};
 
-/// An answer, put together.
+/// A response, put together.
 #[derive(Debug, Default)]
 pub(super) struct Reply {
     pub(super) status: u16,
@@ -47,16 +47,16 @@ impl Reply {
             let delta = &chunk["choices"][0]["delta"];
             content.push_str(delta["content"].as_str().unwrap_or_default());
             details.extend(delta["reasoning_details"].as_array().into_iter().flatten().cloned());
-            for piece in delta["tool_calls"].as_array().into_iter().flatten() {
-                let (kind, said) = if piece.get("custom").is_some() { ("custom", "input") } else { ("function", "arguments") };
-                let arguments = piece[kind][said].as_str().unwrap_or_default();
-                let index = usize::try_from(piece["index"].as_u64().expect("each piece of a call says which")).expect("a small number");
+            for fragment in delta["tool_calls"].as_array().into_iter().flatten() {
+                let (kind, said) = if fragment.get("custom").is_some() { ("custom", "input") } else { ("function", "arguments") };
+                let arguments = fragment[kind][said].as_str().unwrap_or_default();
+                let index = usize::try_from(fragment["index"].as_u64().expect("each piece of a call says which")).expect("a small number");
                 match calls.get_mut(index) {
                     Some(call) => {
                         let whole = format!("{}{arguments}", call[kind][said].as_str().unwrap_or_default());
                         call[kind][said] = json!(whole);
                     }
-                    None => calls.push(piece.clone()),
+                    None => calls.push(fragment.clone()),
                 }
             }
         }
@@ -82,7 +82,7 @@ impl Reply {
         self.message["tool_calls"].as_array().map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// The next request of the same conversation: the answer, a result for each of its calls, and what follows.
+    /// The next request of the same conversation: the response, a result for each of its calls, and what follows.
     pub(super) fn continued(&self, mut body: Value, next: &Value) -> Value {
         let results = self.calls().iter().map(|call| json!({ "role": "tool", "tool_call_id": call["id"], "content": "at noon" }));
         let turns = std::iter::once(self.message.clone()).chain(results).chain([next.clone()]);
@@ -91,5 +91,5 @@ impl Reply {
     }
 }
 
-/// Names the members that were left out or replaced.
+/// Names the fields that were left out or replaced.
 const CHANGED: &str = "x-tidegate-changed";

@@ -148,11 +148,11 @@ impl Agent {
             Api::Gemini => {
                 let content = &response["candidates"][0]["content"];
                 let call = content["parts"].as_array().into_iter().flatten().find_map(|part| part.get("functionCall"));
-                let mut answered = json!({ "name": "read", "response": { "output": result } });
+                let mut tool_result = json!({ "name": "read", "response": { "output": result } });
                 if let Some(id) = call.unwrap_or_else(|| panic!("turn {turn} has no tool call: {response}")).get("id") {
-                    answered["id"] = id.clone();
+                    tool_result["id"] = id.clone();
                 }
-                let user = json!({ "role": "user", "parts": [{ "functionResponse": answered }, { "text": reminder }] });
+                let user = json!({ "role": "user", "parts": [{ "functionResponse": tool_result }, { "text": reminder }] });
                 list(&mut self.body["contents"]).extend([content.clone(), user]);
             }
         }

@@ -20,18 +20,18 @@ fn upstream_body(mesh: &Mesh, slug: &str) -> Value {
     mesh.sim(slug).last_request().expect("the provider was asked").json()
 }
 
-fn ids(answer: &TestResponse) -> Vec<String> {
-    let body = answer.json();
+fn ids(response: &TestResponse) -> Vec<String> {
+    let body = response.json();
     body["data"].as_array().expect("a list").iter().map(|model| model["id"].as_str().expect("an id").to_owned()).collect()
 }
 
 #[tokio::test]
-async fn a_json_answer_has_every_documented_member() {
+async fn a_json_response_has_every_documented_member() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert_eq!(answer.header("content-type"), "application/json");
-    let body = answer.json();
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(response.header("content-type"), "application/json");
+    let body = response.json();
     assert_eq!(body["object"], "chat.completion");
     assert!(body["created"].as_u64().is_some_and(|created| created > 1_700_000_000), "{body}");
     assert_eq!(body["model"], "m");
@@ -63,18 +63,18 @@ async fn cost_is_exact_to_the_last_decimal() {
         })
         .start()
         .await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let usage = &answer.json()["usage"];
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let usage = &response.json()["usage"];
     let (prompt, completion) = (usage["prompt_tokens"].as_u64().expect("a count"), usage["completion_tokens"].as_u64().expect("a count"));
     // In units of 10⁻⁹ dollars.
     let expected = 137 * prompt + 571 * completion + 300_000;
     let digits = format!("{expected:09}");
     let expected = format!("\"cost\":0.{}", digits.trim_end_matches('0'));
-    assert!(answer.text().contains(&expected), "{expected} in {usage}");
+    assert!(response.text().contains(&expected), "{expected} in {usage}");
 }
 
 #[tokio::test]
-async fn both_prefixes_and_unknown_query_parameters_answer() {
+async fn both_prefixes_and_unknown_query_parameters_are_served() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for path in [CHAT, "/api/v1/chat/completions", "/v1/chat/completions?beta=true&x=%00", "/v1/chat/completions?"] {
         assert_eq!(mesh.post(path, &chat("m", "hello")).await.status, 200, "{path}");
@@ -111,8 +111,8 @@ async fn a_key_is_taken_from_either_header() {
     let keyless = mesh.caller().without_key();
     assert_eq!(keyless.post(CHAT, &chat("m", "hello")).await.status, 401);
     for (name, value) in [("x-api-key", KEY.to_owned()), ("authorization", format!("bearer {KEY}"))] {
-        let answer = keyless.clone().with_header(name, &value).post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, 200, "{name}: {}", answer.text());
+        let response = keyless.clone().with_header(name, &value).post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, 200, "{name}: {}", response.text());
     }
     let seen = mesh.sim("a").last_request().expect("the provider was asked");
     assert_eq!(seen.headers.get("authorization").map(http::HeaderValue::as_bytes), Some(&b"Bearer upstream-secret"[..]));
@@ -126,14 +126,14 @@ async fn the_bytes_of_a_request_survive_but_for_the_models_name() {
         "{ \"model\" :\"m\",\n\t\"messages\":[{\"role\":\"user\",\"content\":\"h\\u00e9llo \\/ \\ud83c\\udf0a\",\"x-part\":[1.0e+2,{}]}],",
         " \"future\":{\"big\":123456789012345678901234567890,\"price\":2.50,\"none\":null}, \"top_k\":  40 }"
     );
-    let answer = mesh.send(Method::POST, CHAT, body.into()).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = mesh.send(Method::POST, CHAT, body.into()).await;
+    assert_eq!(response.status, 200, "{}", response.text());
     let arrived = mesh.sim("a").last_request().expect("the provider was asked").body;
     assert_eq!(String::from_utf8_lossy(&arrived), body.replace("\"m\"", "\"up-m\""));
 }
 
 #[tokio::test]
-async fn unknown_members_of_an_answer_survive() {
+async fn unknown_members_of_a_response_survive() {
     let mut completion = raw::completion("fine");
     completion["vendor_extension"] = json!({ "kept": [1, 2] });
     completion["choices"][0]["message"]["annotations"] = json!([{ "type": "url_citation" }]);
@@ -154,8 +154,8 @@ async fn nothing_is_injected_and_null_is_absent() {
     request["tools"] = Value::Null;
     request["provider"] = Value::Null;
     request["seed"] = json!(7);
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!(response.status, 200, "{}", response.text());
     let body = upstream_body(&mesh, "a");
     assert_eq!(body["seed"], 7);
     for name in ["temperature", "top_p", "top_k", "frequency_penalty", "stop", "tools", "max_tokens"] {
@@ -215,11 +215,11 @@ async fn values_out_of_range_are_refused_before_anyone_is_asked() {
     for (name, value) in wrong {
         let mut request = chat("m", "hello");
         request[name] = value.clone();
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!(answer.status, 400, "{name}: {value}: {}", answer.text());
-        let error = &answer.json()["error"];
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!(response.status, 400, "{name}: {value}: {}", response.text());
+        let error = &response.json()["error"];
         assert!(error["message"].as_str().is_some_and(|message| message.contains(name)), "{name}: {error}");
-        assert!(["invalid_request", "string_too_long"].contains(&answer.error_type().as_str()), "{name}: {error}");
+        assert!(["invalid_request", "string_too_long"].contains(&response.error_type().as_str()), "{name}: {error}");
     }
     let allowed = [
         ("temperature", json!(2)),
@@ -233,8 +233,8 @@ async fn values_out_of_range_are_refused_before_anyone_is_asked() {
     for (name, value) in allowed {
         let mut request = chat("m", "hello");
         request[name] = value.clone();
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!(answer.status, 200, "{name}: {value}: {}", answer.text());
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!(response.status, 200, "{name}: {value}: {}", response.text());
     }
 }
 
@@ -253,9 +253,9 @@ async fn preferences_are_checked_field_by_field() {
     ] {
         let mut request = chat("m", "hello");
         request["provider"] = provider.clone();
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!(answer.status, 400, "{provider}: {}", answer.text());
-        assert!(answer.json()["error"]["message"].as_str().is_some_and(|message| message.contains(field)), "{}", answer.text());
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!(response.status, 400, "{provider}: {}", response.text());
+        assert!(response.json()["error"]["message"].as_str().is_some_and(|message| message.contains(field)), "{}", response.text());
     }
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "a_field_of_tomorrow": true, "order": null });
@@ -274,9 +274,9 @@ async fn an_unsupported_parameter_is_dropped_unless_required() {
     assert_eq!(body["temperature"], 0.5);
 
     request["provider"] = json!({ "require_parameters": true });
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!(answer.status, 404, "{}", answer.text());
-    assert_eq!(answer.json()["error"]["availability"]["excluded_by"], json!(["require_parameters"]));
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!(response.status, 404, "{}", response.text());
+    assert_eq!(response.json()["error"]["availability"]["excluded_by"], json!(["require_parameters"]));
     assert_eq!(mesh.hits("a"), 1);
 }
 
@@ -285,21 +285,21 @@ async fn a_request_without_a_model_gets_the_default_or_a_400() {
     let mut nameless = chat("m", "hello");
     nameless.as_object_mut().expect("an object").remove("model");
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.defaults.model = Some("m".to_owned())).start().await;
-    let answer = mesh.post(CHAT, &nameless).await;
-    assert_eq!((answer.status, &answer.json()["model"]), (200, &json!("m")));
+    let response = mesh.post(CHAT, &nameless).await;
+    assert_eq!((response.status, &response.json()["model"]), (200, &json!("m")));
 
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &nameless).await;
-    assert_eq!((answer.status, answer.error_type().as_str()), (400, "invalid_request"));
-    assert_eq!(answer.json()["error"]["param"], "model");
+    let response = mesh.post(CHAT, &nameless).await;
+    assert_eq!((response.status, response.error_type().as_str()), (400, "invalid_request"));
+    assert_eq!(response.json()["error"]["param"], "model");
 }
 
 #[tokio::test]
 async fn an_alias_means_its_model() {
     let mesh =
         Topology::new().change_model("m", |model| model.aliases = vec!["~house/m-latest".to_owned()]).provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &chat("~house/m-latest", "hello")).await;
-    assert_eq!((answer.status, &answer.json()["model"]), (200, &json!("m")));
+    let response = mesh.post(CHAT, &chat("~house/m-latest", "hello")).await;
+    assert_eq!((response.status, &response.json()["model"]), (200, &json!("m")));
 }
 
 #[tokio::test]
@@ -326,7 +326,7 @@ async fn finish_reasons_are_normalised_and_the_native_word_is_kept() {
 }
 
 #[tokio::test]
-async fn thoughts_are_shown_unless_the_caller_does_not_want_them() {
+async fn reasoning_is_shown_unless_the_caller_does_not_want_them() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for (reasoning, shown) in [(json!({ "effort": "low" }), true), (json!({ "effort": "low", "exclude": true }), false)] {
         let mut request = chat("m", "why is the tide late?");
@@ -356,13 +356,13 @@ async fn a_preset_is_named_in_three_ways_and_the_request_wins() {
     for (request, model) in [(chat("@preset/mail", "hello"), "m"), (chat("n@preset/mail", "hello"), "n"), (by_field, "n")] {
         let mut request = request;
         request["seed"] = json!(9);
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!((answer.status, &answer.json()["model"]), (200, &json!(model)), "{}", answer.text());
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!((response.status, &response.json()["model"]), (200, &json!(model)), "{}", response.text());
         let body = upstream_body(&mesh, "a");
         assert_eq!((&body["temperature"], &body["seed"]), (&json!(0.25), &json!(9)), "{body}");
         assert_eq!(body["messages"][0], json!({ "role": "system", "content": "Answer like a sailor." }));
         assert!(body.get("preset").is_none() && body.get("system_prompt").is_none(), "{body}");
-        let id = answer.header("x-generation-id").to_owned();
+        let id = response.header("x-generation-id").to_owned();
         assert_eq!(mesh.generation(&id).await["preset_id"], "mail");
     }
     let unknown = mesh.post(CHAT, &chat("m@preset/none", "hello")).await;
@@ -436,8 +436,8 @@ async fn models_are_filtered_sorted_and_paged_on_demand() {
         ("?offset=9", vec![]),
         ("?offset=18446744073709551615", vec![]),
     ] {
-        let answer = mesh.get(&format!("/v1/models{query}")).await;
-        assert_eq!(ids(&answer), expected, "{query}");
+        let response = mesh.get(&format!("/v1/models{query}")).await;
+        assert_eq!(ids(&response), expected, "{query}");
     }
     let page = mesh.get("/v1/models?offset=1&limit=2").await.json();
     assert_eq!(page["total_count"], 4);
@@ -524,7 +524,7 @@ async fn a_key_sees_what_it_can_use_and_anybody_what_retains_nothing() {
 }
 
 #[tokio::test]
-async fn scripts_of_a_page_may_call_and_read_answers() {
+async fn scripts_of_a_page_may_call_and_read_responses() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let page = mesh.caller().with_header("origin", "https://page.example");
     let asked = "authorization, content-type, x-stainless-lang";
@@ -533,16 +533,16 @@ async fn scripts_of_a_page_may_call_and_read_answers() {
     assert_eq!((preflight.status, preflight.header("access-control-allow-headers")), (204, asked));
     assert!(preflight.header("access-control-allow-methods").contains("POST"));
     for model in ["m", "unknown"] {
-        let answer = page.post(CHAT, &chat(model, "hello")).await;
-        assert_eq!(answer.header("access-control-allow-origin"), "*", "{model}");
-        assert!(answer.header("access-control-expose-headers").contains("x-generation-id"));
+        let response = page.post(CHAT, &chat(model, "hello")).await;
+        assert_eq!(response.header("access-control-allow-origin"), "*", "{model}");
+        assert!(response.header("access-control-expose-headers").contains("x-generation-id"));
     }
     assert!(mesh.post(CHAT, &chat("m", "hello")).await.headers.get("access-control-allow-origin").is_none(), "no page asked");
 
     let open = Topology::new().provider("a", |_| {}).with(|t| t.defaults.anonymous = true).start().await;
-    let answer = open.caller().without_key().with_header("origin", "https://page.example").post(CHAT, &chat("m", "hello")).await;
-    assert_eq!(answer.status, 200);
-    assert!(answer.headers.get("access-control-allow-origin").is_none(), "a page without a key reads nothing");
+    let response = open.caller().without_key().with_header("origin", "https://page.example").post(CHAT, &chat("m", "hello")).await;
+    assert_eq!(response.status, 200);
+    assert!(response.headers.get("access-control-allow-origin").is_none(), "a page without a key reads nothing");
 }
 
 #[tokio::test]
@@ -596,15 +596,15 @@ async fn providers_are_listed_with_their_policies() {
 #[tokio::test]
 async fn a_generation_is_shown_to_its_own_key_only() {
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.more_keys.push(key("other", "tg_other_key_of_the_test"))).start().await;
-    let answer = mesh
+    let response = mesh
         .caller()
         .with_header("x-title", "Harbour")
         .with_header("http-referer", "https://app.example")
         .post(CHAT, &chat("m", "hello"))
         .await;
-    let id = answer.header("x-generation-id").to_owned();
+    let id = response.header("x-generation-id").to_owned();
     let record = mesh.generation(&id).await;
-    let usage = &answer.json()["usage"];
+    let usage = &response.json()["usage"];
     assert_eq!(record["id"], id.as_str());
     assert_eq!((&record["model"], &record["provider_name"], &record["streamed"]), (&json!("m"), &json!("A"), &json!(false)));
     assert_eq!(record["total_cost"].to_string(), usage["cost"].to_string());
@@ -623,16 +623,16 @@ async fn a_generation_is_shown_to_its_own_key_only() {
 #[tokio::test]
 async fn a_key_describes_itself_without_showing_itself() {
     let mesh = Topology::new().provider("a", |_| {}).with(|t| t.key.allowed_models = vec!["m".to_owned()]).start().await;
-    let answer = mesh.get("/v1/key").await;
-    let data = &answer.json()["data"];
+    let response = mesh.get("/v1/key").await;
+    let data = &response.json()["data"];
     assert_eq!((&data["name"], &data["disabled"]), (&json!("test"), &json!(false)));
     assert_eq!(data["allowed_models"], json!(["m"]));
     assert!(data["limit"].is_null() && data["limit_remaining"].is_null(), "{data}");
-    assert!(!answer.text().contains(KEY));
+    assert!(!response.text().contains(KEY));
 }
 
 #[tokio::test]
-async fn the_document_describes_every_route_that_answers() {
+async fn the_document_describes_every_route_that_is_served() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let document = mesh.get("/openapi.json").await.json();
     assert_eq!(document["openapi"], "3.1.0");
@@ -645,15 +645,15 @@ async fn the_document_describes_every_route_that_answers() {
     for (path, operations) in paths {
         let asked = path.replace("{author}", "a").replace("{slug}", "b").replace("{model}", "m");
         let method = if operations.get("post").is_some() { Method::POST } else { Method::GET };
-        let answer = mesh.send(method, &asked, Default::default()).await;
-        let nowhere = answer.status == 404 && answer.text().contains("There is nothing at");
-        assert!(!nowhere && answer.status != 405, "{path} is described but does not exist");
+        let response = mesh.send(method, &asked, Default::default()).await;
+        let nowhere = response.status == 404 && response.text().contains("There is nothing at");
+        assert!(!nowhere && response.status != 405, "{path} is described but does not exist");
     }
 }
 
 #[tokio::test]
-async fn http2_callers_get_the_same_answers() {
+async fn http2_callers_get_the_same_responses() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let answer = mesh.caller().over_http2().post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((answer.status, &answer.json()["provider"]), (200, &json!("A")));
+    let response = mesh.caller().over_http2().post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.status, &response.json()["provider"]), (200, &json!("A")));
 }

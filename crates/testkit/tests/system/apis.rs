@@ -1,5 +1,5 @@
 //! The APIs that callers speak beside chat completions, each with providers of every dialect: whoever serves, the caller's SDK understands
-//! the answer.
+//! the response.
 
 mod custom_tools;
 mod gemini;
@@ -34,9 +34,9 @@ async fn mesh_of(dialect: Dialect, upstream_model: &'static str) -> Mesh {
     Topology::new().with(|t| t.settings.retry_reserve = 1e6).provider("a", speaking(dialect, upstream_model)).start().await
 }
 
-fn ok(answer: &TestResponse) -> Value {
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()
+fn ok(response: &TestResponse) -> Value {
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()
 }
 
 /// The data of a stream's events, comments left out.

@@ -57,8 +57,8 @@ fn request(body: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
-    let authority = TestCa::new();
-    let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
+    let ca = TestCa::new();
+    let tls = ca.listener(vec![ca.issue("edge", &["localhost"])]);
     for (what, http2, secure) in [("HTTP/1.1", false, false), ("HTTP/2", true, false), ("HTTP/1.1 over TLS", false, true)] {
         let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.tls = Some(tls.clone())).start().await;
         let mut caller: Caller = mesh.caller();
@@ -66,7 +66,7 @@ async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
             caller = caller.over_http2();
         }
         if secure {
-            caller = caller.with_tls(mesh.https(), authority.client(&[], &["http/1.1"], None));
+            caller = caller.with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
         }
         mesh.sim("a").push_script(slow());
         let mut stream = caller.stream("/v1/chat/completions", &stream("m", "hello")).await;
@@ -82,7 +82,7 @@ async fn a_caller_who_leaves_a_stream_ends_the_providers_work() {
 
 #[tokio::test]
 async fn a_caller_who_leaves_before_the_first_token_ends_the_providers_work() {
-    // Before the head was sent, after it (with comments), and while a whole answer is being made.
+    // Before the head was sent, after it (with comments), and while a whole response is being made.
     let comments = Duration::from_millis(10);
     let cases = [
         ("before the head", stream("m", "hello"), Duration::from_secs(60)),

@@ -55,7 +55,7 @@ const OURS: &[&str] = &["model", "provider", "usage", "session_id", "user", "str
 const TO_PROVIDERS: &[&str] = &["host", "content-type", "content-length", "accept", "user-agent", "authorization", "traceparent"];
 
 #[tokio::test]
-async fn every_client_is_answered_and_its_fields_arrive_untouched() {
+async fn every_client_is_served_and_its_fields_arrive_untouched() {
     let recordings = Recording::all();
     assert!(recordings.len() >= 12, "{}", recordings.len());
     for recording in recordings {
@@ -69,9 +69,9 @@ async fn every_client_is_answered_and_its_fields_arrive_untouched() {
             let last = events.iter().rev().find_map(|event| event.data()).expect("a chunk");
             assert!(last["usage"]["prompt_tokens"].is_u64(), "{client}: {last}");
         } else {
-            let answer = caller.post(&recording.path, &recording.body).await;
-            assert_eq!(answer.status, 200, "{client}: {}", answer.text());
-            assert!(answer.json()["usage"]["cost"].is_number(), "{client}: {}", answer.text());
+            let response = caller.post(&recording.path, &recording.body).await;
+            assert_eq!(response.status, 200, "{client}: {}", response.text());
+            assert!(response.json()["usage"]["cost"].is_number(), "{client}: {}", response.text());
         }
         let seen = mesh.sim("a").last_request().expect("a request");
         let upstream = seen.json();
@@ -91,11 +91,11 @@ async fn what_clients_say_about_themselves_is_in_their_records() {
     let of = |name: &str| Recording::all().into_iter().find(|recording| recording.client == name).expect("a recording");
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let openrouter = of("openrouter-python");
-    let answer = openrouter.caller(&mesh).post(&openrouter.path, &openrouter.body).await;
-    let record = mesh.generation(answer.header("x-generation-id")).await;
+    let response = openrouter.caller(&mesh).post(&openrouter.path, &openrouter.body).await;
+    let record = mesh.generation(response.header("x-generation-id")).await;
     assert_eq!(record["session_id"], json!("session-7"), "{record}");
     assert_eq!(record["http_referer"], json!("https://harbour.example"), "{record}");
-    assert!(answer.json().get("openrouter_metadata").is_some(), "the header that asks for it was sent");
+    assert!(response.json().get("openrouter_metadata").is_some(), "the header that asks for it was sent");
 
     let opencode = of("opencode");
     let stream = opencode.caller(&mesh).stream(&opencode.path, &opencode.body).await;

@@ -142,8 +142,8 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
         let caller = edge.caller().with_key(key);
         async move { caller.post("/v1/chat/completions", &chat("m", "hello")).await }
     };
-    let charged = |answer: &tidegate_testkit::TestResponse| {
-        let usage = answer.json()["usage"].clone();
+    let charged = |response: &tidegate_testkit::TestResponse| {
+        let usage = response.json()["usage"].clone();
         let tokens = usage["prompt_tokens"].as_u64().zip(usage["completion_tokens"].as_u64()).map(|(a, b)| a + b).expect("tokens");
         let cost = Money::parse_usd(&usage["cost"].to_string()).expect("a cost");
         (cost, Rate::per_million_usd("1").expect("a rate").times(tokens))
@@ -161,9 +161,9 @@ async fn an_organisations_limit_and_fee_hold_for_its_keys_and_change_while_they_
     let index = following.node.put(&[(Kind::Organisation, "acme", declared(Some(60_000), 100_000))]);
     following.node.until_applied("e", index).await;
     for key in ["first-member", "second-member"] {
-        let answer = asking(key).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let (cost, price) = charged(&answer);
+        let response = asking(key).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        let (cost, price) = charged(&response);
         assert_eq!(cost, price + price.share_ppm(100_000));
     }
     edge.edge.shutdown().await;

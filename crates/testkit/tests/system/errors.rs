@@ -7,28 +7,28 @@ use tidegate_testkit::{Canned, KEY, Mesh, TestResponse, Topology, chat, key, raw
 
 const CHAT: &str = "/v1/chat/completions";
 
-/// `error` of an answer that must be one, after a look at what holds for every error.
-fn error_of(answer: &TestResponse) -> Value {
-    assert!(answer.status >= 400, "not an error: {}", answer.text());
-    let error = answer.json()["error"].clone();
-    assert_eq!(error["code"], answer.status, "{error}");
+/// `error` of a response that must be one, after a look at what holds for every error.
+fn error_of(response: &TestResponse) -> Value {
+    assert!(response.status >= 400, "not an error: {}", response.text());
+    let error = response.json()["error"].clone();
+    assert_eq!(error["code"], response.status, "{error}");
     assert!(error["message"].as_str().is_some_and(|message| !message.is_empty()), "{error}");
-    assert_eq!(answer.header("content-type"), "application/json");
-    assert!(answer.header("x-generation-id").starts_with("gen-"), "{:?}", answer.headers);
+    assert_eq!(response.header("content-type"), "application/json");
+    assert!(response.header("x-generation-id").starts_with("gen-"), "{:?}", response.headers);
     error
 }
 
-fn availability(answer: &TestResponse) -> Value {
-    let availability = error_of(answer)["availability"].clone();
+fn availability(response: &TestResponse) -> Value {
+    let availability = error_of(response)["availability"].clone();
     assert!(availability["retryable"].is_boolean() && availability["requested_models"].is_array(), "{availability}");
     assert!(availability["docs_url"].is_string(), "{availability}");
     let empty = |value: &Value| value.is_null() || value == "" || value == &json!([]);
-    let members = availability.as_object().expect("an object");
-    assert!(!members.values().any(empty), "absent members are left out: {availability}");
+    let fields = availability.as_object().expect("an object");
+    assert!(!fields.values().any(empty), "absent members are left out: {availability}");
     availability
 }
 
-fn patient(topology: Topology) -> Topology {
+fn with_long_timeouts(topology: Topology) -> Topology {
     // The budget for retries has its own test.
     topology.with(|t| t.settings.retry_reserve = 1e6)
 }
@@ -57,11 +57,11 @@ async fn callers_without_a_good_key_are_told_what_is_wrong_with_it() {
     {
         let keyless = mesh.caller().without_key();
         let caller = given.map_or(keyless.clone(), |key| keyless.with_key(key));
-        let answer = caller.post(CHAT, &chat("m", "hello")).await;
-        let error = error_of(&answer);
-        assert_eq!((answer.status, answer.error_type().as_str()), (401, "authentication"));
+        let response = caller.post(CHAT, &chat("m", "hello")).await;
+        let error = error_of(&response);
+        assert_eq!((response.status, response.error_type().as_str()), (401, "authentication"));
         assert!(error["message"].as_str().is_some_and(|message| message.contains(word)), "{error}");
-        assert_eq!(answer.header("x-should-retry"), "false");
+        assert_eq!(response.header("x-should-retry"), "false");
     }
     assert_eq!(mesh.hits("a"), 0);
 }
@@ -73,19 +73,19 @@ async fn a_guesser_is_told_to_wait_and_a_good_caller_elsewhere_is_not() {
     for at in 0..3 {
         assert_eq!(guesser.clone().with_key(&format!("tg_guess_{at}")).get("/v1/key").await.status, 401);
     }
-    let answer = guesser.with_key("tg_guess_4").get("/v1/key").await;
-    assert_eq!((answer.status, answer.error_type().as_str()), (429, "rate_limit_exceeded"));
-    assert_eq!((answer.header("retry-after"), answer.header("retry-after-ms")), ("60", "60000"));
-    error_of(&answer);
+    let response = guesser.with_key("tg_guess_4").get("/v1/key").await;
+    assert_eq!((response.status, response.error_type().as_str()), (429, "rate_limit_exceeded"));
+    assert_eq!((response.header("retry-after"), response.header("retry-after-ms")), ("60", "60000"));
+    error_of(&response);
 }
 
 #[tokio::test]
 async fn a_key_may_be_limited_to_models() {
     let mesh = Topology::new().model("n").provider("a", |_| {}).with(|t| t.key.allowed_models = vec!["n".to_owned()]).start().await;
     assert_eq!(mesh.post(CHAT, &chat("n", "hello")).await.status, 200);
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((answer.status, answer.error_type().as_str()), (403, "permission_denied"));
-    error_of(&answer);
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.status, response.error_type().as_str()), (403, "permission_denied"));
+    error_of(&response);
 }
 
 #[tokio::test]
@@ -101,9 +101,9 @@ async fn bodies_that_are_no_requests_are_refused() {
         "\u{feff}{}",
         "{\"model\":\"m\",\"messages\":[1]}",
     ] {
-        let answer = mesh.send(Method::POST, CHAT, body.into()).await;
-        assert_eq!((answer.status, answer.error_type().as_str()), (400, "invalid_request"), "{body:?}: {}", answer.text());
-        error_of(&answer);
+        let response = mesh.send(Method::POST, CHAT, body.into()).await;
+        assert_eq!((response.status, response.error_type().as_str()), (400, "invalid_request"), "{body:?}: {}", response.text());
+        error_of(&response);
     }
     assert_eq!(mesh.hits("a"), 0);
 }
@@ -111,7 +111,7 @@ async fn bodies_that_are_no_requests_are_refused() {
 #[tokio::test]
 async fn every_upstream_error_gets_its_type_and_status() {
     let canned = Canned::start("500 Internal Server Error", "{}").await;
-    let mesh = patient(Topology::new().provider("a", |p| p.served_by(&canned))).start().await;
+    let mesh = with_long_timeouts(Topology::new().provider("a", |p| p.served_by(&canned))).start().await;
     let coded = |code: &str| json!({ "error": { "message": "no", "type": "invalid_request_error", "code": code } }).to_string();
     let said = |message: &str| json!({ "error": { "message": message, "type": "invalid_request_error", "code": null } }).to_string();
     let table = [
@@ -147,15 +147,15 @@ async fn every_upstream_error_gets_its_type_and_status() {
     ];
     for (status, body, expected, error_type) in table {
         canned.set(status, "", &body);
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        error_of(&answer);
-        assert_eq!((answer.status, answer.error_type().as_str()), (expected, error_type), "{status}: {body}: {}", answer.text());
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        error_of(&response);
+        assert_eq!((response.status, response.error_type().as_str()), (expected, error_type), "{status}: {body}: {}", response.text());
     }
     canned.set("200 OK", "", &raw::completion("well again").to_string());
 }
 
 #[tokio::test]
-async fn trouble_with_our_own_account_is_not_the_callers() {
+async fn a_problem_with_our_own_account_is_not_the_callers() {
     for (status, body) in [
         ("401 Unauthorized", json!({ "error": { "message": "Incorrect API key provided: sk-live-123456", "code": "invalid_api_key" } })),
         ("402 Payment Required", json!({ "error": { "message": "Insufficient Balance", "code": "insufficient_balance" } })),
@@ -163,21 +163,21 @@ async fn trouble_with_our_own_account_is_not_the_callers() {
         ("403 Forbidden", json!({ "error": { "message": "no access", "type": "permission_error" } })),
     ] {
         let canned = Canned::start(status, &body.to_string()).await;
-        let mesh = patient(Topology::new().provider("a", |p| p.served_by(&canned))).start().await;
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        error_of(&answer);
-        assert_eq!((answer.status, answer.error_type().as_str()), (502, "provider_unavailable"), "{status}: {}", answer.text());
-        assert!(!answer.text().contains("sk-live") && !answer.text().contains("Balance"), "{}", answer.text());
-        assert_eq!(answer.header("x-should-retry"), "false");
+        let mesh = with_long_timeouts(Topology::new().provider("a", |p| p.served_by(&canned))).start().await;
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        error_of(&response);
+        assert_eq!((response.status, response.error_type().as_str()), (502, "provider_unavailable"), "{status}: {}", response.text());
+        assert!(!response.text().contains("sk-live") && !response.text().contains("Balance"), "{}", response.text());
+        assert_eq!(response.header("x-should-retry"), "false");
     }
 }
 
 #[tokio::test]
 async fn an_unknown_model_is_named_with_its_neighbours() {
     let mesh = Topology::new().model("house/large").provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &chat("house/lrge", "hello")).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (400, "invalid_request"));
+    let response = mesh.post(CHAT, &chat("house/lrge", "hello")).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (400, "invalid_request"));
     assert_eq!((&availability["code"], &availability["retryable"]), (&json!("model_not_found"), &json!(false)));
     assert_eq!(availability["requested_models"], json!(["house/lrge"]));
     let docs = mesh.caller().without_key().get(availability["docs_url"].as_str().expect("a path")).await;
@@ -192,28 +192,28 @@ async fn an_unknown_model_is_named_with_its_neighbours() {
 async fn a_retired_model_names_its_successor() {
     let mesh =
         Topology::new().model("n").change_model("m", |model| model.successor = Some("n".to_owned())).provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (404, "not_found"));
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (404, "not_found"));
     assert_eq!((&availability["code"], &availability["fallback_models"]), (&json!("model_deprecated"), &json!(["n"])));
 }
 
 #[tokio::test]
 async fn a_free_variant_that_ended_names_the_paid_one() {
     let mesh = Topology::new().model("house/large").provider("a", |_| {}).start().await;
-    let answer = mesh.post(CHAT, &chat("house/large:free", "hello")).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (404, "not_found"));
+    let response = mesh.post(CHAT, &chat("house/large:free", "hello")).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (404, "not_found"));
     assert_eq!((&availability["code"], &availability["fallback_models"]), (&json!("free_variant_ended"), &json!(["house/large"])));
 }
 
 #[tokio::test]
 async fn a_model_that_nobody_serves_has_no_endpoints() {
     let mesh = Topology::new().model("n").provider("a", |p| p.models = vec!["m".to_owned()]).start().await;
-    let answer = mesh.post(CHAT, &chat("n", "hello")).await;
-    assert_eq!((answer.status, &availability(&answer)["code"]), (404, &json!("no_endpoints")));
-    let answer = with_provider(&json!({ "only": ["nobody"] }), &mesh).await;
-    let availability = availability(&answer);
+    let response = mesh.post(CHAT, &chat("n", "hello")).await;
+    assert_eq!((response.status, &availability(&response)["code"]), (404, &json!("no_endpoints")));
+    let response = with_provider(&json!({ "only": ["nobody"] }), &mesh).await;
+    let availability = availability(&response);
     assert_eq!((&availability["code"], &availability["excluded_by"]), (&json!("no_endpoints"), &json!(["allowed_providers"])));
     assert_eq!(availability["constraint"]["field"], "provider.only");
 }
@@ -245,12 +245,12 @@ async fn the_filter_that_left_nothing_is_named() {
         let mut request = chat("m", "hello");
         request["provider"] = provider.clone();
         request["seed"] = json!(1);
-        let answer = mesh.post(CHAT, &request).await;
-        let availability = availability(&answer);
-        assert_eq!((answer.status, answer.error_type().as_str()), (404, "not_found"), "{provider}");
+        let response = mesh.post(CHAT, &request).await;
+        let availability = availability(&response);
+        assert_eq!((response.status, response.error_type().as_str()), (404, "not_found"), "{provider}");
         assert_eq!((&availability["code"], &availability["excluded_by"]), (&json!(code), &json!([excluded_by])), "{provider}");
         assert_eq!(availability["constraint"]["field"], field, "{provider}");
-        assert_eq!((&availability["retryable"], answer.header("x-should-retry")), (&json!(false), "false"));
+        assert_eq!((&availability["retryable"], response.header("x-should-retry")), (&json!(false), "false"));
     }
     let too_long = mesh.post(CHAT, &chat("m", &"tide ".repeat(4_000))).await;
     let availability = availability(&too_long);
@@ -261,13 +261,13 @@ async fn the_filter_that_left_nothing_is_named() {
 
 #[tokio::test]
 async fn a_model_that_every_provider_forgot_is_unavailable_upstream() {
-    let mesh = patient(Topology::new().provider("a", |_| {}).provider("b", |_| {})).start().await;
+    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {}).provider("b", |_| {})).start().await;
     for slug in ["a", "b"] {
         mesh.sim(slug).set_models(vec!["another".to_owned()]);
     }
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (404, "not_found"));
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (404, "not_found"));
     assert_eq!(availability["code"], "model_unavailable_upstream");
     assert_eq!(availability["affected_providers"].as_array().map(Vec::len), Some(2));
     assert_eq!((mesh.hits("a"), mesh.hits("b")), (1, 1));
@@ -275,19 +275,19 @@ async fn a_model_that_every_provider_forgot_is_unavailable_upstream() {
 
 #[tokio::test]
 async fn the_shortest_wait_is_told_in_body_and_headers() {
-    let mesh = patient(Topology::new().provider("a", |_| {}).provider("b", |_| {})).start().await;
+    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {}).provider("b", |_| {})).start().await;
     mesh.sim("a").push_script("status=429; retry-after=40".parse().expect("a script"));
     mesh.sim("b").push_script("status=429; retry-after=10".parse().expect("a script"));
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (429, "rate_limit_exceeded"));
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (429, "rate_limit_exceeded"));
     assert_eq!((&availability["code"], &availability["retryable"]), (&json!("capacity_exhausted"), &json!(true)));
     assert_eq!(availability["requested_models"], json!(["m"]));
-    assert_eq!((&availability["retry_after"], &answer.json()["error"]["metadata"]["retry_after"]), (&json!(10), &json!(10)));
-    assert_eq!((answer.header("retry-after"), answer.header("retry-after-ms")), ("10", "10000"));
-    assert_eq!(answer.header("x-should-retry"), "true", "waiting helps");
+    assert_eq!((&availability["retry_after"], &response.json()["error"]["metadata"]["retry_after"]), (&json!(10), &json!(10)));
+    assert_eq!((response.header("retry-after"), response.header("retry-after-ms")), ("10", "10000"));
+    assert_eq!(response.header("x-should-retry"), "true", "waiting helps");
 
-    // Both are blocked now: nobody is asked, and the answer is of the same kind.
+    // Both are blocked now: nobody is asked, and the response is of the same kind.
     let again = mesh.post(CHAT, &chat("m", "hello")).await;
     let blocked = availability_of_blocked(&again);
     assert_eq!((again.status, again.error_type().as_str()), (429, "rate_limit_exceeded"));
@@ -296,9 +296,9 @@ async fn the_shortest_wait_is_told_in_body_and_headers() {
     assert_eq!((mesh.hits("a"), mesh.hits("b")), (1, 1));
 }
 
-fn availability_of_blocked(answer: &TestResponse) -> Value {
-    let wait = answer.header("retry-after").parse::<u64>().expect("a wait in seconds");
-    let availability = availability(answer);
+fn availability_of_blocked(response: &TestResponse) -> Value {
+    let wait = response.header("retry-after").parse::<u64>().expect("a wait in seconds");
+    let availability = availability(response);
     assert_eq!(availability["retry_after"], wait);
     availability
 }
@@ -307,41 +307,43 @@ fn availability_of_blocked(answer: &TestResponse) -> Value {
 async fn a_long_wait_is_capped_at_a_minute_because_clients_obey_blindly() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     mesh.sim("a").push_script("status=429; retry-after=300".parse().expect("a script"));
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((answer.header("retry-after"), answer.header("retry-after-ms")), ("60", "60000"));
-    let availability = availability(&answer);
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.header("retry-after"), response.header("retry-after-ms")), ("60", "60000"));
+    let availability = availability(&response);
     assert_eq!((&availability["retry_after"], &availability["retryable"]), (&json!(60), &json!(false)), "the body says the same");
-    assert_eq!(answer.header("x-should-retry"), "false", "a client that waits would be told to wait again");
+    assert_eq!(response.header("x-should-retry"), "false", "a client that waits would be told to wait again");
 }
 
 #[tokio::test]
 async fn outages_everywhere_are_temporary() {
-    let mesh = patient(Topology::new().model("n").provider("a", |_| {}).provider("b", |p| p.models = vec!["m".to_owned()])).start().await;
+    let mesh = with_long_timeouts(Topology::new().model("n").provider("a", |_| {}).provider("b", |p| p.models = vec!["m".to_owned()]))
+        .start()
+        .await;
     for slug in ["a", "b"] {
         mesh.sim(slug).set_fault(Some(tidegate_provider_sim::Fault::Status { status: 500, retry_after: None }));
     }
     let mut request = chat("m", "hello");
     request["models"] = json!(["n"]);
-    let answer = mesh.post(CHAT, &request).await;
-    let availability = availability(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (503, "provider_overloaded"));
+    let response = mesh.post(CHAT, &request).await;
+    let availability = availability(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (503, "provider_overloaded"));
     assert_eq!((&availability["code"], &availability["retryable"]), (&json!("temporarily_unavailable"), &json!(true)));
     assert_eq!(availability["requested_models"], json!(["m", "n"]));
-    assert_eq!((answer.header("x-should-retry"), answer.header("retry-after")), ("true", "5"), "an outage passes");
+    assert_eq!((response.header("x-should-retry"), response.header("retry-after")), ("true", "5"), "an outage passes");
     assert_eq!(availability["retry_after"], 5);
 }
 
 #[tokio::test]
 async fn a_dead_port_is_an_outage_too() {
-    let mesh = patient(Topology::new().provider("a", |p| {
+    let mesh = with_long_timeouts(Topology::new().provider("a", |p| {
         // Nothing listens on port 1 of a machine that runs tests.
         p.provider = Box::new(|provider| provider.info.base_url = "http://127.0.0.1:1/v1".into());
     }))
     .start()
     .await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((answer.status, &availability(&answer)["code"]), (503, &json!("temporarily_unavailable")));
-    assert_eq!(answer.json()["error"]["metadata"]["previous_errors"][0]["code"], "connect");
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.status, &availability(&response)["code"]), (503, &json!("temporarily_unavailable")));
+    assert_eq!(response.json()["error"]["metadata"]["previous_errors"][0]["code"], "connect");
 }
 
 #[tokio::test]
@@ -349,7 +351,7 @@ async fn previous_errors_say_who_and_what_without_the_providers_words() {
     let secret = "db-17.internal: the password is swordfish";
     let canned =
         Canned::start("500 Internal Server Error", &json!({ "error": { "message": secret, "code": "exploded" } }).to_string()).await;
-    let mesh = patient(Topology::new().provider("a", |_| {}).provider("b", |p| p.served_by(&canned)).with(|t| {
+    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {}).provider("b", |p| p.served_by(&canned)).with(|t| {
         let mut curious = key("curious", "tg_curious");
         curious.raw_errors = true;
         t.more_keys.push(curious);
@@ -359,16 +361,16 @@ async fn previous_errors_say_who_and_what_without_the_providers_words() {
     mesh.sim("a").set_fault(Some(tidegate_provider_sim::Fault::Status { status: 429, retry_after: None }));
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "order": ["a", "b"] });
-    let answer = mesh.post(CHAT, &request).await;
-    let error = error_of(&answer);
-    assert_eq!((answer.status, answer.error_type().as_str()), (502, "provider_unavailable"));
+    let response = mesh.post(CHAT, &request).await;
+    let error = error_of(&response);
+    assert_eq!((response.status, response.error_type().as_str()), (502, "provider_unavailable"));
     let expected = json!([
         { "provider": "A", "code": "rate_limit_exceeded", "status": 429 },
         { "provider": "B", "code": "exploded", "status": 500 },
     ]);
     assert_eq!(error["metadata"]["previous_errors"], expected);
     assert_eq!(error["metadata"]["provider_name"], "B");
-    assert!(!answer.text().contains("swordfish"), "{}", answer.text());
+    assert!(!response.text().contains("swordfish"), "{}", response.text());
 
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "only": ["b"] });
@@ -383,18 +385,19 @@ async fn previous_errors_say_who_and_what_without_the_providers_words() {
 async fn a_rejected_request_is_explained_in_the_providers_words() {
     let body = json!({ "error": { "message": "Invalid value for 'logit_bias'.", "type": "invalid_request_error", "param": "logit_bias", "code": null } });
     let canned = Canned::start("400 Bad Request", &body.to_string()).await;
-    let mesh = patient(Topology::new().provider("a", |p| p.served_by(&canned)).provider("b", |p| p.served_by(&canned))).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let error = error_of(&answer);
-    assert_eq!(answer.status, 400);
+    let mesh =
+        with_long_timeouts(Topology::new().provider("a", |p| p.served_by(&canned)).provider("b", |p| p.served_by(&canned))).start().await;
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let error = error_of(&response);
+    assert_eq!(response.status, 400);
     assert!(error["message"].as_str().is_some_and(|message| message.contains("logit_bias")), "{error}");
     assert_eq!(canned.hits(), 2, "one other provider is asked before a refusal is believed");
-    assert_eq!(answer.header("x-should-retry"), "false");
+    assert_eq!(response.header("x-should-retry"), "false");
 }
 
 #[tokio::test]
 async fn router_metadata_is_a_sibling_of_the_error_when_asked_for() {
-    let mesh = patient(Topology::new().provider("a", |_| {})).start().await;
+    let mesh = with_long_timeouts(Topology::new().provider("a", |_| {})).start().await;
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
     let curious = mesh.caller().with_header("x-openrouter-metadata", "Enabled");
     let failed = curious.post(CHAT, &chat("m", "hello")).await.json();
@@ -426,7 +429,7 @@ async fn a_spent_retry_budget_is_said_and_allows_only_the_first_failover() {
     }
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "order": ["a", "b"] });
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!((answer.status, answer.header("x-tidegate-retry")), (503, "budget"));
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!((response.status, response.header("x-tidegate-retry")), (503, "budget"));
     assert_eq!((mesh.hits("b"), mesh.hits("c")), (1, 0));
 }

@@ -1,16 +1,16 @@
-//! The thinnest slice, end to end: an answer, a stream, a failover.
+//! The thinnest slice, end to end: a response, a stream, a failover.
 
 use serde_json::json;
 use tidegate_testkit::{Event, Topology, chat};
 
 #[tokio::test]
-async fn an_answer_has_our_id_the_provider_and_an_exact_cost() {
+async fn a_response_has_our_id_the_provider_and_an_exact_cost() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let body = answer.json();
+    let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    let body = response.json();
     assert!(body["id"].as_str().unwrap_or_default().starts_with("gen-"), "{body}");
-    assert_eq!(body["id"], answer.header("x-generation-id"));
+    assert_eq!(body["id"], response.header("x-generation-id"));
     assert_eq!((body["model"].as_str(), body["provider"].as_str()), (Some("m"), Some("A")));
     let usage = &body["usage"];
     let tokens = usage["prompt_tokens"].as_u64().unwrap_or(0) + usage["completion_tokens"].as_u64().unwrap_or(0);
@@ -40,9 +40,9 @@ async fn a_failing_provider_is_not_noticed() {
     }
     let mut request = chat("m", "hello");
     request["models"] = json!(["m"]);
-    let answer = mesh.caller().with_header("x-tidegate-metadata", "enabled").post("/v1/chat/completions", &request).await;
+    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post("/v1/chat/completions", &request).await;
     // Both were told to fail once: the first attempt and the second fail, the third is answered.
-    assert_eq!(answer.status, 503, "two providers, each tried once: {}", answer.text());
+    assert_eq!(response.status, 503, "two providers, each tried once: {}", response.text());
     let again = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
     assert_eq!(again.status, 200);
     mesh.edge.shutdown().await;

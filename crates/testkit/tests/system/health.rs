@@ -77,9 +77,9 @@ async fn success(edge: &FollowingEdge, endpoint: &str, elsewhere: &str) -> f64 {
 async fn considered(edge: &FollowingEdge, endpoint: &str, elsewhere: &str) -> Value {
     let mut request = chat("m", "hello");
     request["provider"] = json!({ "order": [elsewhere] });
-    let answer = edge.post(CHAT, &request).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let id = answer.json()["id"].as_str().expect("an id").to_owned();
+    let response = edge.post(CHAT, &request).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    let id = response.json()["id"].as_str().expect("an id").to_owned();
     let operations = Caller::new(edge.edge.bound().operations.expect("the operations port is on"));
     let explained = loop {
         let explained = operations.get(&format!("/explain/{id}")).await;

@@ -80,7 +80,7 @@ async fn a_hedge_that_fails_costs_the_caller_nothing() {
 }
 
 #[tokio::test]
-async fn nobody_is_hedged_who_did_not_ask_and_no_whole_answer_is() {
+async fn nobody_is_hedged_who_did_not_ask_and_no_whole_response_is() {
     let silent = mesh(false).await;
     slow(&silent, "cheap", "first-token=300ms");
     assert_eq!(outcomes(&record_of(&silent, &stream("m", "hello")).await).len(), 1);

@@ -6,11 +6,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::hygiene::{connect, head, mesh_with, read_to_end, request, status, talk};
 
 #[tokio::test]
-async fn requests_that_are_sent_ahead_are_answered_in_their_order() {
+async fn requests_that_are_sent_ahead_are_served_in_their_order() {
     let mesh = mesh_with(|_| {}).await;
     let get = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
     let all = talk(&mesh, get("/") + &get("/v1/nothing") + &request("", &chat("m", "hello").to_string())).await;
-    let statuses: Vec<&str> = all.split("HTTP/1.1 ").skip(1).map(|answer| &answer[..3]).collect();
+    let statuses: Vec<&str> = all.split("HTTP/1.1 ").skip(1).map(|response| &response[..3]).collect();
     assert_eq!(statuses, ["200", "404", "200"], "{all}");
     mesh.edge.shutdown().await;
 }
@@ -34,7 +34,7 @@ async fn a_body_that_waits_for_a_word_is_asked_for_unless_it_is_refused() {
 #[tokio::test]
 async fn a_caller_who_sends_all_of_a_refused_body_reads_why() {
     let mesh = mesh_with(|limits| limits.body_bytes = 10_000).await;
-    // More than the sockets hold, so that it is still being sent when the answer is there.
+    // More than the sockets hold, so that it is still being sent when the response is there.
     let sent = head("content-length: 30000000\r\n") + &" ".repeat(30_000_000);
     assert_eq!(status(&talk(&mesh, sent).await), 413);
     mesh.edge.shutdown().await;
@@ -46,10 +46,13 @@ async fn old_callers_get_a_stream_without_chunks_and_heads_come_alone() {
     let text = stream("m", "hello").to_string();
     let length = text.len();
     let old = format!("POST /v1/chat/completions HTTP/1.0\r\nauthorization: Bearer {KEY}\r\ncontent-length: {length}\r\n\r\n{text}");
-    let answer = talk(&mesh, old).await;
-    assert_eq!(status(&answer), 200);
-    assert!(answer.ends_with("data: [DONE]\n\n") && !answer.contains("transfer-encoding"), "{answer}");
-    let answer = talk(&mesh, "HEAD / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await;
-    assert!(answer.ends_with("\r\n\r\n") && answer.contains("content-length: ") && !answer.contains("content-length: 0"), "{answer}");
+    let response = talk(&mesh, old).await;
+    assert_eq!(status(&response), 200);
+    assert!(response.ends_with("data: [DONE]\n\n") && !response.contains("transfer-encoding"), "{response}");
+    let response = talk(&mesh, "HEAD / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await;
+    assert!(
+        response.ends_with("\r\n\r\n") && response.contains("content-length: ") && !response.contains("content-length: 0"),
+        "{response}"
+    );
     mesh.edge.shutdown().await;
 }

@@ -34,17 +34,17 @@ pub(crate) async fn read_to_end(socket: &mut TcpStream) -> String {
     String::from_utf8_lossy(&all).into_owned()
 }
 
-pub(crate) fn status(answer: &str) -> u16 {
-    answer.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or_else(|| panic!("not an answer: {answer:?}"))
+pub(crate) fn status(response: &str) -> u16 {
+    response.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or_else(|| panic!("not an answer: {response:?}"))
 }
 
-fn body(answer: &str) -> Value {
-    let text = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {answer}"))
+fn body(response: &str) -> Value {
+    let text = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {response}"))
 }
 
-fn answers(answer: &str) -> usize {
-    answer.matches("HTTP/1.1 ").count()
+fn count_responses(response: &str) -> usize {
+    response.matches("HTTP/1.1 ").count()
 }
 
 /// A chat request with these further header lines, each with its line end; the connection closes after it.
@@ -71,10 +71,10 @@ async fn bodies_that_are_too_large_are_refused_however_they_are_announced() {
         chunks.extend_from_slice(b"\r\n");
     }
     let grown = talk(&mesh, chunks).await;
-    for answer in [announced, grown] {
-        assert_eq!(status(&answer), 413, "{answer}");
-        assert_eq!(body(&answer)["error"]["metadata"]["error_type"], "payload_too_large");
-        assert!(answer.to_ascii_lowercase().contains("connection: close"), "the rest is not read: {answer}");
+    for response in [announced, grown] {
+        assert_eq!(status(&response), 413, "{response}");
+        assert_eq!(body(&response)["error"]["metadata"]["error_type"], "payload_too_large");
+        assert!(response.to_ascii_lowercase().contains("connection: close"), "the rest is not read: {response}");
     }
     assert_eq!(status(&talk(&mesh, request("", &chat("m", &"x".repeat(9_000)).to_string())).await), 200);
     assert_eq!(mesh.hits("a"), 1);
@@ -98,9 +98,9 @@ async fn a_body_that_drips_is_refused() {
         limits.body_rate = 1_000;
     })
     .await;
-    let answer = talk(&mesh, head("content-length: 5000\r\n") + "{").await;
-    assert_eq!(status(&answer), 408, "{answer}");
-    assert_eq!(body(&answer)["error"]["metadata"]["error_type"], "timeout");
+    let response = talk(&mesh, head("content-length: 5000\r\n") + "{").await;
+    assert_eq!(status(&response), 408, "{response}");
+    assert_eq!(body(&response)["error"]["metadata"]["error_type"], "timeout");
     assert_eq!(mesh.hits("a"), 0);
     mesh.edge.shutdown().await;
 }
@@ -170,9 +170,9 @@ async fn requests_that_two_readers_could_read_differently_are_refused() {
         ),
     ];
     for (what, bytes) in cases {
-        let answer = talk(&mesh, bytes).await;
-        assert_eq!(status(&answer), 400, "{what}: {answer}");
-        assert_eq!(answers(&answer), 1, "{what}: {answer}");
+        let response = talk(&mesh, bytes).await;
+        assert_eq!(status(&response), 400, "{what}: {response}");
+        assert_eq!(count_responses(&response), 1, "{what}: {response}");
     }
     assert_eq!(mesh.hits("a"), 0);
     // The same host's URL is what a proxy would send.
@@ -193,9 +193,9 @@ async fn a_length_beside_chunks_smuggles_nothing() {
         format!("transfer-encoding: chunked\r\ncontent-length: {length}\r\n"),
     ] {
         let before = mesh.hits("a");
-        let answer = talk(&mesh, head(&lengths) + &format!("{length:x}\r\n{text}\r\n0\r\n\r\n{hidden}")).await;
+        let response = talk(&mesh, head(&lengths) + &format!("{length:x}\r\n{text}\r\n0\r\n\r\n{hidden}")).await;
         // Refused, or read by its chunks alone and the connection closed (RFC 9112, 6.3): never a second request.
-        assert_eq!(answers(&answer), 1, "{answer}");
+        assert_eq!(count_responses(&response), 1, "{response}");
         assert!(mesh.hits("a") <= before + 1);
     }
     mesh.edge.shutdown().await;
@@ -218,10 +218,10 @@ async fn bodies_that_are_not_json_objects_are_refused_with_the_reason() {
         ("much too deep", deep(100_000).into_bytes()),
     ];
     for (what, bytes) in cases {
-        let answer = mesh.send(Method::POST, "/v1/chat/completions", Bytes::from(bytes)).await;
-        assert_eq!(answer.status, 400, "{what}: {}", answer.text());
-        assert_eq!(answer.error_type(), "invalid_request", "{what}: {}", answer.text());
-        let message = answer.json()["error"]["message"].as_str().unwrap_or_default().to_owned();
+        let response = mesh.send(Method::POST, "/v1/chat/completions", Bytes::from(bytes)).await;
+        assert_eq!(response.status, 400, "{what}: {}", response.text());
+        assert_eq!(response.error_type(), "invalid_request", "{what}: {}", response.text());
+        let message = response.json()["error"]["message"].as_str().unwrap_or_default().to_owned();
         assert!(message.len() > 10 && message.len() < 500, "{what}: {message}");
     }
     for (field, request) in [
@@ -231,9 +231,9 @@ async fn bodies_that_are_not_json_objects_are_refused_with_the_reason() {
         ("temperature", json!({ "model": "m", "messages": [{ "role": "user", "content": "x" }], "temperature": "hot" })),
         ("stream", json!({ "model": "m", "messages": [{ "role": "user", "content": "x" }], "stream": "yes" })),
     ] {
-        let answer = mesh.post("/v1/chat/completions", &request).await;
-        assert_eq!(answer.status, 400, "{field}: {}", answer.text());
-        assert_eq!(answer.json()["error"]["param"], field, "{}", answer.text());
+        let response = mesh.post("/v1/chat/completions", &request).await;
+        assert_eq!(response.status, 400, "{field}: {}", response.text());
+        assert_eq!(response.json()["error"]["param"], field, "{}", response.text());
     }
     assert_eq!(mesh.hits("a"), 0);
     mesh.edge.shutdown().await;
@@ -265,9 +265,14 @@ async fn more_requests_than_the_edge_can_carry_are_told_to_come_back() {
     mesh.sim("a").wait_until(|stats| stats.active_requests == 1).await;
     let open = ["tidegate_edge_requests_active", "tidegate_edge_connections"].map(|gauge| mesh.metric(gauge, &[]));
     assert_eq!(open, [1.0, 1.0], "the first scrape says what is now");
-    let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-    assert_eq!((answer.status, answer.header("retry-after"), answer.header("retry-after-ms")), (503, "1", "1000"), "{}", answer.text());
-    assert_eq!(answer.error_type(), "provider_overloaded");
+    let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+    assert_eq!(
+        (response.status, response.header("retry-after"), response.header("retry-after-ms")),
+        (503, "1", "1000"),
+        "{}",
+        response.text()
+    );
+    assert_eq!(response.error_type(), "provider_overloaded");
     drop(held);
     mesh.until_metric("tidegate_edge_requests_active", &[], |active| active == 0.0).await;
     assert_eq!(mesh.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
@@ -281,9 +286,9 @@ async fn guessing_keys_is_slowed_down_and_right_keys_are_not() {
     for _ in 0..3 {
         assert_eq!(guesser.get("/v1/key").await.status, 401);
     }
-    let answer = guesser.post("/v1/chat/completions", &chat("m", "hello")).await;
-    assert_eq!((answer.status, answer.header("retry-after")), (429, "60"), "{}", answer.text());
-    assert_eq!(answer.error_type(), "rate_limit_exceeded");
+    let response = guesser.post("/v1/chat/completions", &chat("m", "hello")).await;
+    assert_eq!((response.status, response.header("retry-after")), (429, "60"), "{}", response.text());
+    assert_eq!(response.error_type(), "rate_limit_exceeded");
     // Many callers share an address: a company's, a load balancer's.
     assert_eq!(mesh.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
     mesh.edge.shutdown().await;
@@ -293,8 +298,8 @@ async fn guessing_keys_is_slowed_down_and_right_keys_are_not() {
 async fn unknown_routes_and_wrong_methods_say_so() {
     let mesh = mesh_with(|_| {}).await;
     for path in ["/v1/nothing", "/v2/models", "/v1", "/v1/nothing/x", "/etc/passwd", "/v1/../../etc/passwd", "/v1/%00"] {
-        let answer = mesh.get(path).await;
-        assert_eq!((answer.status, answer.error_type().as_str()), (404, "not_found"), "{path}");
+        let response = mesh.get(path).await;
+        assert_eq!((response.status, response.error_type().as_str()), (404, "not_found"), "{path}");
     }
     for (method, path, allowed) in [
         (Method::GET, "/v1/chat/completions", "POST"),
@@ -302,9 +307,9 @@ async fn unknown_routes_and_wrong_methods_say_so() {
         (Method::POST, "/v1/models", "GET"),
         (Method::PUT, "/", "GET"),
     ] {
-        let answer = mesh.send(method.clone(), path, Bytes::new()).await;
-        assert_eq!(answer.status, 405, "{method} {path}");
-        assert!(answer.header("allow").contains(allowed), "{method} {path}: {}", answer.header("allow"));
+        let response = mesh.send(method.clone(), path, Bytes::new()).await;
+        assert_eq!(response.status, 405, "{method} {path}");
+        assert!(response.header("allow").contains(allowed), "{method} {path}: {}", response.header("allow"));
     }
     mesh.edge.shutdown().await;
 }
@@ -365,14 +370,14 @@ async fn nothing_of_the_providers_head_reaches_the_caller() {
     let text = completion("hi").to_string();
     for (line, body) in [("200 OK", text.as_str()), ("400 Bad Request", r#"{"error":{"message":"no"}}"#), ("503 Busy", "{}")] {
         let request = chat("m", "hello");
-        let (answer, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
-            upstream.accept().await.answer(line, theirs, body).await;
+        let (response, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
+            upstream.accept().await.respond(line, theirs, body).await;
         });
-        for (name, value) in &answer.headers {
+        for (name, value) in &response.headers {
             assert!(ours.contains(&name.as_str()), "{line}: {name}: {value:?}");
         }
-        assert_ne!(answer.header("x-generation-id"), "gen-provider");
-        assert_eq!(answer.header("x-request-id"), answer.header("x-generation-id"));
+        assert_ne!(response.header("x-generation-id"), "gen-provider");
+        assert_eq!(response.header("x-request-id"), response.header("x-generation-id"));
     }
     mesh.edge.shutdown().await;
 }
@@ -384,10 +389,10 @@ async fn redirects_of_a_provider_are_not_followed() {
     let elsewhere = RawUpstream::bind().await;
     let location = format!("location: {}/chat/completions\r\n", elsewhere.url());
     let request = chat("m", "hello");
-    let (answer, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
-        upstream.accept().await.answer("307 Temporary Redirect", &location, "").await;
+    let (response, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
+        upstream.accept().await.respond("307 Temporary Redirect", &location, "").await;
     });
-    assert!(answer.status >= 500, "{}", answer.text());
+    assert!(response.status >= 500, "{}", response.text());
     let followed = tokio::time::timeout(Duration::from_millis(50), elsewhere.accept()).await;
     assert!(followed.is_err(), "a provider must not send us elsewhere");
     mesh.edge.shutdown().await;
@@ -419,9 +424,9 @@ async fn providers_on_private_addresses_are_refused_in_every_spelling() {
         if mesh.edge.reload(config).is_err() {
             continue;
         }
-        let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-        assert_eq!(answer.status, 503, "{host}: {}", answer.text());
-        assert!(!answer.text().contains(host), "addresses of the inside are not for callers: {}", answer.text());
+        let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+        assert_eq!(response.status, 503, "{host}: {}", response.text());
+        assert!(!response.text().contains(host), "addresses of the inside are not for callers: {}", response.text());
     }
     assert_eq!(mesh.sim("a").stats().connections, before, "no connection was made");
     let mut config = mesh.config.clone();
@@ -456,7 +461,7 @@ async fn http2_streams_beyond_the_limit_wait_and_reset_floods_end_the_connection
                 return true;
             }
             let request = open(&number.to_string());
-            if tokio::time::timeout(Duration::from_micros(200), request).await.is_ok_and(|answer| answer.is_err()) {
+            if tokio::time::timeout(Duration::from_micros(200), request).await.is_ok_and(|reply| reply.is_err()) {
                 return true;
             }
         }
@@ -480,9 +485,9 @@ async fn a_kept_alive_connection_without_requests_is_closed() {
     let mut socket = connect(&mesh).await;
     for _ in 0..2 {
         socket.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("the edge reads");
-        let mut answer = [0; 4_096];
-        let read = socket.read(&mut answer).await.expect("an answer");
-        assert_eq!(status(&String::from_utf8_lossy(&answer[..read])), 200);
+        let mut response = [0; 4_096];
+        let read = socket.read(&mut response).await.expect("an answer");
+        assert_eq!(status(&String::from_utf8_lossy(&response[..read])), 200);
     }
     assert!(read_to_end(&mut socket).await.is_empty());
     mesh.edge.shutdown().await;
@@ -492,17 +497,17 @@ async fn a_kept_alive_connection_without_requests_is_closed() {
 async fn a_provider_cannot_fill_the_memory() {
     let upstream = RawUpstream::bind().await;
     let mesh = Topology::new().raw("raw", &upstream).with(|topology| topology.limits.response_bytes = 100_000).start().await;
-    // A whole answer beyond the limit …
+    // A whole response beyond the limit …
     let request = chat("m", "hello");
     let large = completion(&"x".repeat(200_000)).to_string();
-    let (answer, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
+    let (response, ()) = tokio::join!(mesh.post("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
         let head = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n", large.len());
         exchange.send(head).await;
         exchange.send_until_stuck(large.as_bytes(), Duration::from_millis(100)).await;
         exchange.closed().await;
     });
-    assert_eq!((answer.status, answer.error_type().as_str()), (502, "provider_unavailable"), "{}", answer.text());
+    assert_eq!((response.status, response.error_type().as_str()), (502, "provider_unavailable"), "{}", response.text());
     // … and an event that does not end.
     let request = stream("m", "hello");
     let (mut running, mut exchange) = tokio::join!(mesh.stream("/v1/chat/completions", &request), async {

@@ -25,14 +25,14 @@ fn money(value: &Value) -> Money {
 }
 
 async fn today(mesh: &Mesh) -> Vec<Value> {
-    // The day of the answer's own clock: a test at midnight looks at both.
+    // The day of the response's own clock: a test at midnight looks at both.
     let usage = mesh.operations().get("/usage?by=key&period=day").await.json();
     let mut rows = Vec::new();
     for row in usage["rows"].as_array().expect("rows") {
         let day = &row["period"].as_str().expect("a day")[..10];
-        let answer = mesh.get(&format!("/v1/activity?date={day}")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        rows.extend(answer.json()["data"].as_array().expect("rows").clone());
+        let response = mesh.get(&format!("/v1/activity?date={day}")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        rows.extend(response.json()["data"].as_array().expect("rows").clone());
     }
     rows
 }
@@ -45,8 +45,8 @@ async fn recorded(mesh: &Mesh, records: usize) {
 async fn all_endings(mesh: &Mesh) -> Vec<(String, Option<Money>)> {
     let mut ids = Vec::new();
     for _ in 0..3 {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
-        ids.push((answer["id"].as_str().expect("an id").to_owned(), Some(money(&answer["usage"]["cost"]))));
+        let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
+        ids.push((response["id"].as_str().expect("an id").to_owned(), Some(money(&response["usage"]["cost"]))));
         let events = mesh.stream(CHAT, &stream("m", "hello")).await.collect().await;
         let last = events.iter().rev().find_map(|event| event.data().filter(|data| data["usage"].is_object())).expect("usage");
         ids.push((last["id"].as_str().expect("an id").to_owned(), Some(money(&last["usage"]["cost"]))));
@@ -69,18 +69,18 @@ async fn all_endings(mesh: &Mesh) -> Vec<(String, Option<Money>)> {
 }
 
 #[tokio::test]
-async fn records_charges_and_sums_are_one_number() {
+async fn records_charges_and_totals_are_one_number() {
     let directory = tempfile::tempdir().expect("a directory");
     let mesh = mesh(ledger(directory.path())).await;
     let ids = all_endings(&mesh).await;
     recorded(&mesh, ids.len()).await;
     let mut sum = Money::ZERO;
     let rate = Rate::per_million_usd("1").expect("a rate");
-    for (id, answered) in &ids {
+    for (id, responded) in &ids {
         let record = mesh.generation(id).await;
         let charged = money(&record["total_cost"]);
-        if let Some(answered) = answered {
-            assert_eq!(charged, *answered, "{record}");
+        if let Some(responded) = responded {
+            assert_eq!(charged, *responded, "{record}");
         }
         let ending = record["tidegate"]["ending"].as_str().expect("an ending");
         let tokens = record["tokens_prompt"].as_u64().zip(record["tokens_completion"].as_u64()).map(|(a, b)| a + b).expect("tokens");
@@ -104,7 +104,7 @@ async fn records_charges_and_sums_are_one_number() {
 }
 
 #[tokio::test]
-async fn a_restart_continues_sums_and_budgets() {
+async fn a_restart_continues_totals_and_budgets() {
     let directory = tempfile::tempdir().expect("a directory");
     let first = mesh(ledger(directory.path())).await;
     let ids = all_endings(&first).await;
@@ -222,7 +222,7 @@ async fn content_is_stored_for_keys_that_opted_in_and_nowhere_else() {
 }
 
 #[tokio::test]
-async fn pieces_of_a_stream_that_go_out_together_are_stored_once() {
+async fn chunks_of_a_stream_that_go_out_together_are_stored_once() {
     let directory = tempfile::tempdir().expect("a directory");
     let content = directory.path().join("content");
     let config = LedgerConfig { content: Some(ContentConfig { directory: content.clone() }), ..ledger(directory.path()) };
@@ -262,11 +262,11 @@ fn visit(directory: &Path, look: &mut dyn FnMut(&Path, &[u8])) {
 #[tokio::test]
 async fn a_key_sees_its_own_use_only() {
     let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.more_keys = vec![key("other", "other-key")]).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
+    let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
     recorded(&mesh, 1).await;
     let other = mesh.caller().with_key("other-key");
     assert_eq!(money(&other.get("/v1/key").await.json()["data"]["usage"]), Money::ZERO);
-    let id = answer["id"].as_str().expect("an id");
+    let id = response["id"].as_str().expect("an id");
     assert_eq!(other.get(&format!("/v1/generation?id={id}")).await.status, 404);
     for path in ["/v1/activity?date=tomorrow", "/v1/activity?date=1999-01-01", "/v1/activity?api_key_hash=abc"] {
         let refused = mesh.get(path).await;

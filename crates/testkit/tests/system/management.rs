@@ -29,11 +29,11 @@ async fn change(caller: &Caller, method: Method, hash: &str, body: &Value) -> Te
     caller.send(method, &format!("{KEYS}/{hash}"), body.to_string().into()).await
 }
 
-/// A good answer to `PATCH`.
+/// A good response to `PATCH`.
 async fn patch(caller: &Caller, hash: &str, body: Value) -> Value {
-    let answer = change(caller, Method::PATCH, hash, &body).await;
-    assert_eq!(answer.status, 200, "{body}: {}", answer.text());
-    answer.json()["data"].clone()
+    let response = change(caller, Method::PATCH, hash, &body).await;
+    assert_eq!(response.status, 200, "{body}: {}", response.text());
+    response.json()["data"].clone()
 }
 
 async fn ask(caller: &Caller) -> u16 {
@@ -41,9 +41,9 @@ async fn ask(caller: &Caller) -> u16 {
 }
 
 async fn hashes(caller: &Caller, query: &str) -> Vec<String> {
-    let answer = caller.get(&format!("{KEYS}{query}")).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let keys = answer.json()["data"].as_array().expect("a list").clone();
+    let response = caller.get(&format!("{KEYS}{query}")).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    let keys = response.json()["data"].as_array().expect("a list").clone();
     keys.iter().map(|key| key["hash"].as_str().expect("a hash").to_owned()).collect()
 }
 
@@ -63,10 +63,10 @@ async fn a_key_lives_from_its_creation_to_its_end() {
     assert_eq!((&data["expires_at"], &data["disabled"]), (&json!("2100-01-01T00:00:00.000Z"), &json!(false)));
     assert_eq!((&data["limit_remaining"], &data["usage"]), (&json!(5), &json!(0)));
 
-    // The answer came after this edge had taken it in.
+    // The response came after this edge had taken it in.
     let user = edge.caller().with_key(&text);
     assert_eq!(ask(&user).await, 200);
-    // The ledger takes an answer in a moment after its last byte.
+    // The ledger takes a response in a moment after its last byte.
     let itself = loop {
         let itself = user.get("/v1/key").await.json()["data"].clone();
         if itself["usage"].as_f64().is_some_and(|usage| usage > 0.0) {
@@ -162,8 +162,8 @@ async fn the_wrong_kind_of_key_and_wrong_requests_are_refused() {
         json!({ "name": "x", "expires_at": "2026-12-31T00:00:00+02:00" }),
         json!({ "name": "x", "include_byok_in_limit": true }),
     ] {
-        let answer = manager.post(KEYS, &body).await;
-        assert_eq!((answer.status, answer.error_type().as_str()), (400, "invalid_request"), "{body}: {}", answer.text());
+        let response = manager.post(KEYS, &body).await;
+        assert_eq!((response.status, response.error_type().as_str()), (400, "invalid_request"), "{body}: {}", response.text());
     }
     assert_eq!(manager.post(KEYS, &json!({ "name": "x", "workspace_id": "nowhere" })).await.status, 404);
     assert_eq!(manager.get(&format!("{KEYS}?offset=few")).await.status, 400);
@@ -231,25 +231,25 @@ async fn a_new_key_is_bound_by_the_policy_of_its_management_key() {
 }
 
 #[tokio::test]
-async fn without_a_control_plane_the_answer_says_so() {
+async fn without_a_control_plane_the_response_says_so() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
-    let answer = mesh.get(KEYS).await;
-    assert_eq!(answer.status, 404);
-    assert!(answer.text().contains("no control plane"), "{}", answer.text());
+    let response = mesh.get(KEYS).await;
+    assert_eq!(response.status, 404);
+    assert!(response.text().contains("no control plane"), "{}", response.text());
 
     let following = one();
     let edge = following.ready_edge("e").await;
     let manager = manager(&following, &edge, "manager", MANAGER, "").await;
     following.node.kill().await;
-    let answer = loop {
-        let answer = manager.get(KEYS).await;
-        assert_eq!(answer.status, 503, "{}", answer.text());
+    let response = loop {
+        let response = manager.get(KEYS).await;
+        assert_eq!(response.status, 503, "{}", response.text());
         // Until the edge has noticed, the call itself fails, which says less.
-        if answer.text().contains("No control node can be reached") {
-            break answer;
+        if response.text().contains("No control node can be reached") {
+            break response;
         }
     };
-    assert_eq!(answer.header("retry-after"), "5");
+    assert_eq!(response.header("retry-after"), "5");
     assert_eq!(ask(&edge.caller()).await, 200, "models are not concerned");
     following.node.revive().await;
     let found = async {

@@ -22,7 +22,7 @@ const SECRET: &str = "objects-secret-key";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PutBehavior {
     Takes,
-    /// Stores it, and closes the connection without an answer.
+    /// Stores it, and closes the connection without a response.
     TakesInSilence,
     /// 503, as stores say when they are asked too much.
     Refuses,
@@ -133,7 +133,7 @@ async fn serve(mut socket: TcpStream, state: Arc<Mutex<State>>) {
         }
         state.behavior
     };
-    let answer = match behavior {
+    let response = match behavior {
         PutBehavior::Takes => "HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n",
         PutBehavior::TakesInSilence => return,
         PutBehavior::Refuses => "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n",
@@ -143,7 +143,7 @@ async fn serve(mut socket: TcpStream, state: Arc<Mutex<State>>) {
             return;
         }
     };
-    let _ = socket.write_all(answer.as_bytes()).await;
+    let _ = socket.write_all(response.as_bytes()).await;
 }
 
 async fn until(what: &str, wanted: impl Fn() -> bool) {
@@ -179,9 +179,9 @@ async fn mesh(ledger: LedgerConfig) -> Mesh {
 
 async fn ask(mesh: &Mesh, count: usize, ids: &mut Vec<String>) {
     for _ in 0..count {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        ids.push(answer.json()["id"].as_str().expect("an id").to_owned());
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        ids.push(response.json()["id"].as_str().expect("an id").to_owned());
     }
 }
 
@@ -268,8 +268,8 @@ async fn objects_hold_no_secret_and_no_text() {
     let caller = mesh.caller().with_key(&caller_key).with_header("cookie", &format!("{CANARY}-cookie")).with_header("x-anything", CANARY);
     for script in ["", "cut=3", "status=401", "status=500", "malformed"] {
         for streamed in [false, true] {
-            let answer = tidegate_provider_sim::Script::text(format!("{CANARY}-answer"));
-            mesh.sim("a").push_script(if script.is_empty() { answer } else { script.parse().expect("a script") });
+            let response = tidegate_provider_sim::Script::text(format!("{CANARY}-answer"));
+            mesh.sim("a").push_script(if script.is_empty() { response } else { script.parse().expect("a script") });
             let mut request = chat("m", &format!("{CANARY}-prompt"));
             request["stream"] = streamed.into();
             request["metadata"] = serde_json::json!({ "name": CANARY });

@@ -25,8 +25,8 @@ fn script(text: &str) -> Script {
 
 /// Two providers, TLS, and one of everything that can happen.
 async fn lively(change: impl FnOnce(&mut Topology)) -> (Mesh, TestCa) {
-    let authority = TestCa::new();
-    let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
+    let ca = TestCa::new();
+    let tls = ca.listener(vec![ca.issue("edge", &["localhost"])]);
     let mesh = Topology::new()
         .provider("a", |_| {})
         .provider("b", |_| {})
@@ -46,9 +46,9 @@ async fn lively(change: impl FnOnce(&mut Topology)) -> (Mesh, TestCa) {
     assert_eq!(events.last(), Some(&Event::Done));
     mesh.sim("a").push_script(script("status=500"));
     assert_eq!(mesh.post("/v1/chat/completions", &prefer(chat("m", "failed over"))).await.status, 200);
-    let secure = mesh.caller().with_tls(mesh.https(), authority.client(&[], &["http/1.1"], None));
+    let secure = mesh.caller().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], None));
     assert_eq!(secure.post("/v1/chat/completions", &prefer(chat("m", "over TLS"))).await.status, 200);
-    (mesh, authority)
+    (mesh, ca)
 }
 
 /// Families with their types, and every series' labels, as a scraper reads them.
@@ -59,10 +59,10 @@ struct Scrape {
 
 impl Scrape {
     async fn of(mesh: &Mesh) -> Self {
-        let answer = mesh.operations().get("/metrics").await;
-        assert_eq!(answer.status, 200);
+        let response = mesh.operations().get("/metrics").await;
+        assert_eq!(response.status, 200);
         let (mut types, mut series) = (BTreeMap::new(), Vec::new());
-        for line in answer.text().lines().filter(|line| !line.starts_with("# HELP")) {
+        for line in response.text().lines().filter(|line| !line.starts_with("# HELP")) {
             if let Some(family) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = family.split_once(' ').expect("a type line");
                 types.insert(name.to_owned(), kind.to_owned());
@@ -83,7 +83,7 @@ fn labels_of(text: &str) -> BTreeMap<String, String> {
 
 #[tokio::test]
 async fn every_promised_metric_is_there_with_its_type_and_labels() {
-    let (mesh, _authority) = lively(|_| {}).await;
+    let (mesh, _ca) = lively(|_| {}).await;
     // Time has to pass before there is a share of it.
     mesh.until_metric("tidegate_provider_uptime_ratio", &[], |ratio| ratio > 0.0).await;
     // The ledger counts on a thread of its own.
@@ -159,7 +159,7 @@ async fn every_promised_metric_is_there_with_its_type_and_labels() {
 
 #[tokio::test]
 async fn the_figures_add_up() {
-    let (mesh, _authority) = lively(|_| {}).await;
+    let (mesh, _ca) = lively(|_| {}).await;
     assert_eq!(mesh.metric("tidegate_edge_requests_total", &[("status", "200"), ("model", "m")]), 4.0);
     assert_eq!(mesh.metric("tidegate_edge_attempts_total", &[]), 5.0);
     assert_eq!(mesh.metric("tidegate_edge_attempts_total", &[("provider", "a"), ("outcome", "success")]), 3.0);
@@ -182,7 +182,7 @@ async fn the_figures_add_up() {
 
 /// An edge without a region: its own breaker says that a provider is down, and a host that answers does not change that.
 #[tokio::test]
-async fn a_provider_that_nobody_asks_for_stays_down_although_its_host_answers() {
+async fn a_provider_that_nobody_asks_for_stays_down_although_its_host_responds() {
     let soon = |topology: &mut Topology| topology.settings.breaker_open = Duration::from_secs(1);
     let mesh = Topology::new().provider("a", |_| {}).provider("b", |_| {}).with(soon).start().await;
     let state = |state: &str| mesh.metric("tidegate_provider_state_seconds_total", &[("provider", "a"), ("state", state)]);
@@ -252,7 +252,7 @@ async fn with_money_for_it_a_provider_that_nobody_asks_for_is_taken_back_at_no_c
 
 #[tokio::test]
 async fn when_the_day_s_money_for_probes_is_spent_only_the_host_is_asked() {
-    // Enough for one answer of 200 tokens, and not for what a second one may cost.
+    // Enough for one response of 200 tokens, and not for what a second one may cost.
     let mesh = mended_in_silence(400.0).await;
     let found = |result: &str| mesh.metric("tidegate_edge_paid_probes_total", &[("provider", "a"), ("result", result)]);
     mesh.until_metric("tidegate_edge_host_probes_total", &[("provider", "a"), ("result", "answers")], |asked| asked >= 2.0).await;
@@ -266,7 +266,7 @@ async fn when_the_day_s_money_for_probes_is_spent_only_the_host_is_asked() {
 
 #[tokio::test]
 async fn labels_never_hold_what_a_caller_sent() {
-    let (mesh, _authority) = lively(|_| {}).await;
+    let (mesh, _ca) = lively(|_| {}).await;
     for provider in ["a", "b"] {
         mesh.until_metric("tidegate_provider_uptime_ratio", &[("provider", provider)], |ratio| ratio > 0.0).await;
     }
@@ -304,9 +304,9 @@ async fn every_request_leaves_one_line() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("access.log");
     let log = AccessLogConfig::File(path.clone());
-    let (mesh, _authority) = lively(|topology| topology.access_log = log).await;
+    let (mesh, _ca) = lively(|topology| topology.access_log = log).await;
     let mut statuses = vec![200; 4];
-    let mut note = |answer: tidegate_testkit::TestResponse| statuses.push(answer.status);
+    let mut note = |response: tidegate_testkit::TestResponse| statuses.push(response.status);
     mesh.sim("a").push_script(script("status=400"));
     note(mesh.post("/v1/chat/completions", &chat("unknown", "x")).await);
     note(mesh.caller().without_key().post("/v1/chat/completions", &chat("m", "x")).await);
@@ -338,10 +338,10 @@ async fn every_request_leaves_one_line() {
 
     let lines = log_lines(&path);
     let mut logged: Vec<u64> = lines.iter().map(|line| line["status"].as_u64().expect("a status")).collect();
-    let mut answered: Vec<u64> = statuses.iter().map(|status| u64::from(*status)).collect();
+    let mut responded: Vec<u64> = statuses.iter().map(|status| u64::from(*status)).collect();
     logged.sort_unstable();
-    answered.sort_unstable();
-    assert_eq!(logged, answered, "{lines:#?}");
+    responded.sort_unstable();
+    assert_eq!(logged, responded, "{lines:#?}");
     let ids: BTreeSet<&str> = lines.iter().map(|line| line["id"].as_str().expect("an id")).collect();
     assert_eq!(ids.len(), lines.len(), "each has an id of its own");
     assert!(lines.iter().all(|line| line["ts_ms"].as_u64().is_some_and(|at| at > 1_700_000_000_000)));
@@ -471,12 +471,12 @@ async fn spans_reach_a_collector() {
     request["provider"] = json!({ "order": ["a", "b"] });
     let trace = [0x4b, 0xf9, 0x2f, 0x35, 0x77, 0xb3, 0x4d, 0xa6, 0xa3, 0xce, 0x92, 0x9d, 0x0e, 0x0e, 0x47, 0x36];
     let caller = mesh.caller().with_header("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
-    let answer = caller.post("/v1/chat/completions", &request).await;
-    assert_eq!(answer.status, 200);
+    let response = caller.post("/v1/chat/completions", &request).await;
+    assert_eq!(response.status, 200);
     mesh.until_metric("tidegate_trace_spans_total", &[("result", "exported")], |count| count == 3.0).await;
     let message = received.lock().clone();
     let holds = |bytes: &[u8]| message.windows(bytes.len()).any(|window| window == bytes);
-    let id = answer.header("x-generation-id").to_owned();
+    let id = response.header("x-generation-id").to_owned();
     for text in ["gen_ai.request.model", "gen_ai.provider.name", "gen_ai.usage.output_tokens", "up-m", "a/m", "b/m", "service.name", &id] {
         assert!(holds(text.as_bytes()), "{text} is missing");
     }

@@ -128,8 +128,8 @@ async fn mesh(directory: &Path) -> Mesh {
 /// One after the other: each finds its slot free, as those before are settled.
 async fn served(mesh: &Mesh, count: u32) {
     for _ in 0..count {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
     }
 }
 
@@ -137,9 +137,9 @@ async fn served(mesh: &Mesh, count: u32) {
 async fn charged_for(mesh: &Mesh, count: u32) -> Money {
     let mut sum = Money::ZERO;
     for _ in 0..count {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        sum += Money::parse_usd(&answer.json()["usage"]["cost"].to_string()).expect("a cost");
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        sum += Money::parse_usd(&response.json()["usage"]["cost"].to_string()).expect("a cost");
     }
     sum
 }

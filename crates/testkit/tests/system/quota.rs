@@ -24,16 +24,16 @@ fn words(count: usize) -> Script {
     Script { text: Some("aaa ".repeat(count).trim_end().to_owned()), ..Script::default() }
 }
 
-fn metadata(answer: &TestResponse) -> Value {
-    answer.json()["error"]["metadata"].clone()
+fn metadata(response: &TestResponse) -> Value {
+    response.json()["error"]["metadata"].clone()
 }
 
 fn money(value: &Value) -> Money {
     Money::parse_usd(&value.to_string()).unwrap_or_else(|error| panic!("{value}: {error}"))
 }
 
-fn number(answer: &TestResponse, header: &str) -> u64 {
-    answer.header(header).parse().unwrap_or_else(|_| panic!("{header}: `{}`", answer.header(header)))
+fn number(response: &TestResponse, header: &str) -> u64 {
+    response.header(header).parse().unwrap_or_else(|_| panic!("{header}: `{}`", response.header(header)))
 }
 
 #[tokio::test]
@@ -41,8 +41,8 @@ async fn a_rate_refuses_with_429_its_source_and_when_to_come_back() {
     // A burst of ten seconds' worth: two at once.
     let mesh = limited(vec![limit(Dimension::RequestsPerMinute, 12)]).await;
     for _ in 0..2 {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        assert_eq!((answer.status, answer.header("x-ratelimit-limit")), (200, ""), "nobody asked for headers");
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        assert_eq!((response.status, response.header("x-ratelimit-limit")), (200, ""), "nobody asked for headers");
     }
     let refused = mesh.post(CHAT, &chat("m", "hello")).await;
     assert_eq!((refused.status, refused.error_type().as_str()), (429, "rate_limit_exceeded"));
@@ -61,10 +61,10 @@ async fn a_rate_refuses_with_429_its_source_and_when_to_come_back() {
 async fn headers_come_with_success_when_they_are_asked_for() {
     let mesh = limited(vec![limit(Dimension::RequestsPerMinute, 60), limit(Dimension::TokensPerMinute(TokenKind::Both), 100_000)]).await;
     let asking = mesh.caller().with_header("x-tidegate-ratelimit", "enabled");
-    let answer = asking.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((number(&answer, "x-ratelimit-limit-requests"), number(&answer, "x-ratelimit-limit-tokens")), (60, 100_000));
-    assert_eq!(number(&answer, "x-ratelimit-remaining-requests"), 9, "ten at once, one is taken");
-    assert!(number(&answer, "x-ratelimit-remaining-tokens") < 100_000);
+    let response = asking.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((number(&response, "x-ratelimit-limit-requests"), number(&response, "x-ratelimit-limit-tokens")), (60, 100_000));
+    assert_eq!(number(&response, "x-ratelimit-remaining-requests"), 9, "ten at once, one is taken");
+    assert!(number(&response, "x-ratelimit-remaining-tokens") < 100_000);
     let streamed = asking.stream(CHAT, &stream("m", "hello")).await;
     assert!(streamed.headers.contains_key("x-ratelimit-remaining-requests"));
     streamed.collect().await;
@@ -72,9 +72,9 @@ async fn headers_come_with_success_when_they_are_asked_for() {
 }
 
 #[tokio::test]
-async fn a_slot_is_free_again_the_moment_its_answer_ends() {
+async fn a_slot_is_free_again_the_moment_its_response_ends() {
     let mesh = limited(vec![limit(Dimension::Concurrent, 1)]).await;
-    // Time for nothing between an answer and the next request: a settlement that came later would refuse some.
+    // Time for nothing between a response and the next request: a settlement that came later would refuse some.
     for _ in 0..50 {
         assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200);
     }
@@ -91,7 +91,7 @@ async fn a_slot_is_free_again_the_moment_its_answer_ends() {
 
 #[tokio::test]
 async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
-    // A dollar per million tokens; every answer has 50 of them and is allowed 50, prompts are counted as the provider counts them.
+    // A dollar per million tokens; every response has 50 of them and is allowed 50, prompts are counted as the provider counts them.
     let one = 50 + u64::from(prompt_tokens());
     let mesh = limited(vec![limit(Dimension::Spend(Window::Day), 10 * one)]).await;
     let request = || {
@@ -108,17 +108,17 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
         let (caller, request) = (mesh.caller(), request());
         calls.spawn(async move { caller.post(CHAT, &request).await });
     }
-    let answers = calls.join_all().await;
-    let served: Vec<&TestResponse> = answers.iter().filter(|answer| answer.status == 200).collect();
-    let refused: Vec<&TestResponse> = answers.iter().filter(|answer| answer.status == 402).collect();
+    let responses = calls.join_all().await;
+    let served: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 200).collect();
+    let refused: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 402).collect();
     assert_eq!(served.len() + refused.len(), 1_000, "every answer is one of the two");
     // What is held is an estimate from above: fewer may be served while others still run, never more.
     assert!((1..=10).contains(&served.len()), "{} were served", served.len());
-    for answer in &refused {
-        assert_eq!(answer.error_type(), "payment_required");
-        assert_eq!(metadata(answer)["limit_source"], "openrouter_key_limit");
+    for response in &refused {
+        assert_eq!(response.error_type(), "payment_required");
+        assert_eq!(metadata(response)["limit_source"], "openrouter_key_limit");
     }
-    let spent: Money = served.iter().map(|answer| money(&answer.json()["usage"]["cost"])).sum();
+    let spent: Money = served.iter().map(|response| money(&response.json()["usage"]["cost"])).sum();
     mesh.until_metric("tidegate_ledger_records_total", &[], |records| records == served.len() as f64).await;
     let key = mesh.get("/v1/key").await.json()["data"].clone();
     let (limit, remaining) = (money(&key["limit"]), money(&key["limit_remaining"]));
@@ -180,9 +180,9 @@ async fn a_budget_says_whose_it_is_and_prepaid_credits_say_so_too() {
     assert_eq!(credits.header("x-should-retry"), "false", "waiting does not buy credits");
     let member = mesh.caller().with_key("member-key").post(CHAT, &chat("m", "hello")).await;
     assert_eq!((member.status, metadata(&member)["limit_source"].clone()), (402, "workspace_budget".into()));
-    let answer = mesh.get("/v1/credits").await.json();
+    let response = mesh.get("/v1/credits").await.json();
     assert_eq!(
-        (money(&answer["data"]["total_credits"]).micro_dollars_rounded_up(), money(&answer["data"]["total_usage"])),
+        (money(&response["data"]["total_credits"]).micro_dollars_rounded_up(), money(&response["data"]["total_usage"])),
         (1, Money::ZERO)
     );
     mesh.edge.shutdown().await;
@@ -278,8 +278,8 @@ async fn a_restart_is_no_new_burst_and_counts_nothing_twice() {
 async fn limits_change_without_a_restart_and_know_what_was_spent_before() {
     let mesh = limited(Vec::new()).await;
     mesh.sim("a").push_script(words(40));
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    let spent = money(&answer.json()["usage"]["cost"]);
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    let spent = money(&response.json()["usage"]["cost"]);
     mesh.until_metric("tidegate_ledger_records_total", &[], |records| records == 1.0).await;
     let mut changed = mesh.config.clone();
     changed.revision += 1;
@@ -307,14 +307,14 @@ async fn fees_are_charged_shown_and_counted() {
             })
             .start()
             .await;
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
-        let usage = &answer["usage"];
+        let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
+        let usage = &response["usage"];
         let tokens = usage["prompt_tokens"].as_u64().zip(usage["completion_tokens"].as_u64()).map(|(a, b)| a + b).expect("tokens");
         let cost = rate.times(tokens);
         let charged = if own_key { cost.share_ppm(10_000) } else { cost + cost.share_ppm(50_000) };
         assert_eq!(money(&usage["cost"]), charged);
         assert_eq!(usage["is_byok"], own_key);
-        let record = mesh.generation(answer["id"].as_str().expect("an id")).await;
+        let record = mesh.generation(response["id"].as_str().expect("an id")).await;
         assert_eq!((money(&record["total_cost"]), record["is_byok"].clone()), (charged, own_key.into()));
         assert_eq!(record["tidegate"]["organisation"], "acme");
         mesh.edge.shutdown().await;

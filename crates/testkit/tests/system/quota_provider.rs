@@ -84,9 +84,9 @@ async fn what_an_attempt_holds_is_free_when_it_ends_well_or_badly() {
 #[tokio::test]
 async fn a_budget_at_a_provider_counts_what_that_provider_was_paid() {
     let mesh = two(vec![at("a", Dimension::Spend(Window::Day), 1_000_000), at("b", Dimension::Spend(Window::Day), 1_000_000)]).await;
-    let answer = mesh.post(CHAT, &only_a(chat("m", "hello"))).await.json();
+    let response = mesh.post(CHAT, &only_a(chat("m", "hello"))).await.json();
     let money = |value: &Value| Money::parse_usd(&value.to_string()).expect("an amount");
-    let cost = money(&answer["usage"]["cost"]);
+    let cost = money(&response["usage"]["cost"]);
     assert!(cost > Money::ZERO);
     let data = mesh.get("/v1/key").await.json()["data"].clone();
     let used = |provider: &str| {
@@ -117,10 +117,10 @@ async fn a_model_that_a_request_falls_back_to_counts_against_its_own_limits() {
     let (mut cost, mut statuses) = (Money::ZERO, Vec::new());
     let money = |value: &Value| Money::parse_usd(&value.to_string()).expect("an amount");
     for _ in 0..4 {
-        let answer = mesh.post(CHAT, &request).await;
-        statuses.push(answer.status);
-        if answer.status == 200 {
-            cost += money(&answer.json()["usage"]["cost"]);
+        let response = mesh.post(CHAT, &request).await;
+        statuses.push(response.status);
+        if response.status == 200 {
+            cost += money(&response.json()["usage"]["cost"]);
         }
     }
     assert_eq!((&statuses[..2], mesh.hits("b")), (&[200, 200][..], 2), "{statuses:?}");
@@ -155,9 +155,9 @@ async fn a_free_model_beside_one_with_a_price_counts_when_it_serves_and_gives_wa
         request
     };
     let served = async |request: Value| {
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let model = answer.json()["model"].as_str().expect("a model").to_owned();
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        let model = response.json()["model"].as_str().expect("a model").to_owned();
         let used = mesh.get("/v1/key").await.json()["data"]["free_model_daily_requests"]["used"].clone();
         (model, used.as_u64().expect("a number"))
     };
@@ -207,8 +207,8 @@ async fn the_last_free_request_of_a_day_may_be_served_by_the_second_provider() {
     let mut request = ordered(chat("m", "hello"));
     request["models"] = json!(["paid"]);
     for (model, hits) in [("m", (1, 1)), ("paid", (2, 1))] {
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!((answer.status, &answer.json()["model"]), (200, &json!(model)), "{}", answer.text());
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!((response.status, &response.json()["model"]), (200, &json!(model)), "{}", response.text());
         assert_eq!((mesh.hits("a"), mesh.hits("b")), hits);
     }
     mesh.edge.shutdown().await;

@@ -21,7 +21,7 @@ use tidegate_testkit::{KEY, Mesh, Topology, chat, key};
 const CHAT: &str = "/v1/chat/completions";
 /// US dollars; far more than is spent, so that nobody is refused.
 const BUDGET: u64 = 1_000_000_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Two edges of a region.
 struct Region {
@@ -76,16 +76,16 @@ impl Region {
     /// Two callers of each edge until `fault` is over; returns what they were told to pay, and how many requests that were.
     #[expect(clippy::print_stdout, reason = "what callers saw is worth reading; shown with --nocapture")]
     async fn load_during(&self, fault: impl Future<Output = ()>) -> (Money, u64) {
-        let (over, answered) = (AtomicBool::new(false), AtomicU64::new(0));
+        let (over, responded) = (AtomicBool::new(false), AtomicU64::new(0));
         let caller = async |mesh: &Mesh| {
             let (mut billed, mut waits) = (Money::ZERO, Vec::new());
             while !over.load(Ordering::SeqCst) {
                 let asked = Instant::now();
-                let answer = mesh.post(CHAT, &chat("m", "hello")).await;
+                let response = mesh.post(CHAT, &chat("m", "hello")).await;
                 waits.push(asked.elapsed());
-                answered.fetch_add(1, Ordering::SeqCst);
-                assert_eq!(answer.status, 200, "a budget that is far away refuses nobody: {}", answer.text());
-                billed += money(&answer.json()["usage"]["cost"]);
+                responded.fetch_add(1, Ordering::SeqCst);
+                assert_eq!(response.status, 200, "a budget that is far away refuses nobody: {}", response.text());
+                billed += money(&response.json()["usage"]["cost"]);
                 tokio::time::sleep(Duration::from_millis(3)).await;
             }
             (billed, waits)
@@ -95,7 +95,7 @@ impl Region {
             fault.await;
             tokio::time::sleep(Duration::from_millis(700)).await;
             // A busy machine takes longer to say enough.
-            servers::wait_async("enough requests", async || answered.load(Ordering::SeqCst) > ENOUGH).await;
+            servers::wait_async("enough requests", async || responded.load(Ordering::SeqCst) > ENOUGH).await;
             over.store(true, Ordering::SeqCst);
         };
         let [one, two] = [&self.edges[0], &self.edges[1]];
@@ -130,7 +130,7 @@ impl Region {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        let in_time = tokio::time::timeout(PATIENCE, agreed).await.is_ok();
+        let in_time = tokio::time::timeout(TIMEOUT, agreed).await.is_ok();
         assert!(in_time, "callers were billed {billed} for {requests} requests; found {found:#}");
     }
 
@@ -139,8 +139,8 @@ impl Region {
         for mesh in &self.edges {
             edges.push(mesh.operations().get("/usage?scope=edge&period=all").await.json()["total"].clone());
             region.push(mesh.operations().get("/usage?period=all").await.json());
-            let answer = mesh.get("/v1/key").await;
-            counted.push(if answer.status == 200 { answer.json()["data"].clone() } else { Value::Null });
+            let response = mesh.get("/v1/key").await;
+            counted.push(if response.status == 200 { response.json()["data"].clone() } else { Value::Null });
         }
         serde_json::json!({ "edges": edges, "region": region, "counted": counted })
     }
@@ -155,8 +155,8 @@ impl Region {
         let left = |data: &Value| Money::parse_usd(&data["limit_remaining"].to_string()).ok();
         let budget = Money::from_picodollars(i128::from(BUDGET) * 1_000_000);
         (records, made) == (billed, requests)
-            && region.iter().all(|answer| {
-                answer["scope"] == "region" && charged(&answer["total"]) == Some(billed) && answer["total"]["requests"] == requests
+            && region.iter().all(|response| {
+                response["scope"] == "region" && charged(&response["total"]) == Some(billed) && response["total"]["requests"] == requests
             })
             // Whole micro-dollars in this topology: nothing was rounded.
             && counted.iter().all(|data| left(data).is_some_and(|left| budget - left == billed))
@@ -229,8 +229,8 @@ async fn many_rows_are_written_and_read_in_small_commands_that_the_acl_allows() 
     let edge = &region.edges[0];
     let mut id = Value::Null;
     for app in 0..APPS {
-        let answer = edge.caller().with_header("x-title", &format!("app-{app}")).post(CHAT, &chat("m", "hello")).await;
-        id = answer.json()["id"].clone();
+        let response = edge.caller().with_header("x-title", &format!("app-{app}")).post(CHAT, &chat("m", "hello")).await;
+        id = response.json()["id"].clone();
     }
     let has_all = async || {
         let report = region.edges[1].operations().get("/usage?by=app&period=day").await.json();

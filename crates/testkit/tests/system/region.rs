@@ -10,7 +10,7 @@ use tidegate_testkit::{KEY, Mesh, Topology, chat, key};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const CHAT: &str = "/v1/chat/completions";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Redis {
     process: Child,
@@ -58,9 +58,9 @@ impl Redis {
     async fn wipe(&self) {
         let mut link = tokio::net::TcpStream::connect(("127.0.0.1", self.port)).await.expect("a server");
         link.write_all(b"FLUSHALL\r\n").await.expect("a request");
-        let mut answer = [0; 5];
-        link.read_exact(&mut answer).await.expect("an answer");
-        assert_eq!(&answer, b"+OK\r\n");
+        let mut response = [0; 5];
+        link.read_exact(&mut response).await.expect("an answer");
+        assert_eq!(&response, b"+OK\r\n");
     }
 
     async fn until_listening(&self) {
@@ -78,7 +78,7 @@ impl Redis {
 async fn until<F: Future<Output = bool>>(what: &str, wanted: impl Fn() -> F) {
     let start = Instant::now();
     while !wanted().await {
-        assert!(start.elapsed() < PATIENCE, "waited too long for {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited too long for {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
@@ -145,7 +145,7 @@ async fn four_edges_admit_what_one_limit_allows() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
     let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
-    // A dollar per million tokens: 50 of an answer, which may not be longer, and 5 of the prompt.
+    // A dollar per million tokens: 50 of a response, which may not be longer, and 5 of the prompt.
     let budget = 10 * 55;
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Day), budget)])];
     let mut edges = Vec::new();
@@ -169,13 +169,13 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
     }
     let mut spent = Money::ZERO;
     let mut served = 0;
-    for answer in calls.join_all().await {
-        match answer.status {
+    for response in calls.join_all().await {
+        match response.status {
             200 => {
-                spent += Money::parse_usd(&answer.json()["usage"]["cost"].to_string()).expect("a cost");
+                spent += Money::parse_usd(&response.json()["usage"]["cost"].to_string()).expect("a cost");
                 served += 1;
             }
-            status => assert_eq!((status, answer.error_type().as_str()), (402, "payment_required"), "{}", answer.text()),
+            status => assert_eq!((status, response.error_type().as_str()), (402, "payment_required"), "{}", response.text()),
         }
     }
     assert!((1..=10).contains(&served), "{served} were served");
@@ -195,15 +195,15 @@ async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within
     let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
     let keys = || vec![with_limits(Vec::new()), key("other", "other-key")];
     let (one, two) = (edge(&redis, &directory.path().join("1"), keys()).await, edge(&redis, &directory.path().join("2"), keys()).await);
-    let (mut sum, mut fastest) = (Money::ZERO, PATIENCE);
+    let (mut sum, mut fastest) = (Money::ZERO, TIMEOUT);
     for number in 0..6 {
         let (here, there) = if number % 2 == 0 { (&one, &two) } else { (&two, &one) };
         let caller = if number < 4 { here.caller() } else { here.caller().with_key("other-key") };
-        let answer = caller.with_header("x-title", "the app").post(CHAT, &chat("m", "hello")).await.json();
-        sum += Money::parse_usd(&answer["usage"]["cost"].to_string()).expect("a cost");
+        let response = caller.with_header("x-title", "the app").post(CHAT, &chat("m", "hello")).await.json();
+        sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
         if number < 4 {
             let served = Instant::now();
-            there.generation(answer["id"].as_str().expect("an id")).await;
+            there.generation(response["id"].as_str().expect("an id")).await;
             fastest = fastest.min(served.elapsed());
         }
     }
@@ -238,15 +238,15 @@ async fn use_of_a_region_is_shown_by_every_edge_and_a_generation_is_there_within
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_edge_answers_for_its_region() {
+async fn every_edge_responds_for_its_region() {
     let (redis, directory) = (Redis::start().await, tempfile::tempdir().expect("a directory"));
     let keys = || vec![with_limits(vec![Limit::new(Scope::Key, Dimension::Spend(Window::Day), 1_000_000)]), key("other", "other-key")];
     let (one, two) = (edge(&redis, &directory.path().join("1"), keys()).await, edge(&redis, &directory.path().join("2"), keys()).await);
     let (mut sum, mut ids) = (Money::ZERO, Vec::new());
     for mesh in [&one, &two, &one] {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
-        sum += Money::parse_usd(&answer["usage"]["cost"].to_string()).expect("a cost");
-        ids.push(answer["id"].as_str().expect("an id").to_owned());
+        let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
+        sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
+        ids.push(response["id"].as_str().expect("an id").to_owned());
     }
     for mesh in [&one, &two] {
         for id in &ids {
@@ -268,8 +268,8 @@ async fn every_edge_answers_for_its_region() {
     assert_eq!(one.generation(&elsewhere).await["id"].as_str(), Some(elsewhere.as_str()), "also when the edge that served is gone");
     // Started again, it passes nothing on twice.
     let again = edge(&redis, &directory.path().join("2"), keys()).await;
-    let answer = again.post(CHAT, &chat("m", "hello")).await.json();
-    sum += Money::parse_usd(&answer["usage"]["cost"].to_string()).expect("a cost");
+    let response = again.post(CHAT, &chat("m", "hello")).await.json();
+    sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
     until("the new sum", || async { Money::parse_usd(&one.get("/v1/key").await.json()["data"]["usage"].to_string()) == Ok(sum) }).await;
     one.edge.shutdown().await;
     again.edge.shutdown().await;
@@ -281,8 +281,8 @@ async fn credits_can_be_spent_from_a_store_that_is_new() {
     let total = Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1_000_000);
     let keys = vec![with_limits(vec![Limit { funding: tidegate_quota::Funding::Prepaid, ..total }])];
     let mesh = edge(&redis, directory.path(), keys).await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!(response.status, 200, "{}", response.text());
     mesh.edge.shutdown().await;
 }
 
@@ -304,11 +304,11 @@ async fn a_store_that_is_away_is_never_a_401_or_a_500() {
     redis.process.kill().expect("a running server");
     redis.process.wait().expect("an end");
     for (text, status) in [(KEY, 200), ("open-key", 200), ("closed-key", 503)] {
-        let answer = mesh.caller().with_key(text).post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, status, "{text}: {}", answer.text());
+        let response = mesh.caller().with_key(text).post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, status, "{text}: {}", response.text());
         if status == 503 {
-            assert_eq!(answer.json()["error"]["metadata"]["limit_source"], "quota_store");
-            assert_ne!(answer.header("retry-after"), "");
+            assert_eq!(response.json()["error"]["metadata"]["limit_source"], "quota_store");
+            assert_ne!(response.header("retry-after"), "");
         }
     }
     until("the edge to say what is wrong", || async {
@@ -351,8 +351,8 @@ async fn prepaid_edge(redis: &Redis, directory: &std::path::Path, credits: u64) 
 
 /// What an organisation has spent as the counter in Redis says, micro-dollars.
 async fn counted(mesh: &Mesh) -> Option<Money> {
-    let answer = mesh.get("/v1/key").await;
-    let data = (answer.status == 200).then(|| answer.json()["data"]["tidegate"]["limits"].clone())?;
+    let response = mesh.get("/v1/key").await;
+    let data = (response.status == 200).then(|| response.json()["data"]["tidegate"]["limits"].clone())?;
     let limits = data.as_array()?;
     Money::parse_usd(&limits.iter().find(|limit| limit["prepaid"] == true)?["used"].to_string()).ok()
 }
@@ -365,9 +365,9 @@ async fn a_wiped_redis_opens_prepaid_keys_again_with_what_every_edge_has_spent()
     let mut sum = Money::ZERO;
     // A fresh store and an organisation that never spent: open from the first request on.
     for mesh in [&one, &two, &two, &two] {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        sum += Money::parse_usd(&answer.json()["usage"]["cost"].to_string()).expect("a cost");
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+        sum += Money::parse_usd(&response.json()["usage"]["cost"].to_string()).expect("a cost");
     }
     until("the sums of the region", || async {
         Money::parse_usd(&one.get("/v1/credits").await.json()["data"]["total_usage"].to_string()) == Ok(sum)
@@ -399,8 +399,8 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
     for name in ["1", "2", "2"] {
         let mesh = edge_with(&redis, ledger(name), keys()).await;
         for _ in 0..3 {
-            let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
-            sum += Money::parse_usd(&answer["usage"]["cost"].to_string()).expect("a cost");
+            let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
+            sum += Money::parse_usd(&response["usage"]["cost"].to_string()).expect("a cost");
         }
         mesh.edge.shutdown().await;
     }
@@ -408,10 +408,10 @@ async fn a_wiped_redis_is_told_also_what_is_older_than_the_journals() {
     let all_know = async |what: &str| {
         for mesh in &edges {
             until(what, || async {
-                let answer = mesh.get("/v1/key").await;
-                let data = answer.json()["data"].clone();
+                let response = mesh.get("/v1/key").await;
+                let data = response.json()["data"].clone();
                 let amount = |name: &str| Money::parse_usd(&data[name].to_string()).ok();
-                answer.status == 200 && amount("usage") == Some(sum) && amount("limit_remaining") == Some(budget - sum)
+                response.status == 200 && amount("usage") == Some(sum) && amount("limit_remaining") == Some(budget - sum)
             })
             .await;
         }
@@ -459,8 +459,8 @@ async fn a_redis_that_comes_back_empty_is_told_what_was_spent() {
     let mesh = prepaid_edge(&redis, directory.path(), 1_000_000).await;
     let mut sum = Money::ZERO;
     for _ in 0..3 {
-        let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-        sum += Money::parse_usd(&answer.json()["usage"]["cost"].to_string()).expect("a cost");
+        let response = mesh.post(CHAT, &chat("m", "hello")).await;
+        sum += Money::parse_usd(&response.json()["usage"]["cost"].to_string()).expect("a cost");
     }
     until("what was spent to be settled", || async { counted(&mesh).await == Some(sum) }).await;
     redis.process.kill().expect("a running server");

@@ -55,8 +55,8 @@ async fn a_removed_endpoint_ends_its_requests_and_gets_no_more() {
     assert_eq!(mesh.edge.revision(), 2);
     assert_eq!(mesh.metric("tidegate_state_revision", &[("kind", "snapshot")]), 2.0);
     for _ in 0..5 {
-        let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-        assert_eq!((answer.status, answer.json()["provider"].as_str()), (200, Some("B")));
+        let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+        assert_eq!((response.status, response.json()["provider"].as_str()), (200, Some("B")));
     }
     ends_well(running, &mut exchange).await;
     let left: Vec<String> = mesh.operations().get("/metrics").await.text().lines().map(str::to_owned).collect();
@@ -134,9 +134,9 @@ async fn reloading_under_traffic_drops_nothing() {
     let traffic = async {
         for number in 0..60 {
             let request = if number % 2 == 0 { chat("m", "hello") } else { stream("m", "hello") };
-            let answer = caller.post("/v1/chat/completions", &request).await;
-            assert_eq!(answer.status, 200, "{}", answer.text());
-            assert!(!answer.text().contains("\"error\""), "{}", answer.text());
+            let response = caller.post("/v1/chat/completions", &request).await;
+            assert_eq!(response.status, 200, "{}", response.text());
+            assert!(!response.text().contains("\"error\""), "{}", response.text());
         }
     };
     let reloads = async {
@@ -204,7 +204,7 @@ async fn draining_has_an_end() {
 }
 
 #[tokio::test]
-async fn a_request_on_a_draining_connection_is_answered_and_is_the_last() {
+async fn a_request_on_a_draining_connection_is_served_and_is_the_last() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     mesh.sim("a").push_script("first-token=150ms".parse().expect("a script"));
     let body = chat("m", "hello").to_string();
@@ -215,13 +215,13 @@ async fn a_request_on_a_draining_connection_is_answered_and_is_the_last() {
     socket.write_all((head + &body).as_bytes()).await.expect("the edge reads");
     mesh.sim("a").wait_until(|stats| stats.active_requests == 1).await;
     let reading = async {
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer).await.expect("an answer and then the end");
-        answer
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.expect("an answer and then the end");
+        response
     };
-    let (stopped, answer) = tokio::join!(mesh.edge.shutdown(), reading);
+    let (stopped, response) = tokio::join!(mesh.edge.shutdown(), reading);
     assert_eq!(stopped.cut, 0);
-    assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("connection: close"), "{answer}");
+    assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
 }
 
 const GET_ROOT: &[u8] = b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n";

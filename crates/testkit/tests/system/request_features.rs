@@ -17,12 +17,12 @@ fn with(name: &str, value: Value) -> Value {
 }
 
 async fn refusal(mesh: &Mesh, request: &Value) -> (u16, String) {
-    let answer = mesh.post(CHAT, request).await;
-    (answer.status, answer.json()["error"]["message"].as_str().unwrap_or_default().to_owned())
+    let response = mesh.post(CHAT, request).await;
+    (response.status, response.json()["error"]["message"].as_str().unwrap_or_default().to_owned())
 }
 
 #[tokio::test]
-async fn near_misses_are_refused_and_unknown_members_are_named() {
+async fn near_misses_are_refused_and_unknown_fields_are_named() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     let (status, message) = refusal(&mesh, &with("provider", json!({ "zdrr": true }))).await;
     assert!(status == 400 && message.contains("Did you mean `provider.zdr`?"), "{message}");
@@ -36,8 +36,8 @@ async fn near_misses_are_refused_and_unknown_members_are_named() {
         request["stream"] = json!(true);
         request
     }] {
-        let answer = mesh.post(CHAT, &request).await;
-        assert_eq!((answer.status, answer.header("x-tidegate-unknown")), (200, "provider.of_tomorrow, sp?ter"));
+        let response = mesh.post(CHAT, &request).await;
+        assert_eq!((response.status, response.header("x-tidegate-unknown")), (200, "provider.of_tomorrow, sp?ter"));
     }
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.header("x-tidegate-unknown"), "");
 
@@ -80,16 +80,16 @@ async fn a_wrong_key_is_told_where_none_is_needed() {
 }
 
 #[tokio::test]
-async fn a_path_without_an_answer_is_named_as_it_was_sent() {
+async fn a_path_without_a_response_is_named_as_it_was_sent() {
     let mesh = Topology::new().provider("a", |_| {}).start().await;
     for (path, help) in [
         ("/v1/v1/chat/completions", "Did you mean /v1/chat/completions?"),
         ("/chat/completions", "Did you mean /v1/chat/completions?"),
         ("/api/v1/nothing", "GET /openapi.json"),
     ] {
-        let answer = mesh.post(path, &chat("m", "hello")).await;
-        let text = answer.text();
-        assert!(answer.status == 404 && text.contains(&format!("POST {path}. {help}")), "{text}");
+        let response = mesh.post(path, &chat("m", "hello")).await;
+        let text = response.text();
+        assert!(response.status == 404 && text.contains(&format!("POST {path}. {help}")), "{text}");
     }
 }
 
@@ -103,8 +103,8 @@ async fn compressed_bodies_are_read_or_refused() {
     let zstd = Bytes::from(zstd::encode_all(&*body, 3).expect("memory"));
     for (coding, sent) in [("gzip", &gzip), ("zstd", &zstd)] {
         for caller in [mesh.caller(), mesh.caller().over_http2()] {
-            let answer = caller.with_header("content-encoding", coding).send(Method::POST, CHAT, sent.clone()).await;
-            assert_eq!(answer.status, 200, "{coding}: {}", answer.text());
+            let response = caller.with_header("content-encoding", coding).send(Method::POST, CHAT, sent.clone()).await;
+            assert_eq!(response.status, 200, "{coding}: {}", response.text());
         }
         assert!(mesh.sim("a").last_request().expect("a request").body.len() > 90_000, "{coding}");
     }
@@ -113,13 +113,13 @@ async fn compressed_bodies_are_read_or_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_answer_costs_nothing() {
+async fn an_empty_response_costs_nothing() {
     let mut empty = raw::completion("");
     empty["usage"] = json!({ "prompt_tokens": 1_000, "completion_tokens": 0, "total_tokens": 1_000 });
     let canned = Canned::start("200 OK", &empty.to_string()).await;
     let mesh = Topology::new().provider("a", |provider| provider.served_by(&canned)).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-    assert_eq!((answer.status, answer.json()["usage"]["cost"].as_f64()), (200, Some(0.0)), "{}", answer.text());
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.status, response.json()["usage"]["cost"].as_f64()), (200, Some(0.0)), "{}", response.text());
 }
 
 #[tokio::test]
@@ -132,11 +132,11 @@ async fn what_hosts_leave_out_is_put_in() {
         json!([{ "function": { "name": "f", "arguments": { "a": "\"" } } }, { "function": { "name": "g" } }]);
     let canned = Canned::start("200 OK", &thinking.to_string()).await;
     let mesh = Topology::new().provider("a", |provider| provider.served_by(&canned)).start().await;
-    let answer = mesh.post(CHAT, &chat("m", "hello")).await.json();
-    let message = &answer["choices"][0]["message"];
-    assert_eq!((&message["content"], &message["reasoning"]), (&json!("Hello!"), &json!("Hm\n")), "{answer}");
+    let response = mesh.post(CHAT, &chat("m", "hello")).await.json();
+    let message = &response["choices"][0]["message"];
+    assert_eq!((&message["content"], &message["reasoning"]), (&json!("Hello!"), &json!("Hm\n")), "{response}");
     let calls = message["tool_calls"].as_array().expect("calls");
-    assert!(calls.iter().all(|call| call["type"] == "function" && call["id"].as_str().is_some_and(|id| !id.is_empty())), "{answer}");
+    assert!(calls.iter().all(|call| call["type"] == "function" && call["id"].as_str().is_some_and(|id| !id.is_empty())), "{response}");
     assert_ne!(calls[0]["id"], calls[1]["id"]);
     assert_eq!((&calls[0]["function"]["arguments"], &calls[1]["function"]["arguments"]), (&json!("{\"a\":\"\\\"\"}"), &json!("{}")));
 }
@@ -148,7 +148,7 @@ async fn every_chunk_has_a_choice_and_every_call_its_number() {
     let mesh =
         Topology::new().provider("a", move |p| p.provider = Box::new(move |provider| provider.info.base_url = url.clone())).start().await;
     let request = stream("m", "hello");
-    let answering = async {
+    let responding = async {
         let mut exchange = upstream.accept().await;
         exchange.begin_stream().await;
         let delta = |delta: Value| json!({ "choices": [{ "delta": delta }] });
@@ -166,22 +166,22 @@ async fn every_chunk_has_a_choice_and_every_call_its_number() {
         }
         exchange.send(raw::stream_end()).await;
     };
-    let (stream, ()) = tokio::join!(mesh.stream(CHAT, &request), answering);
+    let (stream, ()) = tokio::join!(mesh.stream(CHAT, &request), responding);
     let events = stream.collect().await;
     let mut calls: Vec<(String, String, String)> = Vec::new();
     for chunk in events.iter().filter_map(Event::data) {
         let choice = &chunk["choices"][0];
         assert!(choice["index"] == 0 && choice["delta"].is_object(), "{chunk}");
-        for piece in choice["delta"]["tool_calls"].as_array().into_iter().flatten() {
-            let at = usize::try_from(piece["index"].as_u64().expect("an index")).expect("a small number");
+        for fragment in choice["delta"]["tool_calls"].as_array().into_iter().flatten() {
+            let at = usize::try_from(fragment["index"].as_u64().expect("an index")).expect("a small number");
             if at == calls.len() {
-                assert_eq!(piece["type"], "function", "{piece}");
+                assert_eq!(fragment["type"], "function", "{fragment}");
                 calls.push(Default::default());
             }
-            // As OpenAI's helpers join the pieces.
-            calls[at].0 += piece["id"].as_str().unwrap_or_default();
-            calls[at].1 += piece["function"]["name"].as_str().unwrap_or_default();
-            calls[at].2 += piece["function"]["arguments"].as_str().unwrap_or_default();
+            // As OpenAI's helpers join the chunks.
+            calls[at].0 += fragment["id"].as_str().unwrap_or_default();
+            calls[at].1 += fragment["function"]["name"].as_str().unwrap_or_default();
+            calls[at].2 += fragment["function"]["arguments"].as_str().unwrap_or_default();
         }
     }
     let expected =

@@ -29,15 +29,15 @@ fn asked(mesh: &Mesh) -> (String, Value) {
 }
 
 #[tokio::test]
-async fn a_conversation_with_tools_keeps_its_thoughts() {
+async fn a_conversation_with_tools_keeps_its_reasoning() {
     let mesh = Topology::new().provider("a", openai).start().await;
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.status, 200);
     assert_eq!(asked(&mesh).0, "/v1/chat/completions", "what the older API serves stays there");
 
     let mut request = with_weather("weather please");
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let choice = answer.json()["choices"][0].clone();
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    let choice = response.json()["choices"][0].clone();
     let message = &choice["message"];
     assert_eq!((&choice["finish_reason"], &message["tool_calls"][0]["function"]["name"]), (&json!("tool_calls"), &json!("weather")));
     assert!(message["reasoning"].as_str().is_some_and(|text| !text.is_empty()), "{message}");
@@ -58,7 +58,7 @@ async fn a_conversation_with_tools_keeps_its_thoughts() {
 }
 
 #[tokio::test]
-async fn thoughts_that_another_account_sealed_are_left_out() {
+async fn reasoning_that_another_account_signed_is_left_out() {
     let refusal =
         json!({ "error": { "message": "The encrypted content gAAA...DQ== could not be verified.", "code": "invalid_encrypted_content" } });
     let canned = Canned::start("400 Bad Request", &refusal.to_string()).await;
@@ -76,11 +76,11 @@ async fn thoughts_that_another_account_sealed_are_left_out() {
         .start()
         .await;
     let mut request = with_weather("and tomorrow?");
-    let thought = json!({ "role": "assistant", "content": "Fog.", "reasoning_details": [
+    let reasoning = json!({ "role": "assistant", "content": "Fog.", "reasoning_details": [
         { "type": "reasoning.encrypted", "data": "gAAAA-elsewhere", "id": "rs_1", "format": "openai-responses-v1", "index": 0 },
     ] });
-    request["messages"].as_array_mut().expect("messages").insert(0, thought);
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!((canned.hits(), answer.status), (2, 200), "{}", answer.text());
-    assert_eq!(answer.json()["choices"][0]["message"]["content"], "Clear.");
+    request["messages"].as_array_mut().expect("messages").insert(0, reasoning);
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!((canned.hits(), response.status), (2, 200), "{}", response.text());
+    assert_eq!(response.json()["choices"][0]["message"]["content"], "Clear.");
 }

@@ -82,8 +82,8 @@ async fn a_revision_that_callers_suffer_from_is_taken_back() {
         assert!(refused < 20_000, "nobody takes it back: {:?}", state.rollouts().running());
     };
     assert!(reverted.note.contains("client requests"), "{reverted:?}");
-    let answered = following.sim("a").stats();
-    assert!(answered.by_status.keys().all(|status| *status == 200) && answered.requests > attempts, "{answered:?}");
+    let responded = following.sim("a").stats();
+    assert!(responded.by_status.keys().all(|status| *status == 200) && responded.requests > attempts, "{responded:?}");
     for (name, edge) in edges {
         following.node.until_applied(name, following.node.index()).await;
         assert_eq!(ask(&edge).await, 200);

@@ -45,9 +45,9 @@ fn asking(provider: &Value) -> Value {
 
 /// Sends a request that must be answered, and says by whom.
 async fn served_by(mesh: &Mesh, request: &Value) -> String {
-    let answer = mesh.post(CHAT, request).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()["provider"].as_str().expect("a provider").to_lowercase()
+    let response = mesh.post(CHAT, request).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()["provider"].as_str().expect("a provider").to_lowercase()
 }
 
 /// How many of so many requests each provider serves.
@@ -60,7 +60,7 @@ async fn shares<const N: usize>(mesh: &Mesh, slugs: [&str; N], requests: usize, 
     shares
 }
 
-/// One short stream, by which a provider's speed becomes known. Later answers are as fast as they can be.
+/// One short stream, by which a provider's speed becomes known. Later responses are as fast as they can be.
 async fn measure(mesh: &Mesh, slug: &str, script: &str) {
     mesh.sim(slug).push_script(script.parse().expect("a script"));
     let mut request = stream("m", "hello");
@@ -81,9 +81,9 @@ fn plain() -> Value {
     chat("m", "hello")
 }
 
-/// The decision behind an answer, as the operations port explains it.
-async fn explained(mesh: &Mesh, answer: &TestResponse) -> Value {
-    let id = answer.header("x-generation-id");
+/// The decision behind a response, as the operations port explains it.
+async fn explained(mesh: &Mesh, response: &TestResponse) -> Value {
+    let id = response.header("x-generation-id");
     mesh.generation(id).await;
     let explained = mesh.operations().get(&format!("/explain/{id}")).await;
     assert_eq!(explained.status, 200, "{}", explained.text());

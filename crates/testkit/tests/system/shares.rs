@@ -33,7 +33,7 @@ impl Redis {
         let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
         let folder = tempfile::tempdir().expect("a directory");
         let redis = Self { process: Self::run(port, folder.path()), port, folder };
-        redis.answers().await;
+        redis.wait_until_ready().await;
         redis
     }
 
@@ -47,14 +47,14 @@ impl Redis {
             .expect("redis-server 7 or newer: `apt-get install redis-server`")
     }
 
-    async fn answers(&self) {
+    async fn wait_until_ready(&self) {
         until(|| std::net::TcpStream::connect(("127.0.0.1", self.port)).ok()).await;
     }
 
     /// Starts it again after a kill, with what it knew.
     async fn revive(&mut self) {
         self.process = Self::run(self.port, self.folder.path());
-        self.answers().await;
+        self.wait_until_ready().await;
     }
 
     fn store(&self) -> StoreConfig {
@@ -291,8 +291,8 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
         let mut request = chat("m", "hi");
         request["max_tokens"] = json!(16);
         asking.spawn(async move {
-            let answer = caller.post(CHAT, &request).await;
-            (region, answer.status, answer.json()["usage"]["cost"].as_f64().unwrap_or(0.0))
+            let response = caller.post(CHAT, &request).await;
+            (region, response.status, response.json()["usage"]["cost"].as_f64().unwrap_or(0.0))
         });
     }
     let (mut spent, mut served, mut statuses) = ([0.0; 2], 0, std::collections::BTreeMap::new());
@@ -303,14 +303,14 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
     }
     println!("{served} of 1000 served for ${:.2} + ${:.2} of ${BUDGET}; statuses {statuses:?}", spent[0], spent[1]);
     // On a busy machine all of them may have waited long enough before the first grant came: then it is there for the next ones.
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     for (region, caller) in callers.iter().cycle() {
-        if served >= 5 || Instant::now() >= patience {
+        if served >= 5 || Instant::now() >= deadline {
             break;
         }
-        let answer = caller.post(CHAT, &chat("m", "hi")).await;
-        spent[*region] += answer.json()["usage"]["cost"].as_f64().unwrap_or(0.0);
-        served += u32::from(answer.status == 200);
+        let response = caller.post(CHAT, &chat("m", "hi")).await;
+        spent[*region] += response.json()["usage"]["cost"].as_f64().unwrap_or(0.0);
+        served += u32::from(response.status == 200);
     }
     assert!(spent.iter().sum::<f64>() <= BUDGET + 1e-9, "{spent:?}");
     assert!(served >= 5, "the budget is there to be used: {statuses:?}");
@@ -320,7 +320,7 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_budge
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_home_a_region_finishes_its_grant_and_then_follows_the_policy() {
+async fn without_the_leader_a_region_finishes_its_grant_and_then_follows_the_policy() {
     // A dollar is granted at a time; the region may outrun it by half of a twentieth of the budget.
     const BUDGET: f64 = 20.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
@@ -334,18 +334,18 @@ async fn without_home_a_region_finishes_its_grant_and_then_follows_the_policy() 
     let granted = world.shown("eu").await["limits"][0]["share"].as_u64().expect("a grant") as f64 / 1e6;
     let (mut served, mut refused) = (0, 0);
     // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
-    let patience = Instant::now() + Duration::from_secs(60);
-    while refused < 40 && Instant::now() < patience {
-        let answer = caller.post(CHAT, &request).await;
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while refused < 40 && Instant::now() < deadline {
+        let response = caller.post(CHAT, &request).await;
         let away = world.shown("eu").await["limits"][0]["home_away"] == true;
-        match answer.status {
+        match response.status {
             200 => {
                 served += 1;
-                spent += answer.json()["usage"]["cost"].as_f64().expect("a cost");
+                spent += response.json()["usage"]["cost"].as_f64().expect("a cost");
             }
             503 if away => refused += 1,
             503 => tokio::time::sleep(Duration::from_millis(200)).await,
-            other => panic!("status {other}: {}", answer.text()),
+            other => panic!("status {other}: {}", response.text()),
         }
     }
     println!("granted ${granted:.2}; without home {served} more were served, ${spent:.2} spent in all");
@@ -355,11 +355,11 @@ async fn without_home_a_region_finishes_its_grant_and_then_follows_the_policy() 
     world.redis[0].kill();
     let (mut again, mut refused) = (0.0, 0);
     while refused < 40 {
-        let answer = caller.post(CHAT, &request).await;
-        match answer.status {
-            200 => again += answer.json()["usage"]["cost"].as_f64().expect("a cost"),
+        let response = caller.post(CHAT, &request).await;
+        match response.status {
+            200 => again += response.json()["usage"]["cost"].as_f64().expect("a cost"),
             402 | 503 => refused += 1,
-            other => panic!("status {other}: {}", answer.text()),
+            other => panic!("status {other}: {}", response.text()),
         }
         assert!(again <= BUDGET / 40.0 + 1e-9, "${again:.2}");
     }
@@ -387,11 +387,11 @@ async fn without_their_redis_all_edges_together_spend_a_twentieth_of_a_shared_bu
     let (mut spent, mut dearest) = (0.0, 0.0_f64);
     for (_, caller) in world.callers() {
         let refused = loop {
-            let answer = caller.post(CHAT, &request).await;
-            if answer.status != 200 {
-                break answer;
+            let response = caller.post(CHAT, &request).await;
+            if response.status != 200 {
+                break response;
             }
-            let cost = answer.json()["usage"]["cost"].as_f64().expect("a cost");
+            let cost = response.json()["usage"]["cost"].as_f64().expect("a cost");
             (spent, dearest) = (spent + cost, dearest.max(cost));
             assert!(spent < BUDGET, "nothing ends it");
         };
@@ -412,14 +412,14 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
     const PART: f64 = BUDGET / 40.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
     let caller = world.callers().remove(0).1;
-    let patience = Instant::now() + Duration::from_secs(90);
+    let deadline = Instant::now() + Duration::from_secs(90);
     // A status, why, and what it cost.
     let ask = async |max_tokens: u32| {
         let mut request = chat("m", "hi");
         request["max_tokens"] = json!(max_tokens);
-        let answer = caller.post(CHAT, &request).await;
-        assert!(Instant::now() < patience, "nothing ends it: {}", answer.text());
-        let (body, status) = (answer.json(), answer.status);
+        let response = caller.post(CHAT, &request).await;
+        assert!(Instant::now() < deadline, "nothing ends it: {}", response.text());
+        let (body, status) = (response.json(), response.status);
         (status, body["error"]["metadata"]["reason"].clone(), body["usage"]["cost"].as_f64().unwrap_or(0.0))
     };
     // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is lent elsewhere and comes back.
@@ -489,7 +489,7 @@ async fn a_global_budget_per_user_holds_across_regions_and_alerts_once() {
     }
 
     let mut call = hook.accept().await;
-    call.answer("200 OK", "", "ok").await;
+    call.respond("200 OK", "", "ok").await;
     let alert: Value = serde_json::from_slice(&call.body).expect("JSON");
     assert_eq!(json!([alert["type"], alert["data"]["user"], alert["data"]["region"]]), json!(["budget.exhausted", "ann", null]));
     let count =

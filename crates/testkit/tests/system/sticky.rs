@@ -44,8 +44,8 @@ fn conversation(topic: &str) -> Value {
     ] })
 }
 
-fn with(mut request: Value, members: Value) -> Value {
-    for (name, value) in members.as_object().expect("an object") {
+fn with(mut request: Value, fields: Value) -> Value {
+    for (name, value) in fields.as_object().expect("an object") {
         request[name] = value.clone();
     }
     request
@@ -56,12 +56,12 @@ fn only(request: &Value, slug: &str) -> Value {
 }
 
 async fn served_by(caller: &tidegate_testkit::Caller, request: &Value) -> String {
-    let answer = caller.post(CHAT, request).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()["provider"].as_str().expect("a provider").to_lowercase()
+    let response = caller.post(CHAT, request).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()["provider"].as_str().expect("a provider").to_lowercase()
 }
 
-/// Brings a conversation to a provider, by way of its cache: the second answer reports cached tokens.
+/// Brings a conversation to a provider, by way of its cache: the second response reports cached tokens.
 async fn settle(mesh: &Mesh, request: &Value, slug: &str) {
     for _ in 0..2 {
         assert_eq!(served_by(mesh, &only(request, slug)).await, slug);
@@ -272,11 +272,11 @@ async fn as_a_mode_conversations_are_spread_and_stay() {
     let mut used = std::collections::BTreeSet::new();
     for at in 0..12 {
         let request = conversation(&format!("topic {at}"));
-        let home = served_by(&mesh, &request).await;
+        let preferred = served_by(&mesh, &request).await;
         for _ in 0..3 {
-            assert_eq!(served_by(&mesh, &request).await, home, "topic {at}");
+            assert_eq!(served_by(&mesh, &request).await, preferred, "topic {at}");
         }
-        used.insert(home);
+        used.insert(preferred);
     }
     assert_eq!(used.len(), 2, "both providers have conversations");
 }

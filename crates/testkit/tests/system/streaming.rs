@@ -132,7 +132,7 @@ async fn failing_over_works_after_the_head_was_sent() {
     let (mut stream, mut exchange) = tokio::join!(mesh.stream("/v1/chat/completions", &request), upstream.accept());
     assert_eq!(stream.status, 200);
     assert!(matches!(stream.next().await, Some(Event::Comment(_))));
-    exchange.answer("503 Service Unavailable", "content-type: application/json\r\n", r#"{"error":{"message":"no"}}"#).await;
+    exchange.respond("503 Service Unavailable", "content-type: application/json\r\n", r#"{"error":{"message":"no"}}"#).await;
     let events = stream.collect().await;
     assert_eq!(providers(&events), ["B"]);
     assert!(!Event::text(&events).is_empty());
@@ -149,7 +149,7 @@ async fn failing_everywhere_after_the_head_was_sent_is_an_error_event() {
     assert_eq!(stream.status, 200);
     let id = stream.headers["x-generation-id"].to_str().expect("an id").to_owned();
     assert!(matches!(stream.next().await, Some(Event::Comment(_))));
-    exchange.answer("503 Service Unavailable", "content-type: application/json\r\n", r#"{"error":{"message":"no"}}"#).await;
+    exchange.respond("503 Service Unavailable", "content-type: application/json\r\n", r#"{"error":{"message":"no"}}"#).await;
     let events = stream.collect().await;
     let error = failed(&events);
     assert_eq!((&error["error"]["code"], &error["id"]), (&json!(503), &json!(id)));
@@ -423,14 +423,14 @@ async fn every_dialect_streams_the_same_text_over_both_http_versions() {
 }
 
 #[tokio::test]
-async fn a_provider_that_answers_json_to_a_stream_request_is_failed_over() {
+async fn a_provider_that_returns_json_to_a_stream_request_is_failed_over() {
     let upstream = RawUpstream::bind().await;
     let mesh = Topology::new().raw("raw", &upstream).provider("b", |_| {}).start().await;
     let mut request = stream("m", "hello");
     ordered(&mut request, &["raw", "b"]);
     let (stream, ()) = tokio::join!(mesh.stream("/v1/chat/completions", &request), async {
         let mut exchange = upstream.accept().await;
-        exchange.answer("200 OK", "content-type: application/json\r\n", r#"{"error":{"message":"overloaded","code":503}}"#).await;
+        exchange.respond("200 OK", "content-type: application/json\r\n", r#"{"error":{"message":"overloaded","code":503}}"#).await;
     });
     assert_eq!(stream.status, 200);
     assert_eq!(providers(&stream.collect().await), ["B"]);

@@ -1,4 +1,4 @@
-//! One OpenAI request, three dialects upstream: whoever serves it, the caller reads the same kind of answer.
+//! One OpenAI request, three dialects upstream: whoever serves it, the caller reads the same kind of response.
 
 use serde_json::{Value, json};
 use tidegate_ledger::Rate;
@@ -29,12 +29,12 @@ fn upstream_body(mesh: &Mesh) -> Value {
     mesh.sim("a").last_request().expect("the provider was asked").json()
 }
 
-fn ok(answer: &TestResponse) -> Value {
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    answer.json()
+fn ok(response: &TestResponse) -> Value {
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()
 }
 
-/// Members of any object inside `value` that have this name.
+/// Fields of any object inside `value` that have this name.
 fn all<'v>(value: &'v Value, name: &str) -> Vec<&'v Value> {
     let mut found = Vec::new();
     match value {
@@ -103,17 +103,17 @@ async fn text_comes_back_as_an_ordinary_completion() {
 }
 
 #[tokio::test]
-async fn an_answer_names_what_is_only_nearly_what_was_asked() {
+async fn a_response_names_what_is_only_nearly_what_was_asked() {
     let mesh = mesh_of(Dialect::AnthropicMessages, "claude-opus-5-5").await;
     let mut request = with_weather("weather please");
     let changed = |headers: &http::HeaderMap| headers.get("x-tidegate-changed").map(|value| value.to_str().expect("a text").to_owned());
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!((answer.status, changed(&answer.headers)), (200, None));
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!((response.status, changed(&response.headers)), (200, None));
     request["tool_choice"] = json!("required");
     request["seed"] = json!(1);
-    let answer = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
-    assert_eq!(changed(&answer.headers).as_deref(), Some("tool_choice, seed"), "{}", answer.text());
-    let attempt = &answer.json()["tidegate_metadata"]["attempts"][0];
+    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
+    assert_eq!(changed(&response.headers).as_deref(), Some("tool_choice, seed"), "{}", response.text());
+    let attempt = &response.json()["tidegate_metadata"]["attempts"][0];
     assert_eq!(attempt["changed"][0]["field"], "tool_choice", "{attempt}");
     request["stream"] = json!(true);
     assert_eq!(changed(&mesh.post(CHAT, &request).await.headers).as_deref(), Some("tool_choice, seed"));
@@ -195,7 +195,7 @@ async fn a_named_tool_must_be_called_and_none_must_not() {
 }
 
 #[tokio::test]
-async fn pictures_travel_as_the_dialect_wants_them() {
+async fn images_travel_as_the_dialect_wants_them() {
     for (dialect, model) in TRANSLATED {
         let mesh = mesh_of(dialect, model).await;
         let mut request = chat("m", "");
@@ -263,7 +263,7 @@ async fn reasoning_is_shown_and_goes_back_with_its_proof() {
 }
 
 #[tokio::test]
-async fn a_stream_says_the_same_as_a_whole_answer() {
+async fn a_stream_says_the_same_as_a_whole_response() {
     for (dialect, model) in TRANSLATED {
         let mesh = mesh_of(dialect, model).await;
         let mut request = chat("m", "hello");
@@ -295,7 +295,7 @@ async fn a_stream_says_the_same_as_a_whole_answer() {
 }
 
 #[tokio::test]
-async fn streamed_calls_and_thoughts_come_together_piece_by_piece() {
+async fn streamed_calls_and_reasoning_come_together_chunk_by_chunk() {
     for (dialect, model) in TRANSLATED {
         let mesh = mesh_of(dialect, model).await;
         let mut request = with_weather("weather in two places");
@@ -303,10 +303,10 @@ async fn streamed_calls_and_thoughts_come_together_piece_by_piece() {
         request["reasoning"] = json!({ "effort": "low" });
         let events = mesh.stream(CHAT, &request).await.collect().await;
         let mut arguments = vec![String::new(), String::new()];
-        let mut thoughts = String::new();
+        let mut reasoning = String::new();
         for chunk in events.iter().filter_map(Event::data) {
             let delta = &chunk["choices"][0]["delta"];
-            thoughts.push_str(delta["reasoning"].as_str().unwrap_or_default());
+            reasoning.push_str(delta["reasoning"].as_str().unwrap_or_default());
             for call in delta["tool_calls"].as_array().into_iter().flatten() {
                 let index = usize::try_from(call["index"].as_u64().expect("an index")).expect("a small number");
                 arguments[index].push_str(call["function"]["arguments"].as_str().unwrap_or_default());
@@ -316,7 +316,7 @@ async fn streamed_calls_and_thoughts_come_together_piece_by_piece() {
             let read: Value = serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"));
             assert!(read["city"].is_string(), "{read}");
         }
-        assert!(thoughts.contains("question"), "{thoughts}");
+        assert!(reasoning.contains("question"), "{reasoning}");
         let reasons: Vec<&str> =
             events.iter().filter_map(Event::data).filter_map(|chunk| chunk["choices"][0]["finish_reason"].as_str()).collect();
         assert_eq!(reasons, ["tool_calls"]);
@@ -324,7 +324,7 @@ async fn streamed_calls_and_thoughts_come_together_piece_by_piece() {
 }
 
 #[tokio::test]
-async fn a_limit_ends_an_answer_by_its_length() {
+async fn a_limit_ends_a_response_by_its_length() {
     for (dialect, model) in TRANSLATED {
         let mesh = mesh_of(dialect, model).await;
         let mut request = chat("m", "a long story");
@@ -360,8 +360,13 @@ async fn errors_mean_the_same_in_every_dialect() {
             (429, 429, "rate_limit_exceeded"),
         ] {
             mesh.sim("a").push_script(format!("status={status}; retry-after=7").parse().expect("a script"));
-            let answer = mesh.post(CHAT, &chat("m", "hello")).await;
-            assert_eq!((answer.status, answer.error_type().as_str()), (expected, error_type), "{dialect:?} {status}: {}", answer.text());
+            let response = mesh.post(CHAT, &chat("m", "hello")).await;
+            assert_eq!(
+                (response.status, response.error_type().as_str()),
+                (expected, error_type),
+                "{dialect:?} {status}: {}",
+                response.text()
+            );
         }
     }
 }
@@ -382,9 +387,9 @@ async fn a_request_fails_over_from_one_dialect_to_the_next() {
         for slug in &order[..down] {
             mesh.sim(slug).set_fault(Some(Fault::Status { status: 500, retry_after: None }));
         }
-        let answer = mesh.post(CHAT, &request).await;
+        let response = mesh.post(CHAT, &request).await;
         let served = format!("\"provider\":\"{}\"", order[down].to_uppercase());
-        assert!(answer.status == 200 && answer.text().contains(&served), "{served}: {}", answer.text());
+        assert!(response.status == 200 && response.text().contains(&served), "{served}: {}", response.text());
     }
 }
 

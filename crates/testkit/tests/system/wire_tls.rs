@@ -27,12 +27,12 @@ async fn handshake(mesh: &Mesh, config: &Arc<ClientConfig>, name: &str) -> std::
 
 #[tokio::test]
 async fn both_versions_and_both_protocols_are_spoken() {
-    let authority = TestCa::new();
-    let mesh = mesh_with(authority.listener(vec![authority.issue("edge", &["localhost"])])).await;
+    let ca = TestCa::new();
+    let mesh = mesh_with(ca.listener(vec![ca.issue("edge", &["localhost"])])).await;
     let versions = [(&rustls::version::TLS13, ProtocolVersion::TLSv1_3), (&rustls::version::TLS12, ProtocolVersion::TLSv1_2)];
     for (version, expected) in versions {
         for alpn in [&["h2", "http/1.1"][..], &["http/1.1"][..], &[][..]] {
-            let config = authority.client(&[version], alpn, None);
+            let config = ca.client(&[version], alpn, None);
             let seen = handshake(&mesh, &config, "localhost").await.expect("a handshake");
             let session = seen.get_ref().1;
             assert_eq!(session.protocol_version(), Some(expected));
@@ -49,22 +49,22 @@ async fn both_versions_and_both_protocols_are_spoken() {
 
 #[tokio::test]
 async fn the_old_version_can_be_switched_off() {
-    let authority = TestCa::new();
-    let files = authority.issue("edge", &["localhost"]);
-    let mesh = mesh_with(ListenerTls { tls12: false, ..authority.listener(vec![files]) }).await;
-    assert!(handshake(&mesh, &authority.client(&[&rustls::version::TLS12], &[], None), "localhost").await.is_err());
-    assert!(handshake(&mesh, &authority.client(&[], &[], None), "localhost").await.is_ok());
+    let ca = TestCa::new();
+    let files = ca.issue("edge", &["localhost"]);
+    let mesh = mesh_with(ListenerTls { tls12: false, ..ca.listener(vec![files]) }).await;
+    assert!(handshake(&mesh, &ca.client(&[&rustls::version::TLS12], &[], None), "localhost").await.is_err());
+    assert!(handshake(&mesh, &ca.client(&[], &[], None), "localhost").await.is_ok());
     mesh.until_metric("tidegate_edge_tls_handshakes_total", &[("result", "failed")], |count| count == 1.0).await;
     mesh.edge.shutdown().await;
 }
 
 #[tokio::test]
 async fn the_certificate_follows_the_name_and_the_keys_are_post_quantum() {
-    let authority = TestCa::new();
-    let first = authority.issue("first", &["api.example.org"]);
-    let second = authority.issue("second", &["*.tenant.example.org"]);
-    let mesh = mesh_with(authority.listener(vec![first.clone(), second.clone()])).await;
-    let config = authority.client(&[], &[], None);
+    let ca = TestCa::new();
+    let first = ca.issue("first", &["api.example.org"]);
+    let second = ca.issue("second", &["*.tenant.example.org"]);
+    let mesh = mesh_with(ca.listener(vec![first.clone(), second.clone()])).await;
+    let config = ca.client(&[], &[], None);
     for (name, files) in [("api.example.org", &first), ("a.tenant.example.org", &second)] {
         let seen = handshake(&mesh, &config, name).await.expect("a handshake");
         let session = seen.get_ref().1;
@@ -76,11 +76,11 @@ async fn the_certificate_follows_the_name_and_the_keys_are_post_quantum() {
 
 #[tokio::test]
 async fn sessions_are_resumed() {
-    let authority = TestCa::new();
-    let mesh = mesh_with(authority.listener(vec![authority.issue("edge", &["localhost"])])).await;
+    let ca = TestCa::new();
+    let mesh = mesh_with(ca.listener(vec![ca.issue("edge", &["localhost"])])).await;
     for version in [&rustls::version::TLS13, &rustls::version::TLS12] {
         let before = mesh.metric("tidegate_edge_tls_handshakes_total", &[("result", "resumed")]);
-        let caller = mesh.caller().with_tls(mesh.https(), authority.client(&[version], &["http/1.1"], None));
+        let caller = mesh.caller().with_tls(mesh.https(), ca.client(&[version], &["http/1.1"], None));
         for _ in 0..3 {
             assert_eq!(caller.get("/").await.status, 200);
         }
@@ -91,12 +91,11 @@ async fn sessions_are_resumed() {
 
 #[tokio::test]
 async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
-    let authority = TestCa::new();
-    let files = authority.issue("edge", &["localhost"]);
+    let ca = TestCa::new();
+    let files = ca.issue("edge", &["localhost"]);
     let upstream = RawUpstream::bind().await;
-    let mesh =
-        Topology::new().raw("raw", &upstream).with(|topology| topology.tls = Some(authority.listener(vec![files.clone()]))).start().await;
-    let config = || authority.client(&[], &["http/1.1"], None);
+    let mesh = Topology::new().raw("raw", &upstream).with(|topology| topology.tls = Some(ca.listener(vec![files.clone()]))).start().await;
+    let config = || ca.client(&[], &["http/1.1"], None);
     let caller = mesh.caller().with_tls(mesh.https(), config());
     let request = stream("m", "hello");
     let (mut running, mut exchange) = tokio::join!(caller.stream("/v1/chat/completions", &request), async {
@@ -114,7 +113,7 @@ async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
     assert_eq!(seen.get_ref().1.peer_certificates().expect("a chain")[0], before);
     assert_eq!(mesh.metric("tidegate_cert_reloads_total", &[("result", "refused")]), 1.0);
 
-    let renewed = leaf(&authority.issue("edge", &["localhost"]));
+    let renewed = leaf(&ca.issue("edge", &["localhost"]));
     mesh.edge.refresh_files();
     assert_ne!(renewed, before);
     let seen = handshake(&mesh, &config(), "localhost").await.expect("a handshake");
@@ -129,26 +128,26 @@ async fn a_renewed_certificate_is_shown_and_running_streams_do_not_notice() {
 
 #[tokio::test]
 async fn a_renewal_is_found_without_being_told() {
-    let authority = TestCa::new();
-    let files = authority.issue("edge", &["localhost"]);
-    let tls = ListenerTls { reload_every: Duration::from_millis(5), ..authority.listener(vec![files]) };
+    let ca = TestCa::new();
+    let files = ca.issue("edge", &["localhost"]);
+    let tls = ListenerTls { reload_every: Duration::from_millis(5), ..ca.listener(vec![files]) };
     let mesh = mesh_with(tls).await;
-    let renewed = leaf(&authority.issue("edge", &["localhost"]));
+    let renewed = leaf(&ca.issue("edge", &["localhost"]));
     mesh.until_metric("tidegate_cert_reloads_total", &[("result", "replaced")], |count| count >= 1.0).await;
-    let seen = handshake(&mesh, &authority.client(&[], &[], None), "localhost").await.expect("a handshake");
+    let seen = handshake(&mesh, &ca.client(&[], &[], None), "localhost").await.expect("a handshake");
     assert_eq!(seen.get_ref().1.peer_certificates().expect("a chain")[0], renewed);
     mesh.edge.shutdown().await;
 }
 
 #[tokio::test]
 async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
-    let (authority, callers) = (TestCa::new(), TestCa::new());
-    let files = authority.issue("edge", &["localhost"]);
-    let mesh = mesh_with(ListenerTls { client_ca: Some(callers.pem()), ..authority.listener(vec![files]) }).await;
+    let (ca, callers) = (TestCa::new(), TestCa::new());
+    let files = ca.issue("edge", &["localhost"]);
+    let mesh = mesh_with(ListenerTls { client_ca: Some(callers.pem()), ..ca.listener(vec![files]) }).await;
     let known = callers.issue("caller", &["caller.example.org"]);
-    let stranger = authority.issue("stranger", &["stranger.example.org"]);
+    let stranger = ca.issue("stranger", &["stranger.example.org"]);
     for identity in [None, Some(&stranger)] {
-        let config = authority.client(&[], &["http/1.1"], identity);
+        let config = ca.client(&[], &["http/1.1"], identity);
         // With TLS 1.3 the client learns of the refusal with its first read.
         let refused = match handshake(&mesh, &config, "localhost").await {
             Err(_) => true,
@@ -156,15 +155,15 @@ async fn callers_without_a_certificate_are_refused_where_one_is_asked_for() {
         };
         assert!(refused);
     }
-    let caller = mesh.caller().with_tls(mesh.https(), authority.client(&[], &["http/1.1"], Some(&known)));
+    let caller = mesh.caller().with_tls(mesh.https(), ca.client(&[], &["http/1.1"], Some(&known)));
     assert_eq!(caller.post("/v1/chat/completions", &chat("m", "hello")).await.status, 200);
     mesh.edge.shutdown().await;
 }
 
 #[tokio::test]
 async fn a_handshake_that_does_not_come_is_given_up() {
-    let authority = TestCa::new();
-    let tls = authority.listener(vec![authority.issue("edge", &["localhost"])]);
+    let ca = TestCa::new();
+    let tls = ca.listener(vec![ca.issue("edge", &["localhost"])]);
     let mesh = Topology::new()
         .provider("a", |_| {})
         .with(|topology| {
@@ -224,9 +223,9 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) {
 }
 
 #[tokio::test]
-async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
-    let authority = TestCa::new();
-    let files = authority.issue("provider", &["localhost"]);
+async fn providers_with_a_private_ca_are_reached_by_either_protocol() {
+    let ca = TestCa::new();
+    let files = ca.issue("provider", &["localhost"]);
     let cases = [
         (&["h2", "http/1.1"][..], UpstreamHttp::Auto, Some("h2")),
         (&["http/1.1"][..], UpstreamHttp::Auto, Some("http/1.1")),
@@ -235,8 +234,8 @@ async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
     ];
     for (offered, http, agreed) in cases {
         let behind = Arc::new(Mutex::new(None));
-        let terminator = Terminator::start(authority.server(&files, offered), Arc::clone(&behind)).await;
-        let (port, pem) = (terminator.address.port(), authority.pem());
+        let terminator = Terminator::start(ca.server(&files, offered), Arc::clone(&behind)).await;
+        let (port, pem) = (terminator.address.port(), ca.pem());
         let mesh = Topology::new()
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {
@@ -264,14 +263,14 @@ async fn providers_with_a_private_authority_are_reached_by_either_protocol() {
 }
 
 #[tokio::test]
-async fn a_provider_with_an_unknown_authority_or_name_gets_nothing() {
-    let (authority, other) = (TestCa::new(), TestCa::new());
-    let wrong_name = authority.issue("wrong", &["elsewhere.example.org"]);
+async fn a_provider_with_an_unknown_ca_or_name_gets_nothing() {
+    let (ca, other) = (TestCa::new(), TestCa::new());
+    let wrong_name = ca.issue("wrong", &["elsewhere.example.org"]);
     let unknown = other.issue("unknown", &["localhost"]);
-    for (server, files) in [(&authority, &wrong_name), (&other, &unknown)] {
+    for (server, files) in [(&ca, &wrong_name), (&other, &unknown)] {
         let behind = Arc::new(Mutex::new(None));
         let terminator = Terminator::start(server.server(files, &["http/1.1"]), Arc::clone(&behind)).await;
-        let (port, pem) = (terminator.address.port(), authority.pem());
+        let (port, pem) = (terminator.address.port(), ca.pem());
         let mesh = Topology::new()
             .provider("a", |draft| {
                 draft.provider = Box::new(move |provider| {
@@ -283,8 +282,8 @@ async fn a_provider_with_an_unknown_authority_or_name_gets_nothing() {
             .start()
             .await;
         *behind.lock() = Some(mesh.sim("a").addr());
-        let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-        assert_eq!((answer.status, answer.error_type().as_str()), (503, "provider_overloaded"), "{}", answer.text());
+        let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+        assert_eq!((response.status, response.error_type().as_str()), (503, "provider_overloaded"), "{}", response.text());
         assert_eq!(mesh.metric("tidegate_edge_attempts_total", &[("outcome", "connect")]), 1.0);
         assert_eq!(mesh.hits("a"), 0);
         mesh.edge.shutdown().await;

@@ -37,16 +37,16 @@ async fn callers_of_responses_get_their_custom_calls_from_everybody() {
             });
             let response = if streamed {
                 let events = events(&mesh, "/v1/responses", &request).await;
-                let said = |kind: &str, member: &str| -> String {
-                    events.iter().filter(|event| event["type"] == kind).filter_map(|event| event[member].as_str()).collect()
+                let said = |kind: &str, field: &str| -> String {
+                    events.iter().filter(|event| event["type"] == kind).filter_map(|event| event[field].as_str()).collect()
                 };
                 assert_eq!(said("response.custom_tool_call_input.delta", "delta"), PATCH, "{dialect:?} {model}");
                 assert_eq!(said("response.custom_tool_call_input.done", "input"), PATCH, "{dialect:?} {model}");
                 events.last().expect("an event")["response"].clone()
             } else {
-                let answer = mesh.post("/v1/responses", &request).await;
-                assert_eq!(answer.header("x-tidegate-changed").contains("tools"), !knows, "{dialect:?} {model}");
-                ok(&answer)
+                let reply = mesh.post("/v1/responses", &request).await;
+                assert_eq!(reply.header("x-tidegate-changed").contains("tools"), !knows, "{dialect:?} {model}");
+                ok(&reply)
             };
             let call = response["output"].as_array().expect("items").iter().find(|item| item["type"] == "custom_tool_call");
             let call = call.unwrap_or_else(|| panic!("{dialect:?} {model}: {response}"));
@@ -58,8 +58,8 @@ async fn callers_of_responses_get_their_custom_calls_from_everybody() {
             input.extend(response["output"].as_array().expect("items").iter().cloned());
             input.push(json!({ "type": "custom_tool_call_output", "call_id": call["call_id"], "output": "Done." }));
             request["stream"] = json!(false);
-            let answer = ok(&mesh.post("/v1/responses", &request).await);
-            assert!(answer["output"].to_string().contains("It is corrected."), "{dialect:?} {model}: {answer}");
+            let reply = ok(&mesh.post("/v1/responses", &request).await);
+            assert!(reply["output"].to_string().contains("It is corrected."), "{dialect:?} {model}: {reply}");
         }
     }
 }
@@ -78,19 +78,20 @@ async fn callers_of_chat_completions_get_their_custom_calls_from_everybody() {
             });
             let call = if streamed {
                 let chunks = mesh.stream("/v1/chat/completions", &request).await.collect().await;
-                let pieces: Vec<&Value> = chunks
+                let fragments: Vec<&Value> = chunks
                     .iter()
                     .filter_map(Event::data)
                     .flat_map(|chunk| chunk["choices"][0]["delta"]["tool_calls"].as_array().into_iter().flatten())
                     .collect();
-                let mut call = pieces.first().copied().unwrap_or_else(|| panic!("{dialect:?} {model}: {chunks:?}")).clone();
-                call["custom"]["input"] = pieces.iter().filter_map(|piece| piece["custom"]["input"].as_str()).collect::<String>().into();
+                let mut call = fragments.first().copied().unwrap_or_else(|| panic!("{dialect:?} {model}: {chunks:?}")).clone();
+                call["custom"]["input"] =
+                    fragments.iter().filter_map(|fragment| fragment["custom"]["input"].as_str()).collect::<String>().into();
                 call.as_object_mut().expect("a call").remove("index");
                 call
             } else {
-                let answer = mesh.post("/v1/chat/completions", &request).await;
-                assert_eq!(answer.header("x-tidegate-changed").contains("tools"), !knows, "{dialect:?} {model}");
-                ok(&answer)["choices"][0]["message"]["tool_calls"][0].clone()
+                let response = mesh.post("/v1/chat/completions", &request).await;
+                assert_eq!(response.header("x-tidegate-changed").contains("tools"), !knows, "{dialect:?} {model}");
+                ok(&response)["choices"][0]["message"]["tool_calls"][0].clone()
             };
             assert_eq!(
                 (&call["type"], &call["custom"]),
@@ -103,8 +104,8 @@ async fn callers_of_chat_completions_get_their_custom_calls_from_everybody() {
             messages.push(json!({ "role": "assistant", "content": null, "tool_calls": [call] }));
             messages.push(json!({ "role": "tool", "tool_call_id": call["id"], "content": "Done." }));
             request["stream"] = json!(false);
-            let answer = ok(&mesh.post("/v1/chat/completions", &request).await);
-            assert_eq!(answer["choices"][0]["message"]["content"], "It is corrected.", "{dialect:?} {model}");
+            let response = ok(&mesh.post("/v1/chat/completions", &request).await);
+            assert_eq!(response["choices"][0]["message"]["content"], "It is corrected.", "{dialect:?} {model}");
         }
     }
 }

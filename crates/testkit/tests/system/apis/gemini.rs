@@ -26,19 +26,19 @@ fn with_weather(text: &str) -> Value {
     request
 }
 
-fn parts(answer: &Value) -> &[Value] {
-    answer["candidates"][0]["content"]["parts"].as_array().unwrap_or_else(|| panic!("no parts: {answer}"))
+fn parts(response: &Value) -> &[Value] {
+    response["candidates"][0]["content"]["parts"].as_array().unwrap_or_else(|| panic!("no parts: {response}"))
 }
 
-fn text(answers: &[Value]) -> String {
-    answers.iter().flat_map(parts).filter_map(|part| part["text"].as_str()).collect()
+fn text(responses: &[Value]) -> String {
+    responses.iter().flat_map(parts).filter_map(|part| part["text"].as_str()).collect()
 }
 
-/// The pieces of a stream, read as Google's SDKs do: whatever is neither `data: ` nor empty is an error.
-async fn pieces(mesh: &Mesh, path: &str, request: &Value) -> (Vec<Value>, Option<Value>) {
-    let answer = mesh.post(path, request).await;
-    assert_eq!((answer.status, answer.header("content-type")), (200, "text/event-stream"), "{}", answer.text());
-    let text = answer.text();
+/// The chunks of a stream, read as Google's SDKs do: whatever is neither `data: ` nor empty is an error.
+async fn chunks(mesh: &Mesh, path: &str, request: &Value) -> (Vec<Value>, Option<Value>) {
+    let response = mesh.post(path, request).await;
+    assert_eq!((response.status, response.header("content-type")), (200, "text/event-stream"), "{}", response.text());
+    let text = response.text();
     let (events, errors): (Vec<&str>, Vec<&str>) =
         text.lines().filter(|line| !line.is_empty()).partition(|line| line.starts_with("data: "));
     let read = |line: &str| serde_json::from_str(line.trim_start_matches("data: ")).unwrap_or_else(|error| panic!("{error}: {line}"));
@@ -46,19 +46,19 @@ async fn pieces(mesh: &Mesh, path: &str, request: &Value) -> (Vec<Value>, Option
 }
 
 #[tokio::test]
-async fn every_dialect_answers_with_candidates() {
+async fn every_dialect_responds_with_candidates() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
         let mut request = ask("hello");
         request["systemInstruction"] = json!({ "parts": [{ "text": "Be brief, sailor." }] });
-        let answer = ok(&mesh.post(GENERATE, &request).await);
-        assert!(text(std::slice::from_ref(&answer)).contains("hello"), "{dialect:?}: {answer}");
+        let response = ok(&mesh.post(GENERATE, &request).await);
+        assert!(text(std::slice::from_ref(&response)).contains("hello"), "{dialect:?}: {response}");
         assert_eq!(
-            (&answer["candidates"][0]["finishReason"], &answer["modelVersion"]),
+            (&response["candidates"][0]["finishReason"], &response["modelVersion"]),
             (&json!("STOP"), &json!("m")),
-            "{dialect:?}: {answer}"
+            "{dialect:?}: {response}"
         );
-        let usage = &answer["usageMetadata"];
+        let usage = &response["usageMetadata"];
         assert!(usage["promptTokenCount"].as_u64() > Some(0) && usage["cost"].is_number(), "{dialect:?}: {usage}");
         let sent = mesh.sim("a").last_request().expect("the provider was asked").json().to_string();
         assert!(sent.contains("Be brief, sailor."), "{dialect:?}: {sent}");
@@ -66,12 +66,12 @@ async fn every_dialect_answers_with_candidates() {
 }
 
 #[tokio::test]
-async fn every_dialect_streams_pieces() {
+async fn every_dialect_streams_chunks() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
-        let (pieces, error) = pieces(&mesh, STREAM, &ask("hello")).await;
-        assert!(error.is_none() && pieces.len() > 1 && text(&pieces).contains("hello"), "{dialect:?}: {pieces:?}");
-        let last = pieces.last().expect("a piece");
+        let (chunks, error) = chunks(&mesh, STREAM, &ask("hello")).await;
+        assert!(error.is_none() && chunks.len() > 1 && text(&chunks).contains("hello"), "{dialect:?}: {chunks:?}");
+        let last = chunks.last().expect("a piece");
         assert_eq!(last["candidates"][0]["finishReason"], "STOP", "{dialect:?}: {last}");
         assert!(last["usageMetadata"]["totalTokenCount"].as_u64() > Some(0) && last["usageMetadata"]["cost"].is_number(), "{last}");
 
@@ -83,16 +83,16 @@ async fn every_dialect_streams_pieces() {
 }
 
 #[tokio::test]
-async fn a_function_is_called_and_answered_everywhere() {
+async fn a_function_is_called_and_gets_its_result_everywhere() {
     for (dialect, model) in DIALECTS {
         for with_ids in [true, false] {
             let mesh = mesh_of(dialect, model).await;
             let mut request = with_weather("weather please");
             request["toolConfig"] = json!({ "functionCallingConfig": { "mode": "ANY" } });
-            let answer = ok(&mesh.post(GENERATE, &request).await);
-            let mut said = answer["candidates"][0]["content"].clone();
+            let response = ok(&mesh.post(GENERATE, &request).await);
+            let mut said = response["candidates"][0]["content"].clone();
             let part = said["parts"].as_array_mut().expect("parts").iter_mut().find(|part| part.get("functionCall").is_some());
-            let call = part.unwrap_or_else(|| panic!("{dialect:?}: {answer}"))["functionCall"].as_object_mut().expect("a call");
+            let call = part.unwrap_or_else(|| panic!("{dialect:?}: {response}"))["functionCall"].as_object_mut().expect("a call");
             assert!(call["name"] == "weather" && call["args"]["city"].is_string(), "{dialect:?}: {call:?}");
             let mut result = json!({ "name": "weather", "response": { "output": "fog at 7 degrees" } });
             match call.remove("id") {
@@ -106,8 +106,8 @@ async fn a_function_is_called_and_answered_everywhere() {
             contents.push(said);
             contents.push(json!({ "role": "user", "parts": [{ "functionResponse": result }] }));
             request["toolConfig"] = Value::Null;
-            let answer = ok(&mesh.post(GENERATE, &request).await);
-            assert!(!text(std::slice::from_ref(&answer)).is_empty(), "{dialect:?}: {answer}");
+            let response = ok(&mesh.post(GENERATE, &request).await);
+            assert!(!text(std::slice::from_ref(&response)).is_empty(), "{dialect:?}: {response}");
             let sent = mesh.sim("a").last_request().expect("the provider was asked").json().to_string();
             assert!(sent.contains("fog at 7 degrees"), "{dialect:?}: {sent}");
         }
@@ -162,14 +162,14 @@ async fn errors_are_those_of_google() {
     for (path, way_out) in
         [("/v1beta/files", "inlineData"), ("/v1beta/models/m:embedContent", "generateContent"), ("/v1beta/openai/chat/completions", "/v1")]
     {
-        let answer = mesh.post(path, &ask("hello")).await;
-        let message = answer.json()["error"]["message"].as_str().unwrap_or_default().to_owned();
-        assert!(answer.status == 400 && message.contains(way_out), "{path}: {}", answer.text());
+        let response = mesh.post(path, &ask("hello")).await;
+        let message = response.json()["error"]["message"].as_str().unwrap_or_default().to_owned();
+        assert!(response.status == 400 && message.contains(way_out), "{path}: {}", response.text());
     }
 
     mesh.sim("a").set_fault(Some(Fault::Cut { after: 3 }));
-    let (pieces, behind) = pieces(&mesh, STREAM, &ask("hello")).await;
-    let last = pieces.last().expect("a piece");
+    let (chunks, behind) = chunks(&mesh, STREAM, &ask("hello")).await;
+    let last = chunks.last().expect("a piece");
     assert_eq!((&last["error"]["status"], behind.as_ref()), (&json!("UNAVAILABLE"), Some(last)));
 }
 
@@ -184,16 +184,16 @@ async fn silence_and_notes_are_no_errors_to_googles_clients() {
     request["generationConfig"] = json!({ "topK": 7 });
     for path in [STREAM, STREAM.trim_end_matches("?alt=sse")] {
         mesh.sim("a").push_script("first-token=1s".parse().expect("a script"));
-        let answer = mesh.post(path, &request).await;
-        assert!(answer.text().starts_with("\n\n"), "{}", answer.text());
+        let response = mesh.post(path, &request).await;
+        assert!(response.text().starts_with("\n\n"), "{}", response.text());
         if path != STREAM {
-            assert!(!ok(&answer).as_array().expect("a list").is_empty());
+            assert!(!ok(&response).as_array().expect("a list").is_empty());
         }
     }
     mesh.sim("a").push_script("first-token=100ms".parse().expect("a script"));
-    let (pieces, error) = pieces(&mesh, STREAM, &request).await;
-    assert_eq!((&pieces[0]["x-tidegate-changed"], error), (&json!("generationConfig.topK"), None), "{pieces:?}");
-    assert!(pieces.iter().all(|piece| piece["candidates"][0]["content"]["parts"][0].is_object()), "{pieces:?}");
+    let (chunks, error) = chunks(&mesh, STREAM, &request).await;
+    assert_eq!((&chunks[0]["x-tidegate-changed"], error), (&json!("generationConfig.topK"), None), "{chunks:?}");
+    assert!(chunks.iter().all(|chunk| chunk["candidates"][0]["content"]["parts"][0].is_object()), "{chunks:?}");
 }
 
 #[tokio::test]
@@ -214,12 +214,12 @@ async fn models_are_listed_in_the_shape_of_the_sdk_that_asks() {
     assert!(everybodys.json()["total_count"] == 1 && everybodys.header("vary").contains("anthropic-version"));
     let google = mesh.caller().with_header("x-goog-api-client", "google-genai-sdk/3.12.0 gl-python/3.11.7");
     let anthropic = mesh.caller().with_header("anthropic-version", "2026-10-21");
-    for answer in [google.get("/v1/models?pageSize=10").await, mesh.get("/v1beta/models").await] {
-        let list = ok(&answer);
+    for response in [google.get("/v1/models?pageSize=10").await, mesh.get("/v1beta/models").await] {
+        let list = ok(&response);
         assert_eq!((&list["models"][0]["name"], list.get("nextPageToken")), (&json!("models/m"), None), "{list}");
     }
-    for answer in [google.get("/v1/models/m").await, mesh.get("/v1beta/models/m").await] {
-        assert_eq!(ok(&answer)["supportedGenerationMethods"][0], "generateContent");
+    for response in [google.get("/v1/models/m").await, mesh.get("/v1beta/models/m").await] {
+        assert_eq!(ok(&response)["supportedGenerationMethods"][0], "generateContent");
     }
     let list = ok(&anthropic.get("/v1/models?limit=1").await);
     assert_eq!((&list["data"][0]["type"], &list["has_more"], &list["last_id"]), (&json!("model"), &json!(false), &json!("m")), "{list}");

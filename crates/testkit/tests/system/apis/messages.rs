@@ -27,7 +27,7 @@ fn block<'v>(message: &'v Value, kind: &str) -> &'v Value {
 }
 
 #[tokio::test]
-async fn every_dialect_answers_with_a_message() {
+async fn every_dialect_responds_with_a_message() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
         let mut request = ask("hello");
@@ -58,7 +58,7 @@ async fn every_dialect_streams_blocks() {
 }
 
 #[tokio::test]
-async fn a_tool_is_called_and_answered_everywhere() {
+async fn a_tool_is_called_and_gets_its_result_everywhere() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
         let mut request = with_weather("weather please");
@@ -98,15 +98,15 @@ async fn a_provider_of_the_same_api_gets_the_callers_own_request() {
 #[tokio::test]
 async fn errors_and_keys_are_those_of_anthropic() {
     let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
-    let answer = mesh.caller().without_key().post(MESSAGES, &ask("hello")).await;
+    let response = mesh.caller().without_key().post(MESSAGES, &ask("hello")).await;
     assert_eq!(
-        (answer.status, &answer.json()["type"], &answer.json()["error"]["type"]),
+        (response.status, &response.json()["type"], &response.json()["error"]["type"]),
         (401, &json!("error"), &json!("authentication_error"))
     );
     let mut request = ask("hello");
     request["messages"][0]["role"] = json!("robot");
-    let answer = mesh.post(MESSAGES, &request).await;
-    assert_eq!((answer.status, &answer.json()["error"]["type"]), (400, &json!("invalid_request_error")), "{}", answer.text());
+    let response = mesh.post(MESSAGES, &request).await;
+    assert_eq!((response.status, &response.json()["error"]["type"]), (400, &json!("invalid_request_error")), "{}", response.text());
 
     mesh.sim("a").set_fault(Some(Fault::Cut { after: 3 }));
     let mut request = ask("hello");
@@ -137,9 +137,9 @@ async fn agents_find_their_way() {
         (Method::POST, "/v1/videos", "provider"),
         (Method::GET, "/v1/files", "within the request"),
     ] {
-        let answer = mesh.caller().send(method, path, Default::default()).await;
-        let message = answer.json()["error"]["message"].as_str().expect("a text").to_owned();
-        assert!(answer.status == 400 && message.contains(way_out), "{path}: {} {message}", answer.status);
+        let response = mesh.caller().send(method, path, Default::default()).await;
+        let message = response.json()["error"]["message"].as_str().expect("a text").to_owned();
+        assert!(response.status == 400 && message.contains(way_out), "{path}: {} {message}", response.status);
     }
     assert_eq!(mesh.get("/v1/nothing").await.status, 404);
 }

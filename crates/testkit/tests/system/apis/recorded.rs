@@ -17,28 +17,28 @@ const MODELS: [&str; 2] = ["mock/scripted", "gpt-x"];
 
 /// What must become of a request.
 enum Expected {
-    /// 200, with this member in a whole answer, and no error in a stream.
-    Answered(&'static str),
+    /// 200, with this field in a whole response, and no error in a stream.
+    Served(&'static str),
     /// 200 and the models, in the shape of the client that asks.
     Listed,
     /// 400: the API is not spoken here, and this is said of what to do instead.
     Elsewhere(&'static str),
 }
-use Expected::{Answered, Elsewhere, Listed};
+use Expected::{Elsewhere, Listed, Served};
 
 /// By method and path, the latter below the version; a `*` stands for anything. The first row that fits counts.
 const EXPECTED: &[(&str, &str, Expected)] = &[
-    ("POST", "/chat/completions", Answered("choices")),
-    ("POST", "/responses", Answered("output")),
-    ("POST", "/messages", Answered("content")),
-    ("POST", "/messages/count_tokens", Answered("input_tokens")),
-    ("POST", "/models/*:generateContent", Answered("candidates")),
-    ("POST", "/models/*:streamGenerateContent", Answered("candidates")),
-    ("POST", "/models/*:countTokens", Answered("totalTokens")),
+    ("POST", "/chat/completions", Served("choices")),
+    ("POST", "/responses", Served("output")),
+    ("POST", "/messages", Served("content")),
+    ("POST", "/messages/count_tokens", Served("input_tokens")),
+    ("POST", "/models/*:generateContent", Served("candidates")),
+    ("POST", "/models/*:streamGenerateContent", Served("candidates")),
+    ("POST", "/models/*:countTokens", Served("totalTokens")),
     ("GET", "/models", Listed),
-    ("GET", "/models/*", Answered("id")),
-    ("POST", "/completions", Answered("choices")),
-    ("POST", "/embeddings", Answered("data")),
+    ("GET", "/models/*", Served("id")),
+    ("POST", "/completions", Served("choices")),
+    ("POST", "/embeddings", Served("data")),
     ("GET", "/chat/completions/*", Elsewhere("keeps no conversations")),
     ("GET", "/responses/*", Elsewhere("keeps no conversations")),
     ("POST", "/conversations", Elsewhere("keeps no conversations")),
@@ -136,18 +136,18 @@ async fn recorded_requests_become_what_is_written_down() {
     let vectors = vectors.start().await;
     let mut wrong = Vec::new();
     for recording in files.iter().map(|file| Recording::read(file)) {
-        let answer = recording.send(if recording.path.contains("/embeddings") { &vectors } else { &mesh }).await;
-        let text = answer.text();
+        let response = recording.send(if recording.path.contains("/embeddings") { &vectors } else { &mesh }).await;
+        let text = response.text();
         let is_right = match recording.expected() {
-            Answered(_) if answer.header("content-type").starts_with("text/event-stream") => {
-                answer.status == 200 && !["\"error\":{", "event: error", "response.failed"].iter().any(|sign| text.contains(sign))
+            Served(_) if response.header("content-type").starts_with("text/event-stream") => {
+                response.status == 200 && !["\"error\":{", "event: error", "response.failed"].iter().any(|sign| text.contains(sign))
             }
-            Answered(member) => answer.status == 200 && answer.json().get(member).is_some(),
-            Listed => answer.status == 200 && recording.lists(&answer.json()),
-            Elsewhere(words) => answer.status == 400 && text.contains(words),
+            Served(field) => response.status == 200 && response.json().get(field).is_some(),
+            Listed => response.status == 200 && recording.lists(&response.json()),
+            Elsewhere(words) => response.status == 400 && text.contains(words),
         };
         if !is_right {
-            wrong.push(format!("{}: {} {}", recording.name, answer.status, text.chars().take(300).collect::<String>()));
+            wrong.push(format!("{}: {} {}", recording.name, response.status, text.chars().take(300).collect::<String>()));
         }
     }
     assert!(wrong.is_empty(), "{} of {} requests:\n{}", wrong.len(), files.len(), wrong.join("\n"));
@@ -160,7 +160,7 @@ fn complete(value: &mut Value) {
             list.retain(|entry| !entry.as_str().is_some_and(|text| text.starts_with('…')));
             list.iter_mut().for_each(complete);
         }
-        Value::Object(members) => members.values_mut().for_each(complete),
+        Value::Object(fields) => fields.values_mut().for_each(complete),
         _ => {}
     }
 }

@@ -29,7 +29,7 @@ fn item<'v>(response: &'v Value, kind: &str) -> &'v Value {
 }
 
 #[tokio::test]
-async fn every_dialect_answers_with_a_response() {
+async fn every_dialect_responds_with_a_response() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
         let mut request = ask("hello");
@@ -61,20 +61,20 @@ async fn every_dialect_streams_the_events_that_sdks_insist_on() {
         assert!(kinds.contains(&"response.output_item.done"), "{dialect:?}: {kinds:?}");
         let numbers: Vec<u64> = events.iter().filter_map(|event| event["sequence_number"].as_u64()).collect();
         assert_eq!(numbers, (0..events.len() as u64).collect::<Vec<_>>(), "{dialect:?}");
-        let pieces: String = events
+        let chunks: String = events
             .iter()
             .filter(|event| event["type"] == "response.output_text.delta")
             .filter_map(|event| event["delta"].as_str())
             .collect();
         let last = &events[events.len() - 1]["response"];
-        assert_eq!(item(last, "message")["content"][0]["text"], json!(pieces), "{dialect:?}");
+        assert_eq!(item(last, "message")["content"][0]["text"], json!(chunks), "{dialect:?}");
         assert!(last["usage"]["cost"].is_number(), "{dialect:?}: {last}");
         assert_eq!(events[0]["response"]["id"], last["id"]);
     }
 }
 
 #[tokio::test]
-async fn a_tool_of_a_namespace_is_called_and_answered_everywhere() {
+async fn a_tool_of_a_namespace_is_called_and_gets_its_result_everywhere() {
     for (dialect, model) in DIALECTS {
         for streamed in [false, true] {
             let mesh = mesh_of(dialect, model).await;
@@ -109,7 +109,7 @@ async fn a_tool_of_a_namespace_is_called_and_answered_everywhere() {
 }
 
 #[tokio::test]
-async fn a_connection_that_breaks_behind_the_answer_does_not_take_it_back() {
+async fn a_connection_that_breaks_behind_the_response_does_not_take_it_back() {
     for (dialect, model) in DIALECTS {
         let mesh = mesh_of(dialect, model).await;
         // Every event arrives, but not the end of the body.
@@ -148,9 +148,9 @@ async fn what_needs_a_memory_is_refused_with_the_way_out() {
     ] {
         let mut request = ask("hello");
         request[name] = value;
-        let answer = mesh.post(RESPONSES, &request).await;
-        let error = answer.json()["error"].clone();
-        assert_eq!((answer.status, &error["param"], &error["type"]), (400, &json!(name), &json!("invalid_request_error")), "{error}");
+        let response = mesh.post(RESPONSES, &request).await;
+        let error = response.json()["error"].clone();
+        assert_eq!((response.status, &error["param"], &error["type"]), (400, &json!(name), &json!("invalid_request_error")), "{error}");
         assert!(error["code"].is_string() && error["message"].as_str().is_some_and(|text| text.contains(way_out)), "{error}");
     }
 }

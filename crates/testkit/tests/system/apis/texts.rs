@@ -25,9 +25,9 @@ fn topology() -> Topology {
     topology.with(|topology| topology.settings.retry_reserve = 1e6)
 }
 
-fn numbers(answer: &Value) -> Vec<Vec<f64>> {
+fn numbers(response: &Value) -> Vec<Vec<f64>> {
     let vector = |one: &Value| one["embedding"].as_array().expect("numbers").iter().filter_map(Value::as_f64).collect();
-    answer["data"].as_array().expect("vectors").iter().map(vector).collect()
+    response["data"].as_array().expect("vectors").iter().map(vector).collect()
 }
 
 #[tokio::test]
@@ -51,17 +51,17 @@ async fn vectors_are_the_same_whoever_serves() {
     for provider in ["openai", "google", "cohere"] {
         let request =
             json!({ "model": EMBED, "input": ["ships wait", "for the tide"], "dimensions": 8, "provider": { "only": [provider] } });
-        let answer = ok(&mesh.post(EMBEDDINGS, &request).await);
+        let response = ok(&mesh.post(EMBEDDINGS, &request).await);
         assert_eq!(
-            (&answer["object"], &answer["model"], &answer["provider"]),
+            (&response["object"], &response["model"], &response["provider"]),
             (&json!("list"), &json!(EMBED), &json!(provider.to_uppercase()))
         );
-        assert!(answer["usage"]["prompt_tokens"].as_u64() > Some(0) && answer["usage"]["cost"].as_f64() > Some(0.0), "{answer}");
-        seen.push(numbers(&answer));
+        assert!(response["usage"]["prompt_tokens"].as_u64() > Some(0) && response["usage"]["cost"].as_f64() > Some(0.0), "{response}");
+        seen.push(numbers(&response));
         let base64 = json!({ "model": EMBED, "input": "x", "encoding_format": "base64", "provider": { "only": [provider] } });
-        let answer = ok(&mesh.post("/api/v1/embeddings", &base64).await);
+        let response = ok(&mesh.post("/api/v1/embeddings", &base64).await);
         // 1536 numbers of four bytes.
-        assert_eq!(answer["data"][0]["embedding"].as_str().map(str::len), Some(8_192), "{provider}");
+        assert_eq!(response["data"][0]["embedding"].as_str().map(str::len), Some(8_192), "{provider}");
     }
     assert!(seen.iter().all(|vectors| vectors.len() == 2 && vectors.iter().all(|vector| vector.len() == 8)), "{seen:?}");
     for (one, other) in seen[0].iter().flatten().zip(seen[1..].iter().flatten().flatten()) {
@@ -83,9 +83,9 @@ async fn another_host_of_the_same_model_takes_over_and_no_other_model() {
         .start()
         .await;
     let only = json!({ "order": ["dead", "alive"] });
-    let answer = mesh.post(EMBEDDINGS, &json!({ "model": EMBED, "input": "x", "provider": only })).await;
-    assert_eq!(ok(&answer)["provider"], "ALIVE");
-    let record = mesh.generation(answer.header("x-generation-id")).await;
+    let response = mesh.post(EMBEDDINGS, &json!({ "model": EMBED, "input": "x", "provider": only })).await;
+    assert_eq!(ok(&response)["provider"], "ALIVE");
+    let record = mesh.generation(response.header("x-generation-id")).await;
     assert_eq!((&record["api_type"], &record["provider_name"]), (&json!("embeddings"), &json!("ALIVE")), "{record}");
     assert_eq!(record["provider_responses"].as_array().map(Vec::len), Some(2), "{record}");
     assert!(record["total_cost"].as_f64() > Some(0.0) && record["tokens_prompt"].as_u64() > Some(0), "{record}");
@@ -118,7 +118,7 @@ async fn each_model_is_asked_for_what_it_does() {
     let at_top = mesh.post(EMBEDDINGS, &json!({ "model": "m", "input": "hi" })).await.text();
     assert!(availability["code"] == "wrong_endpoint" || at_top.contains("wrong_endpoint"), "{at_top}");
     assert_eq!(mesh.hits("a"), 0);
-    let listed = |answer: Value| answer["data"].as_array().expect("a list").iter().map(|model| model["id"].clone()).collect::<Vec<_>>();
+    let listed = |response: Value| response["data"].as_array().expect("a list").iter().map(|model| model["id"].clone()).collect::<Vec<_>>();
     assert_eq!(listed(mesh.get("/v1/models").await.json()), [json!("m")]);
     assert_eq!(listed(mesh.get("/v1/embeddings/models").await.json()), [json!(EMBED), json!(OTHER)]);
     assert_eq!(listed(mesh.get("/v1/models?output_modalities=rerank").await.json()), [json!(RANK)]);
@@ -150,9 +150,9 @@ async fn limits_of_tokens_and_money_count_texts() {
         .start()
         .await;
     let documents: Vec<String> = (0..101).map(|number| format!("text {number}")).collect();
-    let answer = ok(&searches.post(RERANK, &json!({ "model": RANK, "query": "text 7", "documents": documents, "top_n": 3 })).await);
-    assert_eq!((&answer["usage"]["search_units"], &answer["usage"]["cost"]), (&json!(2), &json!(0.004)), "two searches at $0.002");
-    assert_eq!((answer["results"].as_array().map(Vec::len), &answer["results"][0]["index"]), (Some(3), &json!(7)), "{answer}");
+    let response = ok(&searches.post(RERANK, &json!({ "model": RANK, "query": "text 7", "documents": documents, "top_n": 3 })).await);
+    assert_eq!((&response["usage"]["search_units"], &response["usage"]["cost"]), (&json!(2), &json!(0.004)), "two searches at $0.002");
+    assert_eq!((response["results"].as_array().map(Vec::len), &response["results"][0]["index"]), (Some(3), &json!(7)), "{response}");
     let refused = searches.post(RERANK, &json!({ "model": RANK, "query": "q", "documents": ["a"] })).await;
     assert_eq!(refused.status, 402, "{}", refused.text());
     searches.edge.shutdown().await;

@@ -17,7 +17,7 @@ const EDGES: usize = 4;
 const EVENTS: usize = 120;
 
 /// One run. Returns what happened, and the most that ever waited for an edge.
-async fn trouble(seed: u64, floods: bool) -> (Vec<String>, u64) {
+async fn run_with_faults(seed: u64, floods: bool) -> (Vec<String>, u64) {
     let mut world = World::new(seed, NODES, EDGES);
     for edge in 0..EDGES {
         world.start(edge);
@@ -127,14 +127,14 @@ fn preset(name: &str, size: usize) -> Resource {
 #[test]
 fn an_edge_holds_what_was_agreed_at_its_revision_and_never_goes_back() {
     seeds::run("an_edge_holds", 50, |seed| async move {
-        trouble(seed, false).await;
+        run_with_faults(seed, false).await;
     });
 }
 
 #[test]
 fn also_when_nodes_forget_what_changed() {
     seeds::run("also_when_nodes_forget", 3, |seed| async move {
-        trouble(seed, true).await;
+        run_with_faults(seed, true).await;
     });
 }
 
@@ -142,8 +142,8 @@ fn also_when_nodes_forget_what_changed() {
 #[test]
 fn a_seed_is_the_same_run_every_time() {
     for seed in 0..5 {
-        let first = seeds::once(seed, |seed| trouble(seed, false)).0;
-        let second = seeds::once(seed, |seed| trouble(seed, false)).0;
+        let first = seeds::once(seed, |seed| run_with_faults(seed, false)).0;
+        let second = seeds::once(seed, |seed| run_with_faults(seed, false)).0;
         assert!(first.len() > 10, "{}", first.len());
         assert_eq!(first, second, "seed {seed}");
     }

@@ -17,7 +17,7 @@ const EDGES: usize = 4;
 /// How long a stage bakes; the leader looks once a second.
 const BAKE: Duration = Duration::from_secs(3);
 /// A refusal is there at once, and the way back takes two of the leader's looks.
-const PATIENCE: u64 = 20;
+const MAX_ROUNDS: u64 = 20;
 
 /// The edges as the leader sees them, over all nodes.
 fn statuses(world: &World) -> Vec<EdgeStatus> {
@@ -49,7 +49,7 @@ async fn roll_out(world: &mut World, upserts: Vec<Resource>) -> (RolloutStage, V
     let revision = world.agree(command::Body::Change(Change { upserts, ..Change::default() }));
     world.apply_all();
     let mut refused = Vec::new();
-    for _ in 0..PATIENCE {
+    for _ in 0..MAX_ROUNDS {
         lead(world);
         world.pass(Duration::from_secs(1)).await;
         for status in statuses(world) {

@@ -189,10 +189,10 @@ impl World {
 
     /// Looks at a running edge.
     pub(crate) async fn look<T: Send + 'static>(&mut self, edge: usize, look: impl FnOnce(&mut SimulatedEdge) -> T + Send + 'static) -> T {
-        let (answer, seen) = oneshot::channel();
+        let (response, seen) = oneshot::channel();
         let running = self.edges[edge].running.as_mut().expect("an edge that runs");
         let look = Box::new(move |edge: &mut SimulatedEdge| {
-            let _ = answer.send(look(edge));
+            let _ = response.send(look(edge));
         });
         let _ = running.orders.send(Order::Inspection(look)).await;
         match seen.await {
@@ -232,13 +232,13 @@ impl World {
     }
 
     /// Waits, in virtual time, until something holds of an edge.
-    pub(crate) async fn until(&mut self, edge: usize, patience: Duration, what: &str, holds: fn(&SimulatedEdge) -> bool) {
-        let mut left = patience;
+    pub(crate) async fn until(&mut self, edge: usize, timeout: Duration, what: &str, holds: fn(&SimulatedEdge) -> bool) {
+        let mut left = timeout;
         loop {
             if self.look(edge, move |edge| holds(edge)).await {
                 return;
             }
-            assert!(left > Duration::ZERO, "{} {what} within {} s", self.edges[edge].name, patience.as_secs());
+            assert!(left > Duration::ZERO, "{} {what} within {} s", self.edges[edge].name, timeout.as_secs());
             self.pass(STEP).await;
             left = left.saturating_sub(STEP);
         }

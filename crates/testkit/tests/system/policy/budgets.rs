@@ -80,7 +80,7 @@ async fn edges_send_each_alert_once_and_sign_it() {
     let mut kinds = Vec::new();
     for _ in 0..2 {
         let mut call = hook.accept().await;
-        call.answer("200 OK", "connection: close\r\n", "ok").await;
+        call.respond("200 OK", "connection: close\r\n", "ok").await;
         let header = |name: &str| call.head.lines().find_map(|line| line.strip_prefix(name)).expect("a header");
         let body = String::from_utf8_lossy(&call.body);
         let signed = format!("{}.{}.{body}", header("webhook-id: "), header("webhook-timestamp: "));

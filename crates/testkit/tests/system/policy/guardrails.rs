@@ -212,7 +212,7 @@ fn with_service(kind: &str, service: &RawUpstream, guardrail: Value) -> Value {
 /// Responds to one call of the service, and returns its first line and body.
 async fn respond(service: &RawUpstream, response: Value) -> (String, Value) {
     let mut call = service.accept().await;
-    call.answer("200 OK", "connection: close\r\n", &response.to_string()).await;
+    call.respond("200 OK", "connection: close\r\n", &response.to_string()).await;
     (call.head.lines().next().unwrap_or_default().to_owned(), serde_json::from_slice(&call.body).expect("JSON"))
 }
 

@@ -82,8 +82,8 @@ async fn a_request_cannot_choose_an_upstream_address() {
 #[tokio::test]
 async fn the_name_of_an_upstream_model_cannot_leave_the_base_url() {
     let (world, provider) = (World::new(), Canned::start("418 Left", "{}").await);
-    let answer = json!({ "candidates": [{ "content": { "role": "model", "parts": [{ "text": "Hi" }] }, "finishReason": "STOP" }] });
-    provider.only_to("/../", &answer);
+    let response = json!({ "candidates": [{ "content": { "role": "model", "parts": [{ "text": "Hi" }] }, "finishReason": "STOP" }] });
+    provider.only_to("/../", &response);
     let prices = json!({ "prompt": 1, "completion": 1 });
     let endpoint =
         json!({ "model": "test/gemini", "provider": "gemini", "upstream_model": "../../other/m", "prices": prices, "context_length": 999 });

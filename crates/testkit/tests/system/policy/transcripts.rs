@@ -27,7 +27,7 @@ async fn usage_without_a_type_gets_one_and_the_counts_that_it_requires() {
     ] {
         let body = json!({ "text": "Hi", "usage": usage }).to_string();
         let responding =
-            async { provider.accept().await.answer("200 OK", "content-type: application/json\r\nconnection: close\r\n", &body).await };
+            async { provider.accept().await.respond("200 OK", "content-type: application/json\r\nconnection: close\r\n", &body).await };
         let both = async { tokio::join!(ann.send(Method::POST, "/v1/audio/transcriptions", form.into()), responding).0 };
         let response = tokio::time::timeout(std::time::Duration::from_secs(30), both).await.expect("the provider is called").json();
         assert!(expected.as_object().expect("fields").iter().all(|(name, value)| response["usage"][name] == *value), "{response}");

@@ -24,7 +24,7 @@ fn account((name, weight): &(&str, u32)) -> CredentialConfig {
     }
 }
 
-/// Two accounts at a canned provider, of which the one called `dead` gets its answer and `good` is served.
+/// Two accounts at a canned provider, of which the one called `dead` gets its response and `good` is served.
 fn one_is_dead(canned: &Canned) -> impl FnOnce(&mut ProviderDraft) {
     canned.only_to("secret-dead", &completion("well"));
     let url = canned.url().to_owned();
@@ -83,8 +83,8 @@ async fn a_dead_account_is_never_the_callers_problem() {
             .start()
             .await;
         for _ in 0..12 {
-            let answer = mesh.post(CHAT, &plain()).await;
-            assert_eq!(answer.status, 200, "{reason}: {}", answer.text());
+            let response = mesh.post(CHAT, &plain()).await;
+            assert_eq!(response.status, 200, "{reason}: {}", response.text());
         }
         assert_eq!(canned.hits(), 13, "{reason}: it went out at once");
         assert_eq!(refused(&mesh).await, [("dead".to_owned(), reason.to_owned())], "{body}");
@@ -100,8 +100,8 @@ async fn when_every_account_is_dead_callers_learn_no_name() {
     let canned = Canned::start(status, &body.to_string()).await;
     let mesh = topology().with(|t| t.key.raw_errors = true).provider("a", |p| p.served_by(&canned)).start().await;
     for expected in [502, 503] {
-        let answer = mesh.post(CHAT, &plain()).await;
-        assert!(answer.status == expected && !answer.text().contains("acme"), "{}", answer.text());
+        let response = mesh.post(CHAT, &plain()).await;
+        assert!(response.status == expected && !response.text().contains("acme"), "{}", response.text());
     }
     assert_eq!(canned.hits(), 1, "nobody is asked while it is known");
     canned.only_to("nobody", &completion("well"));
@@ -119,8 +119,8 @@ async fn a_stream_that_begins_with_a_dead_account_goes_on_with_another() {
         let mesh = topology().provider("a", |p| p.served_by(&canned)).provider("b", costs("9")).start().await;
         let mut request = asking(&json!({ "order": ["a", "b"] }));
         request["stream"] = json!(true);
-        let answer = mesh.post(CHAT, &request).await;
-        assert!(answer.status == 200 && answer.text().contains("\"provider\":\"B\""), "{kind}: {}", answer.text());
+        let response = mesh.post(CHAT, &request).await;
+        assert!(response.status == 200 && response.text().contains("\"provider\":\"B\""), "{kind}: {}", response.text());
         assert_eq!(refused(&mesh).await, [("main".to_owned(), "credit_exhausted".to_owned())], "{kind}");
     }
 }
@@ -138,8 +138,8 @@ async fn a_refusal_is_believed_when_two_providers_say_it() {
         .start()
         .await;
     let request = asking(&json!({ "order": ["a", "b", "c"] }));
-    let answer = mesh.post(CHAT, &request).await;
-    assert!(answer.status == 400 && answer.text().contains("One does not take this"), "{}", answer.text());
+    let response = mesh.post(CHAT, &request).await;
+    assert!(response.status == 400 && response.text().contains("One does not take this"), "{}", response.text());
     assert_eq!((first.hits(), second.hits(), mesh.hits("c")), (1, 1, 0));
     second.only_to("nobody", &completion("well"));
     assert_eq!(served_by(&mesh, &request).await, "b", "they refuse different things");
@@ -177,7 +177,7 @@ async fn accounts_share_the_load_by_weight() {
 }
 
 #[tokio::test]
-async fn trouble_with_one_account_is_solved_by_another() {
+async fn a_problem_with_one_account_is_solved_by_another() {
     for (status, stays) in [(401, "until it is replaced"), (402, "until it is paid"), (429, "for a moment")] {
         let mesh = topology().provider("a", accounts(&[("one", 1), ("two", 1)])).provider("b", |_| {}).start().await;
         mesh.sim("a").push_script(format!("status={status}; retry-after=20").parse().expect("a script"));

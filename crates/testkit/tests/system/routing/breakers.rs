@@ -93,8 +93,8 @@ async fn a_retry_is_drawn_among_the_rest() {
 async fn a_silent_provider_is_left_in_time_for_another() {
     let mesh = topology().provider("a", |_| {}).provider("b", |_| {}).start().await;
     mesh.sim("a").set_fault(Some(Fault::Hang));
-    let answer = mesh.caller().with_header("x-request-timeout", "0.6").post(CHAT, &asking(&json!({ "order": ["a", "b"] }))).await;
-    assert_eq!((answer.status, &answer.json()["provider"]), (200, &json!("B")), "{}", answer.text());
+    let response = mesh.caller().with_header("x-request-timeout", "0.6").post(CHAT, &asking(&json!({ "order": ["a", "b"] }))).await;
+    assert_eq!((response.status, &response.json()["provider"]), (200, &json!("B")), "{}", response.text());
     mesh.sim("a").wait_until(|stats| stats.disconnects.len() == 1).await;
 }
 
@@ -106,9 +106,9 @@ async fn every_way_to_break_before_the_first_token_goes_unnoticed() {
         for request in [chat("m", "hello"), stream("m", "hello")] {
             let mut request = request;
             request["provider"] = json!({ "order": ["a", "b"] });
-            let answer = mesh.post(CHAT, &request).await;
-            assert_eq!(answer.status, 200, "{fault:?}: {}", answer.text());
-            assert!(answer.text().contains("\"provider\":\"B\"") && !answer.text().contains("\"provider\":\"A\""), "{fault:?}");
+            let response = mesh.post(CHAT, &request).await;
+            assert_eq!(response.status, 200, "{fault:?}: {}", response.text());
+            assert!(response.text().contains("\"provider\":\"B\"") && !response.text().contains("\"provider\":\"A\""), "{fault:?}");
         }
     }
 }

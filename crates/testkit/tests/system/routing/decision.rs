@@ -66,10 +66,10 @@ async fn every_decision_can_be_made_again_from_its_record() {
     for (at, provider) in
         [json!({}), json!({ "sort": "price" }), json!({ "order": ["c"] }), json!({ "order": ["b"] })].iter().cycle().take(40).enumerate()
     {
-        let answer = mesh.post(CHAT, &asking(provider)).await;
-        let explained = explained(&mesh, &answer).await;
+        let response = mesh.post(CHAT, &asking(provider)).await;
+        let explained = explained(&mesh, &response).await;
         assert_eq!(explained["reproducible"], true, "request {at}: {}", explained["text"].as_str().unwrap_or_default());
-        assert_eq!(explained["generation"]["id"], answer.header("x-generation-id"));
+        assert_eq!(explained["generation"]["id"], response.header("x-generation-id"));
     }
     let text = explained(&mesh, &mesh.post(CHAT, &plain()).await).await["text"].as_str().expect("a text").to_owned();
     assert!(["a/m", "b/m", "c/m"].iter().all(|endpoint| text.contains(endpoint)), "{text}");
@@ -77,12 +77,12 @@ async fn every_decision_can_be_made_again_from_its_record() {
 }
 
 #[tokio::test]
-async fn a_generation_reads_the_same_before_and_after_its_pieces_are_given_back() {
+async fn a_generation_reads_the_same_before_and_after_its_chunks_are_given_back() {
     let mesh = topology().provider("a", costs("1")).provider("b", costs("2")).start().await;
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
-    let answer = mesh.post(CHAT, &asking(&json!({ "sort": "price" }))).await;
-    let id = answer.header("x-generation-id");
-    let look = async || (mesh.generation(id).await, explained(&mesh, &answer).await);
+    let response = mesh.post(CHAT, &asking(&json!({ "sort": "price" }))).await;
+    let id = response.header("x-generation-id");
+    let look = async || (mesh.generation(id).await, explained(&mesh, &response).await);
     let before = look().await;
     mesh.until_metric("tidegate_ledger_records_total", &[], |made| made == 1.0).await;
     let after = look().await;

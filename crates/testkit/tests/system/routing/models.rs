@@ -6,7 +6,7 @@ use tidegate_testkit::Canned;
 use super::{CHAT, plain, topology};
 
 #[tokio::test]
-async fn any_error_of_a_model_moves_on_and_the_answer_names_the_one_that_served() {
+async fn any_error_of_a_model_moves_on_and_the_response_names_the_one_that_served() {
     let canned = Canned::start("400 Bad Request", "{}").await;
     let mesh = topology()
         .model("n")
@@ -27,9 +27,9 @@ async fn any_error_of_a_model_moves_on_and_the_answer_names_the_one_that_served(
         ("404 Not Found", "model_not_found"),
     ] {
         canned.set(status, "", &json!({ "error": { "message": "no", "code": code } }).to_string());
-        let answer = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
-        assert_eq!((answer.status, &answer.json()["model"]), (200, &json!("n")), "{code}: {}", answer.text());
-        assert_eq!(answer.json()["tidegate_metadata"]["strategy"], "fallback");
+        let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &request).await;
+        assert_eq!((response.status, &response.json()["model"]), (200, &json!("n")), "{code}: {}", response.text());
+        assert_eq!(response.json()["tidegate_metadata"]["strategy"], "fallback");
     }
 }
 
@@ -52,9 +52,9 @@ async fn when_all_models_fail_the_last_error_is_told() {
         .await;
     let mut request = plain();
     request["models"] = json!(["n"]);
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!((answer.status, answer.error_type().as_str()), (422, "unprocessable"), "{}", answer.text());
-    assert_eq!(answer.json()["error"]["metadata"]["previous_errors"].as_array().map(Vec::len), Some(2));
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!((response.status, response.error_type().as_str()), (422, "unprocessable"), "{}", response.text());
+    assert_eq!(response.json()["error"]["metadata"]["previous_errors"].as_array().map(Vec::len), Some(2));
 }
 
 #[tokio::test]
@@ -65,6 +65,6 @@ async fn every_model_of_the_list_gets_its_chance() {
     }
     let mut request = plain();
     request["models"] = json!(["n"]);
-    let answer = mesh.post(CHAT, &request).await;
-    assert_eq!((answer.status, &answer.json()["model"]), (200, &json!("n")), "{}", answer.text());
+    let response = mesh.post(CHAT, &request).await;
+    assert_eq!((response.status, &response.json()["model"]), (200, &json!("n")), "{}", response.text());
 }

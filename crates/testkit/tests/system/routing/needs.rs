@@ -37,7 +37,7 @@ async fn a_request_goes_where_it_fits() {
 }
 
 #[tokio::test]
-async fn pictures_go_to_those_who_see() {
+async fn images_go_to_those_who_see() {
     let mesh = simple()
         .provider("blind", |p| p.endpoint = Box::new(|endpoint| endpoint.inputs = tidegate_routing::ModalitySet::TEXT))
         .provider("seeing", costs("50"))

@@ -26,8 +26,8 @@ async fn without_fallbacks_a_failure_is_returned() {
     let mesh = topology().provider("a", costs("1")).provider("b", costs("2")).start().await;
     for provider in [json!({ "allow_fallbacks": false, "sort": "price" }), json!({ "allow_fallbacks": false, "order": ["a"] })] {
         mesh.sim("a").push_script("status=500".parse().expect("a script"));
-        let answer = mesh.post(CHAT, &asking(&provider)).await;
-        assert_eq!((answer.status, mesh.hits("b")), (503, 0), "{provider}: {}", answer.text());
+        let response = mesh.post(CHAT, &asking(&provider)).await;
+        assert_eq!((response.status, mesh.hits("b")), (503, 0), "{provider}: {}", response.text());
     }
     // The listed ones are the first choice together.
     mesh.sim("a").push_script("status=500".parse().expect("a script"));
@@ -53,8 +53,8 @@ async fn a_keys_lists_can_only_be_narrowed() {
     assert_eq!(shares(&mesh, ["b", "c"], 10, || asking(&json!({ "only": ["b", "d"] }))).await, [10, 0]);
     assert_eq!(shares(&mesh, ["b", "c"], 10, || asking(&json!({ "ignore": ["b"] }))).await, [0, 10]);
     for provider in [json!({ "only": ["d"] }), json!({ "only": ["a"] }), json!({ "ignore": ["b", "c"] })] {
-        let answer = mesh.post(CHAT, &asking(&provider)).await;
-        assert_eq!((answer.status, &answer.json()["error"]["availability"]["code"]), (404, &json!("no_endpoints")), "{provider}");
+        let response = mesh.post(CHAT, &asking(&provider)).await;
+        assert_eq!((response.status, &response.json()["error"]["availability"]["code"]), (404, &json!("no_endpoints")), "{provider}");
     }
     assert_eq!((mesh.hits("a"), mesh.hits("d")), (0, 0));
 }
@@ -147,7 +147,7 @@ async fn a_sort_is_the_same_choice_every_time() {
             assert_eq!(served_by(&mesh, &request()).await, best, "{sort}");
         }
     }
-    // An answer measures speed, so the expectation holds for the first request only.
+    // A response measures speed, so the expectation holds for the first request only.
     let fresh = topology().provider("a", prior("1", 900, 50.0)).provider("c", prior("3", 500, 90.0)).start().await;
     assert_eq!(served_by(&fresh, &asking(&json!({ "sort": "throughput" }))).await, "c");
     // The next best follows when the best fails.
@@ -159,8 +159,8 @@ async fn a_sort_is_the_same_choice_every_time() {
 async fn variants_sort_and_keep_out_of_the_models_name() {
     let mesh = topology().provider("a", costs("5")).provider("b", costs("1")).start().await;
     for _ in 0..5 {
-        let answer = mesh.post(CHAT, &chat("m:floor", "hello")).await;
-        assert_eq!((&answer.json()["provider"], &answer.json()["model"]), (&json!("B"), &json!("m")), "{}", answer.text());
+        let response = mesh.post(CHAT, &chat("m:floor", "hello")).await;
+        assert_eq!((&response.json()["provider"], &response.json()["model"]), (&json!("B"), &json!("m")), "{}", response.text());
     }
     let explained = explained(&mesh, &mesh.post(CHAT, &chat("m:nitro", "hello")).await).await;
     assert_eq!(explained["decision"]["strategy"], "throughput, strictly");

@@ -33,8 +33,8 @@ async fn ask(mesh: &Mesh, caller: &str, request: &Value) -> TestResponse {
 /// What the edge says it learnt.
 async fn learnt(mesh: &Mesh) -> Vec<(String, bool)> {
     let status = mesh.operations().get("/status").await.json();
-    let lessons = status["refusals"].as_array().expect("a list").iter();
-    lessons.map(|lesson| (lesson["field"].as_str().expect("a name").to_owned(), lesson["left_out"] == true)).collect()
+    let refusals = status["refusals"].as_array().expect("a list").iter();
+    refusals.map(|refusal| (refusal["field"].as_str().expect("a name").to_owned(), refusal["left_out"] == true)).collect()
 }
 
 #[tokio::test]
@@ -43,12 +43,12 @@ async fn what_three_callers_met_spares_the_fourth() {
     let mesh = with_callers().provider("a", |p| p.served_by(&canned)).start().await;
     let request = with("seed", json!(7));
     for caller in &CALLERS[..3] {
-        let answer = ask(&mesh, caller, &request).await;
-        assert!(answer.status == 400 && answer.text().contains("seed"), "{caller}: {}", answer.text());
+        let response = ask(&mesh, caller, &request).await;
+        assert!(response.status == 400 && response.text().contains("seed"), "{caller}: {}", response.text());
     }
     assert_eq!(learnt(&mesh).await, [("seed".to_owned(), true)]);
-    let answer = ask(&mesh, CALLERS[3], &request).await;
-    assert_eq!((answer.status, answer.header("x-tidegate-changed")), (200, "seed"), "{}", answer.text());
+    let response = ask(&mesh, CALLERS[3], &request).await;
+    assert_eq!((response.status, response.header("x-tidegate-changed")), (200, "seed"), "{}", response.text());
 }
 
 #[tokio::test]
@@ -77,6 +77,6 @@ async fn one_callers_mistake_changes_nothing_for_others() {
     }
     assert_eq!(learnt(&mesh).await, []);
     canned.only_to("nobody", &completion("well"));
-    let answer = ask(&mesh, CALLERS[1], &with("seed", json!(7))).await;
-    assert_eq!((answer.status, answer.header("x-tidegate-changed")), (200, ""), "the field still goes out");
+    let response = ask(&mesh, CALLERS[1], &with("seed", json!(7))).await;
+    assert_eq!((response.status, response.header("x-tidegate-changed")), (200, ""), "the field still goes out");
 }

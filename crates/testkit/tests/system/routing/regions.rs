@@ -118,9 +118,9 @@ async fn regions_of_key_preset_and_request_hold_together() {
     assert_eq!(left_europe(&mesh), 0, "a request that says nothing of regions keeps the preset's");
 
     let mesh = world().with(|topology| topology.key.preferences = region(r#"{"data_region":"us"}"#)).start().await;
-    let answer = mesh.post(CHAT, &european(chat("m", "hello"))).await;
-    let availability = &answer.json()["error"]["availability"];
-    assert_eq!((answer.status, &availability["excluded_by"]), (404, &json!(["data_region"])), "{}", answer.text());
+    let response = mesh.post(CHAT, &european(chat("m", "hello"))).await;
+    let availability = &response.json()["error"]["availability"];
+    assert_eq!((response.status, &availability["excluded_by"]), (404, &json!(["data_region"])), "{}", response.text());
     let detail = availability["constraint"]["detail"].as_str().unwrap_or_default();
     assert!(detail.contains("`us` and `eu`") && detail.contains("us-east-1"), "{detail}");
     assert_eq!(mesh.post(CHAT, &chat("m", "hello")).await.json()["provider"], "US");

@@ -47,8 +47,8 @@ async fn priority_goes_first_falls_back_and_bills_what_served() {
         assert_eq!(served_by(&mesh, &tiered(tier)).await, "priority");
     }
     down(&mesh, "priority", 503);
-    let answer = mesh.post(CHAT, &tiered("priority")).await;
-    let body = answer.json();
+    let response = mesh.post(CHAT, &tiered("priority")).await;
+    let body = response.json();
     assert_eq!(body["provider"], "USUAL");
     let tokens = body["usage"]["total_tokens"].as_u64().expect("tokens");
     assert_eq!(body["usage"]["cost"], json!(2.0 * tokens as f64 / 1e6), "{}", body["usage"]);
@@ -60,8 +60,8 @@ async fn flex_never_falls_back() {
     let mesh = tiers().start().await;
     assert_eq!(shares(&mesh, TIERS, 5, || tiered("flex")).await, [0, 0, 5]);
     down(&mesh, "flex", 429);
-    let answer = mesh.post(CHAT, &tiered("flex")).await;
-    assert_eq!((answer.status, mesh.hits("usual"), mesh.hits("priority")), (429, 0, 0), "{}", answer.text());
+    let response = mesh.post(CHAT, &tiered("flex")).await;
+    assert_eq!((response.status, mesh.hits("usual"), mesh.hits("priority")), (429, 0, 0), "{}", response.text());
     // Where there is no flex tier the request is an ordinary one.
     let mesh = simple().provider("usual", |_| {}).start().await;
     assert_eq!(served_by(&mesh, &tiered("flex")).await, "usual");

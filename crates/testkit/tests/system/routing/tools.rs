@@ -24,10 +24,10 @@ fn calling_with(field: &str, value: &Value) -> Value {
     request
 }
 
-/// Sends requests with tools until so many answers of everybody were judged.
-async fn judged(mesh: &Mesh, slugs: [&str; 4], answers: f64) {
+/// Sends requests with tools until so many responses of everybody were judged.
+async fn judged(mesh: &Mesh, slugs: [&str; 4], responses: f64) {
     let all = async {
-        while slugs.iter().any(|slug| mesh.metric(JUDGED, &[("provider", slug)]) < answers) {
+        while slugs.iter().any(|slug| mesh.metric(JUDGED, &[("provider", slug)]) < responses) {
             served_by(mesh, &calling()).await;
         }
     };
@@ -53,14 +53,14 @@ async fn who_breaks_tool_calls_loses_requests_with_tools_unless_the_caller_sorts
     assert_eq!(shares(&mesh, slugs, 10, || calling_with("provider", &json!({ "sort": "price" }))).await[3], 10);
     assert_eq!(shares(&mesh, slugs, 10, || calling_with("provider", &json!({ "order": ["broken"] }))).await[3], 10);
 
-    let answer = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &calling()).await;
-    let metadata = &answer.json()["tidegate_metadata"];
+    let response = mesh.caller().with_header("x-tidegate-metadata", "enabled").post(CHAT, &calling()).await;
+    let metadata = &response.json()["tidegate_metadata"];
     assert_eq!(
         (&metadata["mode"], &metadata["endpoints"]["available"][3]["valid_tool_calls"]),
         (&json!("exacto"), &json!(0.0)),
         "{metadata}"
     );
-    let explained = explained(&mesh, &answer).await;
+    let explained = explained(&mesh, &response).await;
     assert_eq!(explained["reproducible"], true);
     assert!(explained["text"].as_str().is_some_and(|text| text.contains("0.0 % valid tool calls")), "{explained}");
     let endpoints = mesh.get("/v1/models/house/m/endpoints").await.json()["data"]["endpoints"].clone();
@@ -122,7 +122,7 @@ async fn bad_calls_are_counted_whichever_api_the_caller_speaks() {
 }
 
 #[tokio::test]
-async fn an_answer_without_calls_or_cut_short_is_not_judged() {
+async fn a_response_without_calls_or_cut_short_is_not_judged() {
     let mesh = topology().provider("a", |_| {}).start().await;
     served_by(&mesh, &calling_with("tool_choice", &json!("none"))).await;
     let mut cut = calling_with("stream", &json!(true));
