@@ -221,8 +221,8 @@ impl AdminClient {
         if status.is_success() {
             return Ok(body);
         }
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let error = &answer["error"];
+        let reply: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let error = &reply["error"];
         let mut message = error["message"].as_str().map_or_else(|| format!("the control node returned {status}"), str::to_owned);
         let problems = error["problems"].as_array().map(Vec::as_slice).unwrap_or_default();
         if problems.len() > 1 {

@@ -115,7 +115,7 @@ pub(crate) const POLL: Duration = Duration::from_secs(1);
 /// With one look per second: a copy over a network may stall for one second, but hardly for two.
 const STILL_LOOKS: u32 = 2;
 
-/// Reads the file piece by piece: a configuration may have tens of megabytes.
+/// Reads the file incrementally: a configuration may have tens of megabytes.
 fn digest_of(path: &Path) -> Option<[u8; 32]> {
     let file = std::fs::File::open(path).ok()?;
     let mut hasher = blake3::Hasher::new();

@@ -223,13 +223,13 @@ pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitC
 pub(super) fn history(args: &HistoryArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = AdminClient::new(&args.plane)?;
     if let Some(revision) = args.revision {
-        let answer = client.get(&format!("/revisions/{revision}"))?;
+        let response = client.get(&format!("/revisions/{revision}"))?;
         if args.plane.json {
-            output.line(&answer);
+            output.line(&response);
         } else {
-            output.line(headline(&answer));
-            show(&answer, usize::MAX, output);
-            show_bodies(&answer, output);
+            output.line(headline(&response));
+            show(&response, usize::MAX, output);
+            show_bodies(&response, output);
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -237,12 +237,12 @@ pub(super) fn history(args: &HistoryArgs, output: &mut Output) -> anyhow::Result
         (Some(kind), Some(name)) => format!("/history?kind={}&name={}&limit={}", encode(kind), encode(name), args.limit),
         _ => format!("/history?limit={}", args.limit),
     };
-    let answer = client.get(&path)?;
+    let response = client.get(&path)?;
     if args.plane.json {
-        output.line(&answer);
+        output.line(&response);
         return Ok(ExitCode::SUCCESS);
     }
-    for revision in answer["revisions"].as_array().into_iter().flatten() {
+    for revision in response["revisions"].as_array().into_iter().flatten() {
         output.line(headline(revision));
         if let Some(spec) = revision.get("spec") {
             output.line(format_args!("  {spec}"));
@@ -424,9 +424,9 @@ pub(super) fn confirmed(output: &mut Output) -> anyhow::Result<bool> {
     }
     output.note_text("Do this? [y/N] ");
     let _ = std::io::stderr().flush();
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    let mut response = String::new();
+    std::io::stdin().read_line(&mut response)?;
+    Ok(matches!(response.trim(), "y" | "Y" | "yes"))
 }
 
 /// `tidegate edges`.
@@ -451,13 +451,13 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
     if let Some(seconds) = args.wait {
         super::edges_wait::wait(&client, args.revision, std::time::Duration::from_secs(seconds), output)?;
     }
-    let answer = client.get("/edges")?;
+    let response = client.get("/edges")?;
     if args.plane.json {
-        output.line(&answer);
+        output.line(&response);
         return Ok(ExitCode::SUCCESS);
     }
-    let applied = answer["applied"].as_u64().unwrap_or_default();
-    let rows = answer["edges"].as_array().into_iter().flatten().map(|edge| {
+    let applied = response["applied"].as_u64().unwrap_or_default();
+    let rows = response["edges"].as_array().into_iter().flatten().map(|edge| {
         let text = |key: &str| edge[key].as_str().unwrap_or("-").to_owned();
         let behind = applied.saturating_sub(edge["applied"].as_u64().unwrap_or_default());
         let refused = match &edge["refused"] {
@@ -470,13 +470,13 @@ pub(super) fn edges(args: &EdgesArgs, output: &mut Output) -> anyhow::Result<Exi
         vec![text("name"), text("region"), text("build"), edge["applied"].to_string(), behind.to_string(), refused]
     });
     output.text(table(&["EDGE", "REGION", "BUILD", "APPLIED", "BEHIND", "REFUSES"], rows));
-    for edge in answer["lost"].as_array().into_iter().flatten() {
+    for edge in response["lost"].as_array().into_iter().flatten() {
         let (name, seconds) = (edge["name"].as_str().unwrap_or("-"), edge["silent_ms"].as_u64().unwrap_or_default() / 1_000);
         let since = moment(Clock::start().unix_seconds().saturating_sub(seconds));
         output.note(format_args!("edge {name} follows no node since {since} ({seconds} s) and did not say that it stops"));
     }
-    super::overrides::sentences(&answer).for_each(|forced| output.note(forced));
-    for node in answer["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+    super::overrides::sentences(&response).for_each(|forced| output.note(forced));
+    for node in response["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         output.note(format_args!("control node {node} did not respond: its edges are not listed"));
     }
     Ok(ExitCode::SUCCESS)

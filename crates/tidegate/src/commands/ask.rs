@@ -1,4 +1,4 @@
-//! `tidegate ask`: one question, its answer, and where it came from.
+//! `tidegate ask`: one question, its response, and where it came from.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -49,10 +49,10 @@ pub(crate) struct AskArgs {
 pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let client = BlockingClient::new(&args.url, args.ca.as_deref(), LIMITS)?;
     let since = Instant::now();
-    let (answer, took) = loop {
+    let (response, took) = loop {
         let asked = Instant::now();
         match ask(&client, args) {
-            Ok(answer) => break (answer, asked.elapsed()),
+            Ok(response) => break (response, asked.elapsed()),
             Err(error) if since.elapsed() < Duration::from_secs(args.timeout) => {
                 output.note(format_args!("{error:#}; asking again"));
                 std::thread::sleep(AGAIN);
@@ -61,13 +61,13 @@ pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCod
         }
     };
     if args.json {
-        output.line(&answer);
+        output.line(&response);
         return Ok(ExitCode::SUCCESS);
     }
-    output.line(answer["choices"][0]["message"]["content"].as_str().unwrap_or_default());
+    output.line(response["choices"][0]["message"]["content"].as_str().unwrap_or_default());
     let word = |value: &Value| value.as_str().unwrap_or("?").to_owned();
-    let cost = answer["usage"]["cost"].as_f64().map(|cost| format!(", ${cost}")).unwrap_or_default();
-    output.note(format_args!("{} at {}, {:.1} s{cost}", word(&answer["model"]), word(&answer["provider"]), took.as_secs_f64()));
+    let cost = response["usage"]["cost"].as_f64().map(|cost| format!(", ${cost}")).unwrap_or_default();
+    output.note(format_args!("{} at {}, {:.1} s{cost}", word(&response["model"]), word(&response["provider"]), took.as_secs_f64()));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -80,14 +80,15 @@ fn ask(client: &BlockingClient, args: &AskArgs) -> anyhow::Result<Value> {
     if let Some(key) = &args.key {
         request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.expose_secret().trim()));
     }
-    let answer = client.send(request, "/chat/completions", body.to_string().into())?;
-    let status = answer.status();
-    let answer: Value = serde_json::from_slice(answer.body()).with_context(|| format!("{} is no API for models: {status}", args.url))?;
+    let response = client.send(request, "/chat/completions", body.to_string().into())?;
+    let status = response.status();
+    let response: Value =
+        serde_json::from_slice(response.body()).with_context(|| format!("{} is no API for models: {status}", args.url))?;
     if !status.is_success() {
-        let why = answer["error"]["message"].as_str().unwrap_or("no reason was given");
+        let why = response["error"]["message"].as_str().unwrap_or("no reason was given");
         bail!("{status}: {why}");
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// A model may take minutes; the size is above what any model writes.

@@ -163,8 +163,8 @@ pub(super) fn run(command: &CertsCommand, output: &mut Output) -> anyhow::Result
 fn dev(args: &DevCertsArgs, now: u64, output: &mut Output) -> anyhow::Result<ExitCode> {
     // Checks all names first, so that a wrong name leaves nothing half done.
     let members = dev_members(args)?;
-    let authority = match MeshCa::open(&args.out) {
-        Ok(authority) if authority.trust() == args.trust => authority,
+    let ca = match MeshCa::open(&args.out) {
+        Ok(ca) if ca.trust() == args.trust => ca,
         Ok(other) => bail!(
             "the CA in {} is of {}, not of {}; give `--trust {}` or choose another directory",
             args.out.display(),
@@ -183,7 +183,7 @@ fn dev(args: &DevCertsArgs, now: u64, output: &mut Output) -> anyhow::Result<Exi
         life: args.leaf.life(),
     };
     for member in members {
-        let issued = authority.issue(&args.out.join(member.name()), &member, &options, now)?;
+        let issued = ca.issue(&args.out.join(member.name()), &member, &options, now)?;
         say(&member, &issued, output);
     }
     Ok(ExitCode::SUCCESS)
@@ -215,17 +215,17 @@ fn dev_members(args: &DevCertsArgs) -> anyhow::Result<Vec<MeshName>> {
 }
 
 fn ca(args: &CaArgs, now: u64, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let authority = MeshCa::create(&args.out, &args.trust, args.replace, now)?;
-    output.line(format_args!("{}  authority of {}", args.out.join("ca.crt").display(), authority.trust()));
+    let ca = MeshCa::create(&args.out, &args.trust, args.replace, now)?;
+    output.line(format_args!("{}  authority of {}", args.out.join("ca.crt").display(), ca.trust()));
     output.note(format_args!("Next: tidegate certs issue --out {} --role control --region eu --name control-1", args.out.display()));
     Ok(ExitCode::SUCCESS)
 }
 
 fn issue(args: &IssueArgs, now: u64, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let authority = MeshCa::open(&args.out)?;
-    let member = MeshName::new(authority.trust(), &args.region, args.role.into(), &args.name)?;
+    let ca = MeshCa::open(&args.out)?;
+    let member = MeshName::new(ca.trust(), &args.region, args.role.into(), &args.name)?;
     let options = LeafOptions { dns: args.dns.clone(), ips: args.ip.clone(), life: args.leaf.life() };
-    let issued = authority.issue(&args.out.join(member.name()), &member, &options, now)?;
+    let issued = ca.issue(&args.out.join(member.name()), &member, &options, now)?;
     say(&member, &issued, output);
     Ok(ExitCode::SUCCESS)
 }
@@ -259,7 +259,7 @@ fn show_one(certificate: &CertificateDescription, now: i64, output: &mut Output)
     let mut field = |name: &str, value: &str| output.line(format_args!("{name:<11}{value}"));
     field("subject", &certificate.subject);
     field("issuer", &certificate.issuer);
-    field("kind", if certificate.authority { "authority" } else { "leaf" });
+    field("kind", if certificate.is_ca { "authority" } else { "leaf" });
     for uri in &certificate.uris {
         field("uri", uri);
     }
@@ -280,7 +280,7 @@ fn show_one(certificate: &CertificateDescription, now: i64, output: &mut Output)
         "expired".to_owned()
     };
     field("state", &state);
-    if !certificate.authority {
+    if !certificate.is_ca {
         let member = match certificate.uris.as_slice() {
             [uri] => match uri.parse::<MeshName>() {
                 Ok(name) => format!("{} {} in region {} of {}", name.role(), name.name(), name.region(), name.trust()),

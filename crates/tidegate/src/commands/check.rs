@@ -61,9 +61,9 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
 fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
     let (control, report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
     if args.json {
-        let mut answer = CheckResult::of(None, &report);
-        answer.good = control.is_some();
-        output.line(serde_json::to_string_pretty(&answer)?);
+        let mut response = CheckResult::of(None, &report);
+        response.good = control.is_some();
+        output.line(serde_json::to_string_pretty(&response)?);
     } else {
         show_problems(&report, output);
         if let Some(control) = &control {

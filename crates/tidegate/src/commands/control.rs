@@ -162,7 +162,7 @@ pub(crate) enum ControlCommand {
 
 /// Threads in addition to the two of consensus.
 const THREADS: usize = 2;
-/// Time for handing over and for answers that are being written.
+/// Time for handing over and for responses that are being written.
 const STOP: Duration = Duration::from_secs(15);
 /// Time for leaving the cluster: others may be starting again at the same moment. With `STOP` and a hand-over it fits into the minute that the
 /// chart grants.

@@ -66,7 +66,7 @@ fn is_well(row: &Value) -> bool {
 fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
     let reason = row["reason"].as_str().map(|reason| reason.replace('_', " "));
-    let host = row["host_answers"].as_bool().map(|answers| if answers { "host responds" } else { "host silent" }.to_owned());
+    let host = row["host_answers"].as_bool().map(|is_reachable| if is_reachable { "host responds" } else { "host silent" }.to_owned());
     let notes: Vec<String> = reason.into_iter().chain(host).collect();
     if notes.is_empty() { state.to_owned() } else { format!("{state} ({})", notes.join(", ")) }
 }

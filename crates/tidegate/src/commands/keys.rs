@@ -140,21 +140,21 @@ pub(super) fn run(command: &KeysCommand, output: &mut Output) -> anyhow::Result<
         KeysCommand::Import { file, reason, plane } => import::run(file, reason, plane, output),
         KeysCommand::List { workspace, limit, plane } => list(workspace.as_deref(), *limit, plane, output),
         KeysCommand::Show { id, plane } => {
-            let answer = AdminClient::new(plane)?.get(&path(id, ""))?;
-            output.line(serde_json::to_string_pretty(&answer)?);
+            let response = AdminClient::new(plane)?.get(&path(id, ""))?;
+            output.line(serde_json::to_string_pretty(&response)?);
             Ok(ExitCode::SUCCESS)
         }
         KeysCommand::Rotate { id, overlap_hours, reason, plane } => {
             let body = json!({ "overlap_seconds": overlap_hours.saturating_mul(3_600), "reason": reason.or("tidegate keys rotate") });
-            let answer = post(plane, &path(id, "/rotate"), &body)?;
-            let until = answer["previous_until"].as_u64().filter(|until| *until > 0);
+            let response = post(plane, &path(id, "/rotate"), &body)?;
+            let until = response["previous_until"].as_u64().filter(|until| *until > 0);
             let ends = until.map_or_else(|| "ended at once".to_owned(), |until| format!("holds until {}", moment(until)));
-            shown_once(&answer, plane, output, &format!("The old secret {ends}."))
+            shown_once(&response, plane, output, &format!("The old secret {ends}."))
         }
         KeysCommand::Revoke { id, wait, kill_streams, reason, plane } => {
             let body = json!({ "kill_streams": kill_streams, "reason": reason.or("tidegate keys revoke") });
-            let answer = post(plane, &path(id, if *wait { "/revoke?wait=all" } else { "/revoke" }), &body)?;
-            Ok(report_revocation(&format!("key {id} is revoked"), &answer, plane, output))
+            let response = post(plane, &path(id, if *wait { "/revoke?wait=all" } else { "/revoke" }), &body)?;
+            Ok(report_revocation(&format!("key {id} is revoked"), &response, plane, output))
         }
         KeysCommand::Disable { id, reason, plane } => switch(id, "disable", reason, plane, output),
         KeysCommand::Enable { id, reason, plane } => switch(id, "enable", reason, plane, output),
@@ -184,39 +184,39 @@ fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     if let Some(person) = &args.person {
         body["person"] = person.as_str().into();
     }
-    let answer = post(&args.plane, "/keys", &body)?;
+    let response = post(&args.plane, "/keys", &body)?;
     Needs::of_policy(&body["policy"]).warn(&AdminClient::new(&args.plane)?, output);
-    warn(&answer, output);
-    let id = answer["id"].as_str().unwrap_or_default();
-    shown_once(&answer, &args.plane, output, &format!("Its id is {id}."))
+    warn(&response, output);
+    let id = response["id"].as_str().unwrap_or_default();
+    shown_once(&response, &args.plane, output, &format!("Its id is {id}."))
 }
 
-fn warn(answer: &Value, output: &mut Output) {
-    for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+fn warn(response: &Value, output: &mut Output) {
+    for warning in response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         output.note(format!("warning: {}", tidegate_config::visible(warning)));
     }
 }
 
 /// The key goes to standard output, everything else to standard error, so that it can be piped into a secret store.
-fn shown_once(answer: &Value, plane: &ControlPlane, output: &mut Output, note: &str) -> anyhow::Result<ExitCode> {
+fn shown_once(response: &Value, plane: &ControlPlane, output: &mut Output, note: &str) -> anyhow::Result<ExitCode> {
     if plane.json {
-        output.line(answer);
+        output.line(response);
         return Ok(ExitCode::SUCCESS);
     }
     output.note("This is the only time the key is shown:");
-    output.line(answer["key"].as_str().context("the response contains no key")?);
+    output.line(response["key"].as_str().context("the response contains no key")?);
     output.note(note);
     Ok(ExitCode::SUCCESS)
 }
 
 fn list(workspace: Option<&str>, limit: u32, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
     let narrowed = workspace.map(|workspace| format!("&workspace={}", encode(workspace))).unwrap_or_default();
-    let answer = AdminClient::new(plane)?.get(&format!("/keys?limit={limit}{narrowed}"))?;
+    let response = AdminClient::new(plane)?.get(&format!("/keys?limit={limit}{narrowed}"))?;
     if plane.json {
-        output.line(&answer);
+        output.line(&response);
         return Ok(ExitCode::SUCCESS);
     }
-    let rows = answer["keys"].as_array().into_iter().flatten().map(|key| {
+    let rows = response["keys"].as_array().into_iter().flatten().map(|key| {
         let text = |field: &str| key[field].as_str().unwrap_or("-").to_owned();
         let state = match key["disabled"].as_bool() {
             Some(true) => "disabled",
@@ -236,25 +236,25 @@ fn list(workspace: Option<&str>, limit: u32, plane: &ControlPlane, output: &mut 
         ]
     });
     output.text(table(&["ID", "NAME", "ORGANISATION", "WORKSPACE", "ROLE", "STATE", "SECRETS", "EXPIRES"], rows));
-    if answer["more"] == true {
+    if response["more"] == true {
         output.note(format_args!("more than {limit} keys: raise `--limit`"));
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints what was `done`, and the edges that have not confirmed it. Those make it a failure.
-pub(super) fn report_revocation(done: &str, answer: &Value, plane: &ControlPlane, output: &mut Output) -> ExitCode {
-    let empty = |key: &str| answer[key].as_array().is_none_or(Vec::is_empty);
+pub(super) fn report_revocation(done: &str, response: &Value, plane: &ControlPlane, output: &mut Output) -> ExitCode {
+    let empty = |key: &str| response[key].as_array().is_none_or(Vec::is_empty);
     let all = empty("missing") && empty("lost") && empty("unreachable_nodes");
     if plane.json {
-        output.line(answer);
-    } else if !answer["confirmed"].is_null() {
-        output.line(format_args!("{done} (revision {}), {} edges have confirmed", answer["revision"], answer["confirmed"]));
-        for edge in answer["missing"].as_array().into_iter().flatten() {
+        output.line(response);
+    } else if !response["confirmed"].is_null() {
+        output.line(format_args!("{done} (revision {}), {} edges have confirmed", response["revision"], response["confirmed"]));
+        for edge in response["missing"].as_array().into_iter().flatten() {
             let text = |key: &str| edge[key].as_str().unwrap_or("-");
             output.note(format_args!("edge {} in {} has not", text("edge"), text("region")));
         }
-        for edge in answer["lost"].as_array().into_iter().flatten() {
+        for edge in response["lost"].as_array().into_iter().flatten() {
             let text = |key: &str| edge[key].as_str().unwrap_or("-");
             let seconds = edge["silent_ms"].as_u64().unwrap_or_default() / 1_000;
             output.note(format_args!(
@@ -263,21 +263,21 @@ pub(super) fn report_revocation(done: &str, answer: &Value, plane: &ControlPlane
                 text("region")
             ));
         }
-        for node in answer["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        for node in response["unreachable_nodes"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             output.note(format_args!("control node {node} did not report its edges"));
         }
     } else {
-        output.line(format_args!("{done} (revision {})", answer["revision"]));
+        output.line(format_args!("{done} (revision {})", response["revision"]));
     }
     if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn switch(id: &str, what: &str, reason: &Reason, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let answer = post(plane, &path(id, &format!("/{what}")), &json!({ "reason": reason.or(format!("tidegate keys {what}")) }))?;
+    let response = post(plane, &path(id, &format!("/{what}")), &json!({ "reason": reason.or(format!("tidegate keys {what}")) }))?;
     if plane.json {
-        output.line(&answer);
+        output.line(&response);
     } else {
-        output.line(format_args!("key {id} is {what}d (revision {})", answer["revision"]));
+        output.line(format_args!("key {id} is {what}d (revision {})", response["revision"]));
     }
     Ok(ExitCode::SUCCESS)
 }

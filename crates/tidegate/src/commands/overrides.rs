@@ -118,7 +118,7 @@ impl OverrideRequest {
         let other = before.filter(|spec| spec["action"] != action);
         let place = self.region.as_ref().map_or_else(|| "everywhere".to_owned(), |region| format!("in {region}"));
         let reason = self.reason.or(format!("tidegate {action} {kind} {name}{}", if self.lift { " --lift" } else { "" }));
-        let answer = if self.lift {
+        let response = if self.lift {
             if let Some(other) = other {
                 bail!("there is no {action} to lift: {}", sentence(other));
             }
@@ -132,9 +132,9 @@ impl OverrideRequest {
             });
             client.send_json(Method::PUT, "/overrides", &body)?
         };
-        super::apply::rejections::check(&answer, &client, output)?;
+        super::apply::rejections::check(&response, &client, output)?;
         if self.plane.json {
-            output.line(&answer);
+            output.line(&response);
             return Ok(ExitCode::SUCCESS);
         }
         let what = match (action, self.lift) {
@@ -143,7 +143,7 @@ impl OverrideRequest {
             (_, false) => "is not taken out by breakers or verdicts",
             (_, true) => "is judged by its health again",
         };
-        output.line(format_args!("{kind} {name} {what} {place} (revision {})", answer["revision"]));
+        output.line(format_args!("{kind} {name} {what} {place} (revision {})", response["revision"]));
         if let Some(other) = other {
             output.note(format_args!("this takes the place of an earlier order: {}", sentence(other)));
         }
@@ -187,9 +187,9 @@ pub(super) fn sentence(spec: &Value) -> String {
     format!("{kind} {target} is {done}{place}{since} until {until}, by {}: {}", text("actor"), tidegate_config::visible(text("reason")))
 }
 
-/// One such line for each override in an answer.
-pub(super) fn sentences(answer: &Value) -> impl Iterator<Item = String> {
-    answer["overrides"].as_array().into_iter().flatten().map(|forced| sentence(&forced["spec"]))
+/// One such line for each override in a response.
+pub(super) fn sentences(response: &Value) -> impl Iterator<Item = String> {
+    response["overrides"].as_array().into_iter().flatten().map(|forced| sentence(&forced["spec"]))
 }
 
 fn done(action: &str) -> &str {

@@ -109,9 +109,9 @@ fn explain_now(now: &Value, args: &QuotaExplainArgs, output: &mut Output) -> any
 fn shares_now(url: &str, key: &str) -> anyhow::Result<Value> {
     let path = format!("/quota/shares?key={}", percent_encoded(key));
     let (status, body) = operations::get(url, &path)?;
-    let answer: Value = serde_json::from_str(&body).with_context(|| format!("the response from {url} is not JSON"))?;
-    anyhow::ensure!(status.is_success(), "{url}: {}", answer["error"].as_str().unwrap_or("no such route: is this an edge?"));
-    Ok(answer)
+    let response: Value = serde_json::from_str(&body).with_context(|| format!("the response from {url} is not JSON"))?;
+    anyhow::ensure!(status.is_success(), "{url}: {}", response["error"].as_str().unwrap_or("no such route: is this an edge?"));
+    Ok(response)
 }
 
 /// The share of one limit among those that an edge shows.
@@ -279,20 +279,20 @@ mod tests {
             share
         };
         let rate = json!({ "share": 3912, "floor": 200, "age_seconds": 1.2, "lease_left_seconds": 12.7, "home_away": false });
-        let lent = json!({ "share": 61_400_000, "floor": 0, "age_seconds": 0.4, "lease_left_seconds": 588.0, "left_elsewhere": 97_300_000, "home_away": false });
+        let allocated = json!({ "share": 61_400_000, "floor": 0, "age_seconds": 0.4, "lease_left_seconds": 588.0, "left_elsewhere": 97_300_000, "home_away": false });
         let slots = json!({ "share": 2, "floor": 2, "age_seconds": null, "lease_left_seconds": 0.0, "home_away": true });
-        let answer = json!({ "key": "everything", "region": "eu", "regions": ["eu", "us", "ap"], "limits": [
-            share("organisation", "rpm", 6000, rate), share("workspace", "spend_month", 200_000_000, lent), share("key", "concurrent", 60, slots),
+        let response = json!({ "key": "everything", "region": "eu", "regions": ["eu", "us", "ap"], "limits": [
+            share("organisation", "rpm", 6000, rate), share("workspace", "spend_month", 200_000_000, allocated), share("key", "concurrent", 60, slots),
         ]});
-        let answering = std::thread::spawn(move || {
+        let responding = std::thread::spawn(move || {
             let (mut socket, _) = listener.accept().unwrap();
             let mut heard = [0; 1024];
             let read = socket.read(&mut heard).unwrap();
-            let body = answer.to_string();
+            let body = response.to_string();
             write!(socket, "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
             String::from_utf8_lossy(&heard[..read]).lines().next().unwrap_or_default().to_owned()
         });
-        (address, answering)
+        (address, responding)
     }
 
     /// `TIDEGATE_UPDATE_GOLDEN=1 cargo nextest run --workspace -E 'binary(tidegate) and test(explain)'` writes the expected page anew.
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_says_when_home_is_away() {
+    fn a_share_says_when_the_leader_is_away() {
         let share = json!({ "share": 5, "amount": 60, "floor": 2, "age_seconds": 20.0, "lease_left_seconds": 0.0, "home_away": true });
         let share_line = share_line(Unit::Count, &share, "eu");
         assert_eq!(

@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 use tidegate_config::visible;
 use tidegate_console::format;
-use tidegate_console::market::{self, Market, Measure, Ranked, Sums, UNKNOWN, WINDOWS, Window, author_of};
+use tidegate_console::market::{self, Market, MarketTotals, Measure, Ranked, UNKNOWN, WINDOWS, Window, author_of};
 use tidegate_ledger::{Money, PROBES_KEY, Period};
 use tidegate_runtime::Clock;
 
@@ -112,7 +112,7 @@ fn window(args: &RankingsArgs, markets: &HashMap<String, Market>, report: &Value
         MarketName::Rerank => Market::Rerank,
     };
     let add_up = |report: &Value| {
-        let mut sums: BTreeMap<String, Sums> = BTreeMap::new();
+        let mut totals: BTreeMap<String, MarketTotals> = BTreeMap::new();
         for row in report["rows"].as_array()? {
             let model = row["model"].as_str()?;
             let name = match args.by {
@@ -124,19 +124,19 @@ fn window(args: &RankingsArgs, markets: &HashMap<String, Market>, report: &Value
             };
             let tokens = row["prompt_tokens"].as_u64()?.saturating_add(row["completion_tokens"].as_u64()?);
             let spend = Money::parse_usd(row["cost_usd"].as_str()?).ok()?;
-            *sums.entry(name.to_owned()).or_default() += Sums { tokens, spend, requests: row["requests"].as_u64()? };
+            *totals.entry(name.to_owned()).or_default() += MarketTotals { tokens, spend, requests: row["requests"].as_u64()? };
         }
-        Some(sums)
+        Some(totals)
     };
     let (mut all, probes) = (add_up(report)?, add_up(probes)?);
-    all.retain(|name, sums| {
-        let Sums { tokens, spend, requests } = probes.get(name).copied().unwrap_or_default();
-        *sums = Sums {
-            tokens: sums.tokens.saturating_sub(tokens),
-            spend: sums.spend - spend,
-            requests: sums.requests.saturating_sub(requests),
+    all.retain(|name, totals| {
+        let MarketTotals { tokens, spend, requests } = probes.get(name).copied().unwrap_or_default();
+        *totals = MarketTotals {
+            tokens: totals.tokens.saturating_sub(tokens),
+            spend: totals.spend - spend,
+            requests: totals.requests.saturating_sub(requests),
         };
-        sums.requests > 0
+        totals.requests > 0
     });
     Some(all)
 }
@@ -145,9 +145,9 @@ fn line((row, rank): (&Ranked, u32)) -> Vec<String> {
     vec![
         rank.to_string(),
         visible(&row.name).into_owned(),
-        format::compact(row.sums.tokens as f64),
-        format::money(row.sums.spend),
-        format::grouped(row.sums.requests),
+        format::compact(row.totals.tokens as f64),
+        format::money(row.totals.spend),
+        format::grouped(row.totals.requests),
         format::or_dash(row.share, format::percent),
         format::or_dash(row.growth, format::growth),
     ]

@@ -148,9 +148,9 @@ fn replicas(url: &str, least: usize) -> anyhow::Result<Vec<String>> {
 fn ask(url: &str) -> anyhow::Result<(Value, Edge)> {
     let (status, text) = operations::get(url, "/status")?;
     anyhow::ensure!(status.is_success(), "it returned {status}: is this the operations port of an edge?");
-    let answer: Value = serde_json::from_str(&text).context("the response is not JSON")?;
-    let edge = Edge::deserialize(&answer).context("the response is from another version")?;
-    Ok((answer, edge))
+    let response: Value = serde_json::from_str(&text).context("the response is not JSON")?;
+    let edge = Edge::deserialize(&response).context("the response is from another version")?;
+    Ok((response, edge))
 }
 
 impl Edge {
@@ -293,12 +293,12 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said_with_what_it_means() {
         let edge = |answers: bool, failing: &[&str], age: Value| {
-            let answer = json!({
+            let response = json!({
                 "version": "0.1.0", "region": "eu", "revision": 7, "unready": [], "requests": 1,
                 "counters": { "store": "redis", "answers": answers, "settlements_waiting": 12 },
                 "ledger": { "journal": true, "failing": failing }, "control_plane": age,
             });
-            Edge::deserialize(&answer).unwrap().lines()
+            Edge::deserialize(&response).unwrap().lines()
         };
         let well = "  healthy: region eu, version 0.1.0, revision 7, 1 request in flight, limits counted in Redis";
         assert_eq!(edge(true, &[], Value::Null), [well]);

@@ -71,7 +71,7 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
         if status != http::StatusCode::OK {
             bail!("the edge at {url} returned {status}: {text}");
         }
-        // Where a region has a ledger, all its edges give the same sums: only the first answer counts.
+        // Where a region has a ledger, all its edges give the same sums: only the first response counts.
         if region_of(&text).is_none_or(|region| regions.insert(region)) {
             let report = serde_json::from_str(&text).context("the response is not JSON");
             report.and_then(|report| rows.add(&report, args)).with_context(|| format!("read the response of {url}"))?;
@@ -82,8 +82,8 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
 
 /// The region whose sums these are; `None` for those of a single edge.
 fn region_of(text: &str) -> Option<String> {
-    let answer: Value = serde_json::from_str(text).ok()?;
-    (answer["scope"] == "region").then(|| answer["region"].as_str().map(str::to_owned))?
+    let response: Value = serde_json::from_str(text).ok()?;
+    (response["scope"] == "region").then(|| response["region"].as_str().map(str::to_owned))?
 }
 
 /// Path and query, which are the same for the admin API and the operations port.
@@ -135,9 +135,9 @@ struct Totals {
 }
 
 impl Rows {
-    fn add(&mut self, answer: &Value, args: &UsageArgs) -> anyhow::Result<()> {
+    fn add(&mut self, response: &Value, args: &UsageArgs) -> anyhow::Result<()> {
         let names = self.names(args);
-        for row in answer["rows"].as_array().context("the response has no rows")? {
+        for row in response["rows"].as_array().context("the response has no rows")? {
             let text = |name: &str| row[name].as_str().unwrap_or_default().to_owned();
             let mut key = vec![text("period")];
             key.extend(names.iter().map(|name| text(name)));
@@ -265,7 +265,7 @@ mod tests {
         }
     }
 
-    fn answer(app: &str, charged: &str) -> Value {
+    fn usage_response(app: &str, charged: &str) -> Value {
         serde_json::json!({ "rows": [{
             "period": "2026-11-01T00:00:00.000Z", "app": app, "requests": 2, "failed": 0, "cancelled": 0, "cut": 1,
             "prompt_tokens": 10, "completion_tokens": 20, "cost_usd": "0.1", "fee_usd": "0", "charged_usd": charged,
@@ -301,9 +301,9 @@ mod tests {
     fn edges_are_added_up_exactly() {
         let args = args(vec![UsageFacet::App]);
         let mut rows = Rows::default();
-        rows.add(&answer("=1+1,", "0.000000000001"), &args).unwrap();
-        rows.add(&answer("=1+1,", "12345678.000000000002"), &args).unwrap();
-        rows.add(&answer("z\u{1b}[31m\nö", "1"), &args).unwrap();
+        rows.add(&usage_response("=1+1,", "0.000000000001"), &args).unwrap();
+        rows.add(&usage_response("=1+1,", "12345678.000000000002"), &args).unwrap();
+        rows.add(&usage_response("z\u{1b}[31m\nö", "1"), &args).unwrap();
         let csv = rows.csv(&args);
         let lines: Vec<&str> = csv.lines().collect();
         assert_eq!(lines[0], "period,app,requests,failed,cancelled,cut,prompt_tokens,completion_tokens,cost_usd,fee_usd,charged_usd");

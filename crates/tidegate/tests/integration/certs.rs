@@ -81,14 +81,14 @@ async fn one_command_makes_members_that_talk() {
 }
 
 #[test]
-fn running_it_again_keeps_the_authority_and_renews_the_rest() {
+fn running_it_again_keeps_the_ca_and_renews_the_rest() {
     let folder = tempfile::tempdir().unwrap();
     let read = |path: &str| fs::read(folder.path().join(path)).unwrap();
     good(folder.path(), &["certs", "dev", "--out", "certs", "--regions", "eu", "--control", "1"]);
-    let (authority, leaf) = (read("certs/ca.crt"), read("certs/control-1/tls.crt"));
+    let (ca, leaf) = (read("certs/ca.crt"), read("certs/control-1/tls.crt"));
     let identity = identity(&folder.path().join("certs/control-1"));
     good(folder.path(), &["certs", "dev", "--out", "certs", "--regions", "eu", "--control", "1"]);
-    assert_eq!(read("certs/ca.crt"), authority);
+    assert_eq!(read("certs/ca.crt"), ca);
     assert_ne!(read("certs/control-1/tls.crt"), leaf);
     let report = identity.reload_now(Clock::start().unix_seconds());
     assert!(report.errors.is_empty() && report.replaced.len() == 1, "{report:?}");
@@ -100,7 +100,7 @@ fn running_it_again_keeps_the_authority_and_renews_the_rest() {
 }
 
 #[test]
-fn an_authority_is_never_overwritten_unasked() {
+fn a_ca_is_never_overwritten_unasked() {
     let folder = tempfile::tempdir().unwrap();
     let error = bad(folder.path(), &["certs", "issue", "--out", "certs", "--role", "edge", "--region", "eu", "--name", "e"]);
     assert!(error.contains("no CA in certs") && error.contains("tidegate certs ca --out certs"), "{error}");

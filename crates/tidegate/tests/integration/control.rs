@@ -318,7 +318,7 @@ fn the_audit_log_is_shown_and_checked() {
     for (field, lie) in [("reason", Value::from("another reason")), ("hash", Value::from("00")), ("index", Value::Null)] {
         let mut entries = log["entries"].clone();
         entries[1][field] = lie;
-        let answer = serde_json::json!({ "archived": 0, "entries": entries }).to_string();
+        let response = serde_json::json!({ "archived": 0, "entries": entries }).to_string();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let server = std::thread::spawn(move || {
@@ -328,7 +328,7 @@ fn the_audit_log_is_shown_and_checked() {
             while reader.read_line(&mut line).unwrap() > 2 {
                 line.clear();
             }
-            write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{answer}", answer.len()).unwrap();
+            write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{response}", response.len()).unwrap();
         });
         let refused = node.run(&["control", "audit", "--control", &format!("http://{address}")]);
         server.join().unwrap();

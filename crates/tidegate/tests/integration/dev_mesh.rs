@@ -56,13 +56,13 @@ impl Drop for Dev {
     }
 }
 
-/// The answer to one request, head and body.
+/// The response to one request, head and body.
 pub(crate) fn exchange(port: u16, request: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 /// A completion of a request with these further members, such as `"stream":true`.

@@ -120,15 +120,15 @@ impl Edge {
 fn get(address: SocketAddr, path: &str, key: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {key}\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
-/// The JSON of an answer, whether it came in one piece or in chunks.
-fn json(answer: &str) -> Value {
-    let (from, until) = (answer.find("{").unwrap_or(0), answer.rfind('}').unwrap_or(0));
-    serde_json::from_str(&answer[from..=until]).unwrap_or_else(|error| panic!("{error}: {answer}"))
+/// The JSON of a response, whether it came at once or in chunks.
+fn json(response: &str) -> Value {
+    let (from, until) = (response.find("{").unwrap_or(0), response.rfind('}').unwrap_or(0));
+    serde_json::from_str(&response[from..=until]).unwrap_or_else(|error| panic!("{error}: {response}"))
 }
 
 fn money(value: &Value) -> Money {
@@ -140,7 +140,7 @@ fn ask(edge: &Edge, streamed: bool) -> TcpStream {
     send(edge, KEY, streamed, 3_000)
 }
 
-/// Sends a request; the answer is on the socket.
+/// Sends a request; the response is on the socket.
 fn send(edge: &Edge, key: &str, streamed: bool, max_tokens: u32) -> TcpStream {
     let body =
         format!(r#"{{"model":"sim/m","stream":{streamed},"max_tokens":{max_tokens},"messages":[{{"role":"user","content":"hello"}}]}}"#);
@@ -150,7 +150,7 @@ fn send(edge: &Edge, key: &str, streamed: bool, max_tokens: u32) -> TcpStream {
     stream
 }
 
-/// Reads until so many words of the answer have come.
+/// Reads until so many words of the response have come.
 fn read_words(stream: &mut TcpStream, words: u64) {
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (mut text, mut buffer) = (String::new(), [0; 4096]);
@@ -204,12 +204,12 @@ fn killed_in_mid_stream(redis: Option<u16>) {
             assert_eq!(edge.metric("tidegate_ledger_recovered_total"), 1.0, "kill {kill}");
             agrees(&edge, &sim, requests, rate);
         }
-        // A whole answer, then one that the kill ends. There is one slot: what a kill leaves must not hold it.
+        // A whole response, then one that the kill ends. There is one slot: what a kill leaves must not hold it.
         edge.until_free();
         sim.push_script(script(None));
-        let mut answer = String::new();
-        ask(&edge, false).read_to_string(&mut answer).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200"), "kill {kill}: {answer}");
+        let mut response = String::new();
+        ask(&edge, false).read_to_string(&mut response).unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "kill {kill}: {response}");
         edge.until_free();
         let _open = stalled(&edge, &sim, random.u64(3..300));
         edge.process.kill();

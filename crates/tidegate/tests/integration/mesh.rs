@@ -123,7 +123,7 @@ pub(crate) fn leader(mesh: &Mesh) -> usize {
     found.unwrap()
 }
 
-/// Steady requests at edges until told to stop. Every answer that is not 200 is kept.
+/// Steady requests at edges until told to stop. Every response that is not 200 is kept.
 #[derive(Default)]
 pub(crate) struct SteadyLoad {
     /// Between two requests at an edge.
@@ -158,10 +158,10 @@ impl SteadyLoad {
         let region = edge.split('-').nth(1).unwrap();
         let calling = || {
             while !self.stop.load(Ordering::Relaxed) {
-                let answer = completion(listener(edge), &mesh.key);
-                match answer.status {
+                let response = completion(listener(edge), &mesh.key);
+                match response.status {
                     200 => drop(self.served.fetch_add(1, Ordering::Relaxed)),
-                    _ => self.failed.lock().push((edge.to_owned(), answer)),
+                    _ => self.failed.lock().push((edge.to_owned(), response)),
                 }
                 std::thread::sleep(self.pause);
             }

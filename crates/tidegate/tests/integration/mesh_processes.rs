@@ -31,12 +31,12 @@ fn undecidable(mesh: &Mesh, edge: &str) -> Duration {
 }
 
 #[track_caller]
-fn assert_503(answer: &Raw) {
-    assert!(answer.status == 503 && answer.text.to_ascii_lowercase().contains("\r\nretry-after: "), "{answer:?}");
+fn assert_503(response: &Raw) {
+    assert!(response.status == 503 && response.text.to_ascii_lowercase().contains("\r\nretry-after: "), "{response:?}");
 }
 
 #[test]
-fn a_mesh_comes_up_by_the_documented_commands_and_answers_in_both_regions() {
+fn a_mesh_comes_up_by_the_documented_commands_and_responds_in_both_regions() {
     let edges = ["edge-eu-1", "edge-us-1"];
     let mesh = mesh(&edges);
     for edge in edges {
@@ -309,7 +309,7 @@ fn edges_that_follow_show_what_operators_force_and_since_when_they_are_alone() {
 /// Every certificate of the mesh and then its authority are replaced while callers call: first everybody believes both authorities, then the
 /// leaves change, then the old authority goes. Nobody restarts.
 #[test]
-fn certificates_and_their_authority_are_replaced_while_everything_runs() {
+fn certificates_and_their_ca_are_replaced_while_everything_runs() {
     let edges = ["edge-eu-1", "edge-us-1"];
     let members = ["control-1", "control-2", "control-3", "edge-eu-1", "edge-us-1"];
     let mesh = mesh(&edges);

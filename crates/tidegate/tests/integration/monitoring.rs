@@ -42,16 +42,16 @@ impl Prometheus {
         Prometheus { process, port: port + 99 }
     }
 
-    /// `data` of an answer of its API; nothing while it starts.
+    /// `data` of a response of its API; nothing while it starts.
     fn get(&self, path: &str) -> Option<Value> {
         std::net::TcpStream::connect(("127.0.0.1", self.port)).ok()?;
-        let answer = exchange(self.port, &format!("GET /api/v1/{path} HTTP/1.0\r\nhost: prometheus\r\n\r\n"));
-        let answer: Value = serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
-        assert_eq!(answer["status"], "success", "{path}: {answer}");
-        Some(answer["data"].clone())
+        let response = exchange(self.port, &format!("GET /api/v1/{path} HTTP/1.0\r\nhost: prometheus\r\n\r\n"));
+        let response: Value = serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?;
+        assert_eq!(response["status"], "success", "{path}: {response}");
+        Some(response["data"].clone())
     }
 
-    /// The series that an expression gives now, by their labels. What is no number is no answer.
+    /// The series that an expression gives now, by their labels. What is no number is no response.
     fn query(&self, expression: &str) -> Vec<(BTreeMap<String, String>, f64)> {
         let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let Some(data) = self.get(&format!("query?query={encoded}")) else { return Vec::new() };
@@ -165,8 +165,8 @@ fn everything_happens(folder: &Path, port: u16, near: &(u16, String), far: &(u16
 fn the_list_is_that_of_the_processes(port: u16) {
     let mut wrong = BTreeSet::new();
     for (role, operations) in [(Role::Control, port + 14), (Role::Control, port + 24), (Role::Edge, port + 41), (Role::Edge, port + 43)] {
-        let answer = exchange(operations, "GET /metrics HTTP/1.1\r\nhost: operations\r\nconnection: close\r\n\r\n");
-        let (_, text) = answer.split_once("\r\n\r\n").unwrap();
+        let response = exchange(operations, "GET /metrics HTTP/1.1\r\nhost: operations\r\nconnection: close\r\n\r\n");
+        let (_, text) = response.split_once("\r\n\r\n").unwrap();
         let listed = |name: &str| {
             let sections = metrics::SECTIONS.iter().filter(|section| section.role.includes(role));
             sections.flat_map(|section| section.metrics).find(|metric| metric.name == name)

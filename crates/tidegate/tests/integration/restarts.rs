@@ -26,7 +26,7 @@ use tidegate_testkit::processes::{REGIONS, completion, listener, post, until};
 const EDGES: [&str; 4] = ["edge-eu-1", "edge-eu-2", "edge-us-1", "edge-us-2"];
 /// A planned change of the leader is to take less than a second; the rest is for a busy machine, on which a command takes as long.
 const PLANNED: Duration = Duration::from_secs(4);
-/// Words of a streamed answer, and the time between two: three seconds.
+/// Words of a streamed response, and the time between two: three seconds.
 const WORDS: usize = 60;
 const PACE: Duration = Duration::from_millis(50);
 
@@ -72,10 +72,10 @@ impl Balancer {
     fn call(&self, mesh: &Mesh, region: &str, mut turn: usize) {
         while !self.stop.load(Ordering::Relaxed) {
             let edge = self.pick(region, turn);
-            let answer = completion(listener(&edge), &mesh.key);
-            match answer.status {
+            let response = completion(listener(&edge), &mesh.key);
+            match response.status {
                 200 => drop(self.served.fetch_add(1, Ordering::Relaxed)),
-                _ => self.failed.lock().push(format!("{edge}: {answer:?}")),
+                _ => self.failed.lock().push(format!("{edge}: {response:?}")),
             }
             turn += 1;
             std::thread::sleep(PAUSE);
@@ -120,7 +120,7 @@ fn read_words(edge: &str, key: &str) -> Result<(), String> {
     }
 }
 
-/// An answer of numbered words, slow enough that many are under way at any time.
+/// A response of numbered words, slow enough that many are under way at any time.
 fn numbered_words() -> ResponseMode {
     let chunk = |delta: &str, end: &str| {
         format!(
@@ -148,7 +148,7 @@ fn a_rolling_restart_of_every_control_node_and_every_edge_fails_no_request_and_b
     let mesh = mesh_on(&EDGES, unready);
     for region in REGIONS {
         for provider in ["near", "spare"] {
-            mesh.sim(region, provider).set_answering(numbered_words());
+            mesh.sim(region, provider).set_response_mode(numbered_words());
         }
     }
     let ((longest, handed_over), served, streams) = Balancer::during(&mesh, |balancer| {

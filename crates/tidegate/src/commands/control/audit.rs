@@ -11,7 +11,7 @@ use tidegate_proto::v1::AuditEntry;
 use crate::admin_client::{AdminClient, ControlPlane};
 use crate::output::{Output, table};
 
-/// Lines per request; the most that one answer has.
+/// Lines per request; the most that one response has.
 const PAGE: usize = 1_000;
 
 pub(super) fn run(limit: usize, since: Option<&str>, plane: &ControlPlane, output: &mut Output) -> anyhow::Result<ExitCode> {
@@ -60,9 +60,9 @@ impl Log {
         loop {
             let before = log.newest_first.last().and_then(|line| line["index"].as_u64());
             let before = before.map(|before| format!("&before={before}")).unwrap_or_default();
-            let answer = client.get(&format!("/audit?limit={PAGE}{before}"))?;
-            let lines = answer["entries"].as_array().context("the response has no `entries`: is this a control node of this version?")?;
-            log.archived = answer["archived"].as_u64().context("the response has no `archived` field")?;
+            let response = client.get(&format!("/audit?limit={PAGE}{before}"))?;
+            let lines = response["entries"].as_array().context("the response has no `entries`: is this a control node of this version?")?;
+            log.archived = response["archived"].as_u64().context("the response has no `archived` field")?;
             log.newest_first.extend(lines.iter().cloned());
             // A node that ignores `before` sends the same lines again: the loop must end then, too.
             let older = lines.last().and_then(|line| line["index"].as_u64()) < lines.first().and_then(|line| line["index"].as_u64());

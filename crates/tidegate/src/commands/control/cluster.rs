@@ -15,33 +15,33 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
     match command {
         ControlCommand::Init { cluster_id, reason, plane } => {
             let body = json!({ "cluster_id": cluster_id, "reason": reason.or("tidegate control init") });
-            let answer = post(plane, "init", &body)?;
-            done(output, plane, &answer, |answer| format!("cluster {cluster_id} has node {} as its first voter", answer["node_id"]));
+            let response = post(plane, "init", &body)?;
+            done(output, plane, &response, |response| format!("cluster {cluster_id} has node {} as its first voter", response["node_id"]));
         }
         ControlCommand::Join { peer, reason, plane } => {
-            let answer = post(plane, "join", &json!({ "peers": peer, "reason": reason.or("tidegate control join") }))?;
-            done(output, plane, &answer, |answer| {
-                format!("node {} of cluster {}", answer["node_id"], answer["cluster_id"].as_str().unwrap_or_default())
+            let response = post(plane, "join", &json!({ "peers": peer, "reason": reason.or("tidegate control join") }))?;
+            done(output, plane, &response, |response| {
+                format!("node {} of cluster {}", response["node_id"], response["cluster_id"].as_str().unwrap_or_default())
             });
         }
         ControlCommand::Status { plane } => return status(plane, output),
         ControlCommand::Finalize(args) => return finalize::run(args, output),
         ControlCommand::TransferLeader { to, reason, plane } => {
-            let answer = post(plane, "transfer-leader", &json!({ "to": to, "reason": reason.or("tidegate control transfer-leader") }))?;
-            done(output, plane, &answer, |answer| format!("node {} leads", answer["node_id"]));
+            let response = post(plane, "transfer-leader", &json!({ "to": to, "reason": reason.or("tidegate control transfer-leader") }))?;
+            done(output, plane, &response, |response| format!("node {} leads", response["node_id"]));
         }
         ControlCommand::Promote { id, reason, plane } => {
-            let answer = post(plane, "promote", &json!({ "id": id, "reason": reason.or("tidegate control promote") }))?;
-            done(output, plane, &answer, |_| format!("node {id} is a voter"));
+            let response = post(plane, "promote", &json!({ "id": id, "reason": reason.or("tidegate control promote") }))?;
+            done(output, plane, &response, |_| format!("node {id} is a voter"));
         }
         ControlCommand::Remove { id, reason, plane } => {
-            let answer = post(plane, "remove", &json!({ "id": id, "reason": reason.or("tidegate control remove") }))?;
-            done(output, plane, &answer, |_| format!("node {id} is no member any more; stop its process"));
+            let response = post(plane, "remove", &json!({ "id": id, "reason": reason.or("tidegate control remove") }))?;
+            done(output, plane, &response, |_| format!("node {id} is no member any more; stop its process"));
         }
         ControlCommand::Replace { old, new, reason, plane } => {
             let body = json!({ "old": old, "new": new, "reason": reason.or("tidegate control replace") });
-            let answer = post(plane, "replace", &body)?;
-            done(output, plane, &answer, |_| format!("node {new} votes in the place of node {old}; stop the process of {old}"));
+            let response = post(plane, "replace", &body)?;
+            done(output, plane, &response, |_| format!("node {new} votes in the place of node {old}; stop the process of {old}"));
         }
         ControlCommand::Audit { limit, since, plane } => return super::audit::run(*limit, since.as_deref(), plane, output),
         ControlCommand::Backup { output: path, keep, plane } => {
@@ -51,19 +51,19 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
             let backup = AdminClient::new(plane)?.download("/cluster/backup")?;
             backup::write(path, &backup)?;
             let deleted = keep.map(|most| backup::keep(path, most)).transpose()?.unwrap_or(0);
-            let answer = json!({ "file": path, "bytes": backup.len(), "deleted": deleted });
-            done(output, plane, &answer, |_| format!("{} bytes in {}", backup.len(), path.display()));
+            let response = json!({ "file": path, "bytes": backup.len(), "deleted": deleted });
+            done(output, plane, &response, |_| format!("{} bytes in {}", backup.len(), path.display()));
             output.note(SEALING_KEY_OMITTED);
         }
         ControlCommand::Restore { file, cluster_id, reason, plane } => {
             let backup = std::fs::read(file).with_context(|| format!("read {}", file.display()))?;
             let reason = encode(&reason.or("tidegate control restore"));
             let path = format!("/cluster/restore?cluster_id={}&reason={reason}", encode(cluster_id));
-            let answer = AdminClient::new(plane)?.send(Method::POST, &path, Bytes::from(backup))?;
-            let answer: Value = serde_json::from_slice(&answer).context("the response is not JSON")?;
-            done(output, plane, &answer, |answer| match answer["restored"].as_bool() {
-                Some(false) => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", answer["node_id"]),
-                _ => format!("cluster {cluster_id} has node {} as its first voter", answer["node_id"]),
+            let response = AdminClient::new(plane)?.send(Method::POST, &path, Bytes::from(backup))?;
+            let response: Value = serde_json::from_slice(&response).context("the response is not JSON")?;
+            done(output, plane, &response, |response| match response["restored"].as_bool() {
+                Some(false) => format!("node {} belongs to cluster {cluster_id} already: nothing was restored", response["node_id"]),
+                _ => format!("cluster {cluster_id} has node {} as its first voter", response["node_id"]),
             });
         }
     }
@@ -74,11 +74,11 @@ fn post(plane: &ControlPlane, what: &str, body: &Value) -> anyhow::Result<Value>
     AdminClient::new(plane)?.send_json(Method::POST, &format!("/cluster/{what}"), body)
 }
 
-fn done(output: &mut Output, plane: &ControlPlane, answer: &Value, text: impl Fn(&Value) -> String) {
+fn done(output: &mut Output, plane: &ControlPlane, response: &Value, text: impl Fn(&Value) -> String) {
     if plane.json {
-        output.line(answer);
+        output.line(response);
     } else {
-        output.line(text(answer));
+        output.line(text(response));
     }
 }
 

@@ -48,7 +48,7 @@ impl EventLog {
                     self.begin(now);
                 }
                 lines.push(format!("{provider} is avoided{}", self.others(provider, pulse)));
-            } else if standing.answered > before.answered && !down.contains(provider) && self.missed.remove(provider) {
+            } else if standing.succeeded > before.succeeded && !down.contains(provider) && self.missed.remove(provider) {
                 lines.push(format!("{provider} has recovered"));
             }
         }
@@ -65,10 +65,10 @@ impl EventLog {
 
     /// Who answers instead: the two that answered most since the beginning.
     fn others(&self, provider: &str, pulse: &EdgeSample) -> String {
-        let before = |name: &str| self.at_beginning.providers.get(name).map_or(0, |standing| standing.answered);
+        let before = |name: &str| self.at_beginning.providers.get(name).map_or(0, |standing| standing.succeeded);
         let mut others: Vec<(u64, &str)> =
-            pulse.providers.iter().map(|(name, standing)| (standing.answered - before(name), name.as_str())).collect();
-        others.retain(|(answered, name)| *answered > 0 && *name != provider);
+            pulse.providers.iter().map(|(name, standing)| (standing.succeeded - before(name), name.as_str())).collect();
+        others.retain(|(succeeded, name)| *succeeded > 0 && *name != provider);
         others.sort_unstable_by(|a, b| b.cmp(a));
         match others[..] {
             [] => String::new(),
@@ -84,8 +84,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tide_is_told_from_going_down_to_answering_again() {
-        // Second, requests, failovers, answers of each provider, whether the first provider is avoided, whether it is down, and the expected line.
+    fn a_tide_is_told_from_going_down_to_responding_again() {
+        // Second, requests, failovers, responses of each provider, whether the first provider is avoided, whether it is down, and the expected line.
         let looks = [
             (10, 50, 1, [30, 15, 5], false, false, None),
             (12, 50, 1, [30, 15, 5], false, true, Some("     0.00 s  kelp goes down")),
@@ -98,9 +98,9 @@ mod tests {
             (25, 109, 5, [43, 55, 11], false, false, None),
         ];
         let mut story = EventLog::default();
-        for (second, requests, failovers, answered, avoided, down, lines) in looks {
-            let standing = |(name, answered)| (String::from(name), ProviderSample { answered, avoided: avoided && name == "kelp" });
-            let providers = ["kelp", "gulf", "salt"].into_iter().zip(answered).map(standing).collect();
+        for (second, requests, failovers, succeeded, avoided, down, lines) in looks {
+            let standing = |(name, succeeded)| (String::from(name), ProviderSample { succeeded, avoided: avoided && name == "kelp" });
+            let providers = ["kelp", "gulf", "salt"].into_iter().zip(succeeded).map(standing).collect();
             let pulse = EdgeSample { requests, failed: 0, failovers, providers };
             let down = down.then(|| "kelp".to_owned()).into_iter().collect();
             assert_eq!(story.go_on(Duration::from_secs(second), &pulse, down), Vec::from_iter(lines), "after {second} s");

@@ -9,7 +9,7 @@ use prometheus::proto::MetricFamily;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct EdgeSample {
     pub(super) requests: u64,
-    /// Requests that got an answer with a status from 500 on.
+    /// Requests that got a response with a status from 500 on.
     pub(super) failed: u64,
     /// Requests that a later attempt than the first answered.
     pub(super) failovers: u64,
@@ -20,7 +20,7 @@ pub(super) struct EdgeSample {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct ProviderSample {
     /// Attempts that succeeded.
-    pub(super) answered: u64,
+    pub(super) succeeded: u64,
     /// One of its breakers is not closed.
     pub(super) avoided: bool,
 }
@@ -38,7 +38,7 @@ impl EdgeSample {
                 "tidegate_edge_failovers_total" => each(&family, |_, count| pulse.failovers += count),
                 "tidegate_edge_attempts_total" => each(&family, |label, count| {
                     let standing = pulse.providers.entry(label("provider")).or_default();
-                    standing.answered += if label("outcome") == "success" { count } else { 0 };
+                    standing.succeeded += if label("outcome") == "success" { count } else { 0 };
                 }),
                 "tidegate_edge_breaker_state" => each(&family, |label, state| {
                     pulse.providers.entry(label("provider")).or_default().avoided |= state > 0;

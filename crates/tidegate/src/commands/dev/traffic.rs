@@ -41,7 +41,7 @@ impl Traffic {
                     continue;
                 }
                 let (client, call, shutdown) = (client.clone(), call(number), shutdown.clone());
-                // Ends with its answer, or when the traffic is stopped.
+                // Ends with its response, or when the traffic is stopped.
                 requests.spawn("demo-request", async move {
                     // Losing either branch is safe: to the edge, a request that is cut off is a caller that left.
                     tokio::select! {
@@ -85,7 +85,7 @@ async fn one(client: &HttpClient, edge: SocketAddr, Call { key, app, model }: &C
 
 /// The timeout is the edge's default deadline, so that the edge decides when a stalled provider has failed.
 const LIMITS: Limits = Limits { timeout: Duration::from_secs(600), max_response_bytes: 1 << 20 };
-/// Most demo requests at the same time: slow answers must not pile up.
+/// Most demo requests at the same time: slow responses must not pile up.
 const MOST_AT_ONCE: usize = 48;
 /// Requests per second: enough to keep the state of most endpoints known.
 const TENANT_RATE: f64 = 4.0;

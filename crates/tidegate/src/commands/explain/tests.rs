@@ -4,14 +4,14 @@ use std::net::TcpListener;
 use super::*;
 
 /// Answers one request with fixed bytes.
-fn operations_port(answer: &'static str) -> (String, std::thread::JoinHandle<String>) {
+fn operations_port(response: &'static str) -> (String, std::thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let thread = std::thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         let mut head = [0; 1024];
         let length = stream.read(&mut head).unwrap();
-        stream.write_all(answer.as_bytes()).unwrap();
+        stream.write_all(response.as_bytes()).unwrap();
         String::from_utf8_lossy(&head[..length]).into_owned()
     });
     (url, thread)
@@ -25,7 +25,7 @@ fn asks_the_operations_port_by_id() {
 }
 
 #[test]
-fn says_what_to_do_when_there_is_no_answer() {
+fn says_what_to_do_when_there_is_no_response() {
     let (url, port) = operations_port("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n");
     let error = ask(&url, "gen-1").unwrap_err().to_string();
     assert!(error.contains("does not know generation gen-1"), "{error}");

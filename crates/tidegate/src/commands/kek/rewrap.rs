@@ -55,11 +55,11 @@ pub(super) fn run(args: &KekRewrapArgs, output: &mut Output) -> anyhow::Result<E
     let keyring = Keyring::read(&args.kek)?;
     let current = keyring.current().context("the key file holds no key")?;
     let client = AdminClient::new(&args.plane)?;
-    let answer = client.get("/credentials/sealed")?;
-    let all: Vec<Wrapped> = serde_json::from_value(answer["credentials"].clone()).context("read the control node's response")?;
+    let response = client.get("/credentials/sealed")?;
+    let all: Vec<Wrapped> = serde_json::from_value(response["credentials"].clone()).context("read the control node's response")?;
     let (done, old): (Vec<_>, Vec<_>) = all.into_iter().partition(|wrapped| wrapped.kek == current.id());
     let rewrapped = old.iter().map(|wrapped| rewrap(&keyring, wrapped)).collect::<anyhow::Result<Vec<Value>>>()?;
-    let mut revision = answer["revision"].clone();
+    let mut revision = response["revision"].clone();
     if !args.dry_run {
         let reason = args.reason.or(format!("tidegate kek rewrap to {}", current.id()));
         for part in rewrapped.chunks(AT_ONCE) {

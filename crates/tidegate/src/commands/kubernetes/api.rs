@@ -60,22 +60,22 @@ impl ApiServer {
 
     /// A Secret, if there is one. Values that are not text are left out.
     pub(super) fn secret(&self, name: &str) -> anyhow::Result<Option<Secret>> {
-        let (status, answer) = self.call(Method::GET, &self.secrets(name), &Value::Null)?;
+        let (status, response) = self.call(Method::GET, &self.secrets(name), &Value::Null)?;
         if status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        let answer = good(status, answer, &format!("read the Secret `{name}`"))?;
+        let response = good(status, response, &format!("read the Secret `{name}`"))?;
         let mut content = Content::new();
-        for (key, value) in answer["data"].as_object().into_iter().flatten() {
+        for (key, value) in response["data"].as_object().into_iter().flatten() {
             let bytes = STANDARD.decode(value.as_str().unwrap_or_default()).with_context(|| format!("`{key}` of the Secret `{name}`"))?;
             content.extend(String::from_utf8(bytes).map(|text| (key.clone(), text)));
         }
-        Ok(Some(Secret { content, object: answer }))
+        Ok(Some(Secret { content, object: response }))
     }
 
     /// Makes a Secret, or changes the one that was read.
     pub(super) fn put(&self, name: &str, before: Option<&Secret>, content: &Content) -> anyhow::Result<()> {
-        let (status, answer) = match before {
+        let (status, response) = match before {
             None => {
                 let object = json!({
                     "apiVersion": "v1",
@@ -93,20 +93,20 @@ impl ApiServer {
                 self.call(Method::PUT, &self.secrets(name), &object)?
             }
         };
-        good(status, answer, &format!("write the Secret `{name}`")).map(drop)
+        good(status, response, &format!("write the Secret `{name}`")).map(drop)
     }
 
     /// A StatefulSet, as the API server shows it.
     pub(super) fn stateful_set(&self, name: &str) -> anyhow::Result<Value> {
         let path = format!("/apis/apps/v1/namespaces/{}/statefulsets/{name}", self.namespace);
-        let (status, answer) = self.call(Method::GET, &path, &Value::Null)?;
-        good(status, answer, &format!("read the StatefulSet `{name}`"))
+        let (status, response) = self.call(Method::GET, &path, &Value::Null)?;
+        good(status, response, &format!("read the StatefulSet `{name}`"))
     }
 
     /// The address of a pod; `None` until it has one.
     pub(super) fn pod_address(&self, name: &str) -> anyhow::Result<Option<IpAddr>> {
-        let (status, answer) = self.call(Method::GET, &format!("/api/v1/namespaces/{}/pods/{name}", self.namespace), &Value::Null)?;
-        let pod = good(status, answer, &format!("read the pod `{name}`"))?;
+        let (status, response) = self.call(Method::GET, &format!("/api/v1/namespaces/{}/pods/{name}", self.namespace), &Value::Null)?;
+        let pod = good(status, response, &format!("read the pod `{name}`"))?;
         Ok(pod["status"]["podIP"].as_str().and_then(|address| address.parse().ok()))
     }
 
@@ -122,8 +122,8 @@ impl ApiServer {
             let token = std::fs::read_to_string(path).with_context(|| format!("read the token {}", path.display()))?;
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
-        let answer = self.client.send(request, path, body)?;
-        Ok((answer.status(), serde_json::from_slice(answer.body()).unwrap_or_default()))
+        let response = self.client.send(request, path, body)?;
+        Ok((response.status(), serde_json::from_slice(response.body()).unwrap_or_default()))
     }
 }
 
@@ -132,11 +132,11 @@ pub(super) fn own_pod() -> Option<String> {
     std::env::var("POD_NAME").ok().filter(|_| Path::new(ACCOUNT).exists())
 }
 
-fn good(status: StatusCode, answer: Value, what: &str) -> anyhow::Result<Value> {
+fn good(status: StatusCode, response: Value, what: &str) -> anyhow::Result<Value> {
     if status.is_success() {
-        return Ok(answer);
+        return Ok(response);
     }
-    let why = answer["message"].as_str().map_or_else(|| format!("the API server returned {status}"), str::to_owned);
+    let why = response["message"].as_str().map_or_else(|| format!("the API server returned {status}"), str::to_owned);
     bail!("{what}: {why}")
 }
 

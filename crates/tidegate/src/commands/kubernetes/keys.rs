@@ -97,8 +97,8 @@ impl<'a> KeyIssuer<'a> {
     fn create(&self, control: &AdminClient, name: &str, KeySpec { organisation, workspace, policy }: KeySpec) -> anyhow::Result<Content> {
         let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
         let body = json!({ "name": name, "organisation": organisation, "workspace": workspace, "policy": policy, "reason": reason });
-        let answer = control.send_json(Method::POST, "/keys", &body)?;
-        let key = answer["key"].as_str().context("the response contains no key")?;
-        Ok(Content::from([("key".to_owned(), key.to_owned()), ("id".to_owned(), answer["id"].as_str().unwrap_or_default().to_owned())]))
+        let response = control.send_json(Method::POST, "/keys", &body)?;
+        let key = response["key"].as_str().context("the response contains no key")?;
+        Ok(Content::from([("key".to_owned(), key.to_owned()), ("id".to_owned(), response["id"].as_str().unwrap_or_default().to_owned())]))
     }
 }

@@ -49,17 +49,17 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
     let now = Clock::start().unix_seconds();
     // Certificates are made as files, in a folder that nobody else can read and that is deleted when the command ends.
     let folder = tempfile::tempdir().context("create a directory for certificates")?;
-    let authority = authority(&server, args, folder.path(), now, output)?;
+    let ca = ensure_ca(&server, args, folder.path(), now, output)?;
     for (role, hosts) in [(Role::Control, &[][..]), (Role::Edge, &args.edge_host), (Role::Admin, &[])] {
         let member = format!("{}-{role}", args.cluster.name);
-        let name = MeshName::new(authority.trust(), &args.region, role, &member)?;
+        let name = MeshName::new(ca.trust(), &args.region, role, &member)?;
         let secret = format!("{member}-identity");
         let before = server.secret(&secret)?;
         if before.as_ref().is_some_and(|before| is_good(before, &name, hosts, folder.path(), now)) {
             continue;
         }
         let options = LeafOptions { dns: hosts.to_vec(), ips: Vec::new(), life: LIFE };
-        let issued = authority.issue(&folder.path().join(&member), &name, &options, now)?;
+        let issued = ca.issue(&folder.path().join(&member), &name, &options, now)?;
         let mut content = Content::new();
         for (key, path) in [("tls.crt", &issued.files.pair.cert), ("tls.key", &issued.files.pair.key)] {
             content.insert(key.to_owned(), read(path)?);
@@ -76,32 +76,27 @@ pub(super) fn run(args: &SecretsArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 /// The authority of the mesh: that of the Secret, or a new one.
-fn authority(server: &ApiServer, args: &SecretsArgs, folder: &Path, now: u64, output: &mut Output) -> anyhow::Result<MeshCa> {
+fn ensure_ca(server: &ApiServer, args: &SecretsArgs, folder: &Path, now: u64, output: &mut Output) -> anyhow::Result<MeshCa> {
     let secret = format!("{}-authority", args.cluster.name);
     if let Some(kept) = server.secret(&secret)? {
         for key in ["ca.crt", "ca.key"] {
             let text = kept.content.get(key).with_context(|| format!("the Secret `{secret}` has no `{key}`"))?;
             std::fs::write(folder.join(key), text).context("write the CA")?;
         }
-        let authority = MeshCa::open(folder).with_context(|| format!("use the CA in the Secret `{secret}`"))?;
-        if authority.trust() != args.trust {
-            bail!(
-                "the CA in the Secret `{secret}` is of {}, not of {}: give `--trust {}`",
-                authority.trust(),
-                args.trust,
-                authority.trust()
-            );
+        let ca = MeshCa::open(folder).with_context(|| format!("use the CA in the Secret `{secret}`"))?;
+        if ca.trust() != args.trust {
+            bail!("the CA in the Secret `{secret}` is of {}, not of {}: give `--trust {}`", ca.trust(), args.trust, ca.trust());
         }
-        return Ok(authority);
+        return Ok(ca);
     }
-    let authority = MeshCa::create(folder, &args.trust, true, now)?;
+    let ca = MeshCa::create(folder, &args.trust, true, now)?;
     let mut content = Content::new();
     for key in ["ca.crt", "ca.key"] {
         content.insert(key.to_owned(), read(&folder.join(key))?);
     }
     server.put(&secret, None, &content)?;
     output.line(format_args!("{secret}  authority of {}", args.trust));
-    Ok(authority)
+    Ok(ca)
 }
 
 /// Makes the key that seals providers' credentials. Without it nobody can open what it has sealed, so an existing key is never replaced.
@@ -129,10 +124,10 @@ fn session_key(server: &ApiServer, secret: &str, output: &mut Output) -> anyhow:
 /// Whether the certificate of a Secret can stay. One that cannot be read is replaced.
 fn is_good(secret: &Secret, name: &MeshName, hosts: &[String], folder: &Path, now: u64) -> bool {
     let path = folder.join("before.crt");
-    let (Some(chain), Ok(authority)) = (secret.content.get("tls.crt"), read(&folder.join("ca.crt"))) else { return false };
+    let (Some(chain), Ok(ca)) = (secret.content.get("tls.crt"), read(&folder.join("ca.crt"))) else { return false };
     let described = std::fs::write(&path, chain).ok().and_then(|()| describe(&path).ok());
-    let same_authority = secret.content.get("ca.crt") == Some(&authority);
-    same_authority && described.is_some_and(|chain| chain.first().is_some_and(|leaf| lasts(leaf, name, hosts, now)))
+    let same_ca = secret.content.get("ca.crt") == Some(&ca);
+    same_ca && described.is_some_and(|chain| chain.first().is_some_and(|leaf| lasts(leaf, name, hosts, now)))
 }
 
 /// Whether the leaf has this name, is for these hosts, and has a third of its life left.
@@ -159,7 +154,7 @@ mod tests {
         let leaf = CertificateDescription {
             subject: String::new(),
             issuer: String::new(),
-            authority: false,
+            is_ca: false,
             uris: vec![name.to_string()],
             dns: vec!["llm.example.org".to_owned()],
             ips: Vec::new(),

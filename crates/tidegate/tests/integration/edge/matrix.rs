@@ -132,9 +132,9 @@ async fn vectors_and_rankings_are_asked_for_as_each_vendor_wants() {
             let before = sim.stats().requests;
             request["model"] = json!(model);
             request["provider"] = served.pinned();
-            let answer = stage.caller.post(path, &request).await;
-            assert_eq!(answer.status, 200, "{provider} {model}: {}", answer.text());
-            let difference = Charge::difference(&stage.caller, provider, &[Charge::of(&answer)], &sim.invoices_after(before)).await;
+            let response = stage.caller.post(path, &request).await;
+            assert_eq!(response.status, 200, "{provider} {model}: {}", response.text());
+            let difference = Charge::difference(&stage.caller, provider, &[Charge::of(&response)], &sim.invoices_after(before)).await;
             assert_eq!((difference, sim.refusals()), (None, vec![]), "{provider} {model}");
         }
     }

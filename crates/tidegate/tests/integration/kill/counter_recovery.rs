@@ -72,9 +72,9 @@ fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_m
     let other = edge(directory.path(), "other", &text("other"));
     let mut charged = 0.0;
     wait_for(|| {
-        let (status, answer) = ask(&killed, "budget");
-        assert_eq!(status, 200, "{answer}");
-        charged += answer["usage"]["cost"].as_f64().unwrap();
+        let (status, response) = ask(&killed, "budget");
+        assert_eq!(status, 200, "{response}");
+        charged += response["usage"]["cost"].as_f64().unwrap();
         // Bought for the next requests, and not yet spent.
         (used(&other, "budget", "spend_total")[0] > charged + 1e-9 && killed.metric(SLICED) > 0.0).then_some(())
     });

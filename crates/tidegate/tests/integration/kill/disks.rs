@@ -31,13 +31,13 @@ fn has_its_own_mounts(test: &str) -> bool {
 }
 
 fn served(edge: &Edge) -> bool {
-    let mut answer = String::new();
-    ask(edge, false).read_to_string(&mut answer).unwrap();
-    answer.starts_with("HTTP/1.1 200")
+    let mut response = String::new();
+    ask(edge, false).read_to_string(&mut response).unwrap();
+    response.starts_with("HTTP/1.1 200")
 }
 
 #[test]
-fn an_edge_serves_on_without_room_and_keeps_its_books_when_there_is_some() {
+fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     if !has_its_own_mounts("kill::disks::an_edge_serves_on_without_room_and_keeps_its_books_when_there_is_some") {
         return;
     }

@@ -37,9 +37,9 @@ pub(super) fn config(redis: u16, sim: SocketAddr, ledger: &std::path::Path) -> S
 
 /// Status and body.
 pub(super) fn ask(edge: &Edge, key: &str) -> (u16, Value) {
-    let mut answer = String::new();
-    send(edge, key, false, 20).read_to_string(&mut answer).unwrap();
-    (answer[9..12].parse().unwrap(), json(&answer))
+    let mut response = String::new();
+    send(edge, key, false, 20).read_to_string(&mut response).unwrap();
+    (response[9..12].parse().unwrap(), json(&response))
 }
 
 /// What all edges together let a key spend until each of them refuses.
@@ -47,11 +47,11 @@ fn spend(edges: &[Edge]) -> f64 {
     let mut spent = 0.0;
     for edge in edges {
         let refused = loop {
-            let (status, answer) = ask(edge, "budget");
+            let (status, response) = ask(edge, "budget");
             if status != 200 {
-                break (status, answer);
+                break (status, response);
             }
-            spent += answer["usage"]["cost"].as_f64().unwrap();
+            spent += response["usage"]["cost"].as_f64().unwrap();
             assert!(spent < BUDGET, "nothing ends it");
         };
         assert_eq!(refused.0, 402, "{}", refused.1);

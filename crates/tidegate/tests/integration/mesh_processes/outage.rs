@@ -97,8 +97,8 @@ fn uptimes(mesh: &Mesh) -> Vec<(String, Option<f64>)> {
         uptimes.push((format!("tidegate health at control-{node}"), table["rows"][0]["uptime_5m"].as_f64()));
     }
     for edge in EDGES {
-        let answer = mesh.get(edge, &format!("/v1/models/{MODEL}/endpoints"), &mesh.key).json().unwrap_or_default();
-        let endpoints = answer["data"]["endpoints"].as_array().cloned().unwrap_or_default();
+        let response = mesh.get(edge, &format!("/v1/models/{MODEL}/endpoints"), &mesh.key).json().unwrap_or_default();
+        let endpoints = response["data"]["endpoints"].as_array().cloned().unwrap_or_default();
         let near = endpoints.iter().find(|endpoint| endpoint["tag"] == "near").cloned().unwrap_or_default();
         let percent = |of: &serde_json::Value| of["uptime_last_5m"].as_f64().map(|percent| percent / 100.0);
         uptimes.push((format!("API of {edge}"), percent(&near)));
