@@ -56,7 +56,7 @@ fn main() {
     }
 }
 
-/// A model of the shipped catalogue at its vendor.
+/// A model of the shipped catalog at its vendor.
 struct Vendor {
     api: Api,
     provider: &'static ProviderInfo,
@@ -114,8 +114,8 @@ fn conversation(bytes: usize, turn: usize, text: &str) -> String {
     body
 }
 
-/// One picture.
-fn picture(bytes: usize) -> String {
+/// One image.
+fn image(bytes: usize) -> String {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let data: String = (0..bytes).map(|at| char::from(DIGITS[at.wrapping_mul(at).wrapping_mul(31) / 7 % DIGITS.len()])).collect();
     format!(
@@ -158,7 +158,7 @@ const KINDS: &[(&str, Content)] = &[
     ("accents", |bytes| conversation(bytes, 4096, ACCENTS)),
     ("chinese", |bytes| conversation(bytes, 4096, CHINESE)),
 ];
-const KINDS_OF_EVERY_API: &[(&str, Content)] = &[("agent", agent), ("picture", picture)];
+const KINDS_OF_EVERY_API: &[(&str, Content)] = &[("agent", agent), ("picture", image)];
 
 const SIZES: &[(&str, usize)] = &[("2k", 2_000), ("20k", 20_000), ("200k", 200_000), ("1m", 1_000_000)];
 

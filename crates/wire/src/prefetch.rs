@@ -1,7 +1,7 @@
 //! Memory is fetched before it is needed.
 //!
-//! Between two pieces of a stream, hundreds of other streams are served, and nothing of this one stays in the core's cache. If each part of its
-//! state is fetched when it is read, the core waits some thirty times for one piece. Asked for in advance, the parts come at the same time, and
+//! Between two chunks of a stream, hundreds of other streams are served, and nothing of this one stays in the core's cache. If each part of its
+//! state is fetched when it is read, the core waits some thirty times for one chunk. Asked for in advance, the parts come at the same time, and
 //! while the kernel reads the socket.
 
 /// Asks the processor to bring the beginning of `value` into its cache, and does not wait. What `value` points to is not fetched.

@@ -48,7 +48,7 @@ mod tests {
     fn the_policy_replaces_the_clients_fields_and_names_of_providers_stay_here() {
         let body = [r#"{"model":"m","x":{}"#, "}", "\n"].map(Bytes::from).into_iter().collect();
         let (headers, dropped, changed) = Default::default();
-        let mut request = UpstreamRequest { path: String::new(), body, headers, dropped, changed, answer_fits: true };
+        let mut request = UpstreamRequest { path: String::new(), body, headers, dropped, changed, response_fits: true };
         let policy = Map::from_iter([("zdr".to_owned(), true.into())]);
         request.add_provider_object(Some(r#"{"zdr":false,"only":["a"],"sort":"price"}"#), policy).unwrap();
         let sent: Value = tidegate_json::from_slice(&request.body.concat()).unwrap();

@@ -73,7 +73,7 @@ impl Task {
 pub struct InPath {
     /// The model; empty when the path names none.
     pub model: String,
-    /// Whether the answer is to be streamed.
+    /// Whether the response is to be streamed.
     pub stream: bool,
     /// How the chunks of the stream are separated.
     pub framing: Framing,

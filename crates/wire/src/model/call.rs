@@ -29,7 +29,7 @@ use tidegate_json::scan::{Cursor, Kind, ScanError, StringToken};
 
 pub use self::facts::RequestFacts;
 pub(crate) use self::{
-    body::{Body, JsonField, members, remove},
+    body::{Body, JsonField, fields, remove},
     messages::{HASHED_HEAD, HASHED_TAIL, Messages, fold, is_empty},
     native::{Source, Untranslatable},
     prompt::{Author, FunctionSize, InputSize, Modality, PromptCounter, Proof, QUOTES, digits, escaped_len},
@@ -158,11 +158,11 @@ impl ChatCall {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
         }
-        let mut members = Vec::with_capacity(USUAL_FIELDS);
+        let mut fields = Vec::with_capacity(USUAL_FIELDS);
         let (mut messages, mut tools) = (None, Tools::default());
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
-            check_field(key, members.len(), &body)?;
+            check_field(key, fields.len(), &body)?;
             let field =
                 if key.is_escaped() { Field::from_name(key.decode(&body).as_bytes()) } else { Field::from_name(key.inner.of(&body)) };
             let kind = cursor.kind().map_err(not_json)?;
@@ -181,19 +181,19 @@ impl ChatCall {
                 }
                 _ => cursor.skip().map_err(not_json)?,
             };
-            members.push(JsonField { key, value, kind, field });
+            fields.push(JsonField { key, value, kind, field });
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
-        refuse_duplicates(&members, &body)?;
+        refuse_duplicates(&fields, &body)?;
         let Some(messages) = messages else {
             return Err(RequestError::invalid("messages", "`messages` is required"));
         };
-        let settings = validate::read_settings(&body, &members, tools, limits)?;
+        let settings = validate::read_settings(&body, &fields, tools, limits)?;
         let prompt = messages.prompt();
         let size = InputSize::of_conversation(&prompt, settings.tools_bytes + settings.format_bytes);
         let origin = Origin { has_custom_tools: !settings.custom_tools.is_empty(), ..Origin::default() };
-        Ok(Self { facts: RequestFacts { body, members, settings, prompt, size, origin }, messages })
+        Ok(Self { facts: RequestFacts { body, fields, settings, prompt, size, origin }, messages })
     }
 
     /// Reads an edited copy of this request. A translation keeps its client API.
@@ -218,8 +218,8 @@ impl ChatCall {
 
     /// The top-level fields that are not null, in order: name and raw JSON.
     pub fn fields(&self) -> impl Iterator<Item = (std::borrow::Cow<'_, str>, &str)> {
-        let given = self.members.iter().filter(|member| member.kind != Kind::Null);
-        given.map(|member| (member.key.decode(&self.body), member.value.text(&self.body)))
+        let given = self.fields.iter().filter(|field| field.kind != Kind::Null);
+        given.map(|field| (field.key.decode(&self.body), field.value.text(&self.body)))
     }
 
     /// Whether there is a `cache_control` mark at the top level or in the messages.
@@ -273,23 +273,23 @@ fn check_field(name: StringToken, index: usize, body: &[u8]) -> Result<(), Reque
 }
 
 /// Compares all pairs of fields; [`check_field`] bounds their number and length.
-fn refuse_duplicates(members: &[JsonField], body: &[u8]) -> Result<(), RequestError> {
-    for (index, member) in members.iter().enumerate() {
-        let same = |other: &JsonField| match (member.field, other.field) {
+fn refuse_duplicates(fields: &[JsonField], body: &[u8]) -> Result<(), RequestError> {
+    for (index, field) in fields.iter().enumerate() {
+        let same = |other: &JsonField| match (field.field, other.field) {
             (Some(one), Some(two)) => one == two,
-            (None, None) if !member.key.is_escaped() && !other.key.is_escaped() => member.key.inner.of(body) == other.key.inner.of(body),
-            (None, None) => member.key.decode(body) == other.key.decode(body),
+            (None, None) if !field.key.is_escaped() && !other.key.is_escaped() => field.key.inner.of(body) == other.key.inner.of(body),
+            (None, None) => field.key.decode(body) == other.key.decode(body),
             _ => false,
         };
-        if members[..index].iter().any(same) {
-            let name: String = member.key.decode(body).chars().take(64).collect();
+        if fields[..index].iter().any(same) {
+            let name: String = field.key.decode(body).chars().take(64).collect();
             return Err(RequestError::invalid(name, "the field is given twice"));
         }
     }
     Ok(())
 }
 
-/// Usual number of top-level fields in a long request; if there are more, a larger piece of memory is allocated.
+/// Usual number of top-level fields in a long request; if there are more, a larger chunk of memory is allocated.
 const USUAL_FIELDS: usize = 16;
 
 pub(crate) fn not_json(error: ScanError) -> RequestError {

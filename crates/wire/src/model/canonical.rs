@@ -2,7 +2,7 @@
 //!
 //! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the caller's bytes and keeps text as JSON literals
 //! ([`JsonStr`]) and schemas as raw values, so that property order and escape sequences are kept and nothing is copied twice. The form has types
-//! and is no tree of values: members without a field are skipped. Ranges are not checked here, because [`crate::ChatCall::read`] did that.
+//! and is no tree of values: fields without a field are skipped. Ranges are not checked here, because [`crate::ChatCall::read`] did that.
 
 mod message;
 mod output;
@@ -129,7 +129,7 @@ fn whole<'de, D: Deserializer<'de>, T: TryFrom<i64>>(deserializer: D) -> Result<
     number.map(Some).ok_or_else(|| de::Error::custom("not a whole number of this field"))
 }
 
-/// The `image_config` members that other dialects have too.
+/// The `image_config` fields that other dialects have too.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ImageConfig<'a> {
     #[serde(borrow, default)]
@@ -182,7 +182,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller wants thoughts left out of the answer.
+    /// Whether the caller wants thoughts left out of the response.
     pub(crate) fn hides_reasoning(&self) -> bool {
         match self.reasoning.as_ref().and_then(|reasoning| reasoning.exclude) {
             Some(exclude) => exclude,
@@ -190,8 +190,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller expects thoughts in the answer: a caller who only says how hard to think is used to answers without them.
-    pub(crate) fn asks_for_thoughts(&self) -> bool {
+    /// Whether the caller expects thoughts in the response: a caller who only says how hard to think is used to answers without them.
+    pub(crate) fn asks_for_reasoning(&self) -> bool {
         !self.hides_reasoning() && (self.reasoning.is_some() || self.include_reasoning == Some(true))
     }
 
@@ -251,14 +251,14 @@ mod tests {
     use super::*;
     use crate::model::call::{ChatCall, ReadLimits};
 
-    fn call(members: &str) -> ChatCall {
-        let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}]{members}}}"#);
+    fn call(fields: &str) -> ChatCall {
+        let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}]{fields}}}"#);
         ChatCall::read(body.into(), &ReadLimits::default()).unwrap()
     }
 
     #[test]
     fn the_spellings_of_reasoning_fold_together() {
-        for (members, thinking) in [
+        for (fields, thinking) in [
             ("", Thinking::Unset),
             (r#","reasoning":{}"#, Thinking::Unset),
             (r#","reasoning":{"enabled":true}"#, Thinking::Effort(Effort::Medium)),
@@ -268,19 +268,19 @@ mod tests {
             (r#","reasoning_effort":"xhigh""#, Thinking::Effort(Effort::Xhigh)),
             (r#","reasoning":{"effort":"low"},"reasoning_effort":"high""#, Thinking::Effort(Effort::Low)),
         ] {
-            assert_eq!(Request::parse(&call(members)).unwrap().thinking().unwrap(), thinking, "{members}");
+            assert_eq!(Request::parse(&call(fields)).unwrap().thinking().unwrap(), thinking, "{fields}");
         }
     }
 
     #[test]
     fn reasoning_is_hidden_by_either_word() {
-        for (members, hidden) in [
+        for (fields, hidden) in [
             ("", false),
             (r#","reasoning":{"exclude":true}"#, true),
             (r#","include_reasoning":false"#, true),
             (r#","include_reasoning":false,"reasoning":{"exclude":false}"#, false),
         ] {
-            assert_eq!(Request::parse(&call(members)).unwrap().hides_reasoning(), hidden, "{members}");
+            assert_eq!(Request::parse(&call(fields)).unwrap().hides_reasoning(), hidden, "{fields}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! A whole answer that was collected but not yet written.
+//! A whole response that was collected but not yet written.
 
 use bytes::BytesMut;
 use tidegate_json::JsonStr;
@@ -12,7 +12,7 @@ use crate::model::{
     response_options::ResponseOptions,
 };
 
-/// One alternative answer, collected from the upstream's blocks.
+/// One alternative response, collected from the upstream's blocks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Choice<'a> {
     pub(crate) text: Vec<Fragment<'a>>,
@@ -29,9 +29,9 @@ pub(crate) struct Choice<'a> {
 }
 
 impl<'a> Choice<'a> {
-    /// The same answer as deltas, as a stream would have them.
-    pub(crate) fn for_each(&self, thoughts: ReasoningVisibility, mut write: impl FnMut(&Delta<'_>)) {
-        for detail in self.details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
+    /// The same response as deltas, as a stream would have them.
+    pub(crate) fn for_each(&self, reasoning_visibility: ReasoningVisibility, mut write: impl FnMut(&Delta<'_>)) {
+        for detail in self.details.iter().filter_map(|detail| detail.as_seen(reasoning_visibility)) {
             write(&Delta::Reasoning(Some(&detail)));
         }
         for text in self.text.iter().filter(|text| !text.is_empty()) {
@@ -57,18 +57,18 @@ impl<'a> Choice<'a> {
         }
     }
 
-    fn thoughts(&self) -> impl Iterator<Item = JsonStr<'a>> {
+    fn reasoning_texts(&self) -> impl Iterator<Item = JsonStr<'a>> {
         self.details.iter().filter_map(Detail::text)
     }
 
-    /// Adds to `facts` what this choice says about the answer.
+    /// Adds to `facts` what this choice says about the response.
     pub(crate) fn note(&self, facts: &mut Facts) {
         let text: usize = self.text.iter().map(Fragment::len).sum();
-        let thoughts: usize = self.thoughts().map(|text| text.inner().len()).sum();
+        let reasoning_visibility: usize = self.reasoning_texts().map(|text| text.inner().len()).sum();
         let arguments: usize = self.calls.iter().map(|call| call.arguments.len()).sum();
-        facts.output_bytes += (text + thoughts + arguments) as u64;
+        facts.output_bytes += (text + reasoning_visibility + arguments) as u64;
         facts.tool_calls += u32::try_from(self.calls.len()).unwrap_or(u32::MAX);
-        facts.content_seen |= text + thoughts > 0 || !self.calls.is_empty() || !self.media.is_empty();
+        facts.content_seen |= text + reasoning_visibility > 0 || !self.calls.is_empty() || !self.media.is_empty();
         if facts.finish_reason.is_none() {
             facts.finish_reason = self.finish;
             facts.native_finish_reason = self.native_finish.map(|native| native.decode().into_owned());

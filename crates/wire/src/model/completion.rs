@@ -4,21 +4,21 @@ use tidegate_ledger::Usage;
 
 use crate::model::{api::Api, facts::Facts, usage::RawUsage};
 
-/// An answer that was read: the caller's JSON without its last members, which are known only at the end of the request.
+/// A response that was read: the caller's JSON without its last fields, which are known only at the end of the request.
 #[derive(Debug)]
 pub struct Completion {
     pub(crate) api: Api,
     pub(crate) facts: Facts,
-    /// An object without its closing brace and without `usage`; at least one member.
+    /// An object without its closing brace and without `usage`; at least one field.
     pub(crate) head: Vec<u8>,
-    /// The upstream's own `usage` object, if it has the caller's shape; its unknown members are kept.
+    /// The upstream's own `usage` object, if it has the caller's shape; its unknown fields are kept.
     pub(crate) usage: Option<RawUsage>,
     /// The content type, if `head` is plain text and complete.
     pub(crate) text_type: Option<&'static str>,
 }
 
 impl Completion {
-    /// `head` is the answer in the caller's API up to, and without, its closing brace and its `usage` member.
+    /// `head` is the response in the caller's API up to, and without, its closing brace and its `usage` field.
     pub(crate) fn new(api: Api, facts: Facts, head: Vec<u8>, usage: Option<RawUsage>) -> Self {
         Self { api, facts, head, usage, text_type: None }
     }
@@ -28,7 +28,7 @@ impl Completion {
         self.text_type
     }
 
-    /// The facts that the answer gave us.
+    /// The facts that the response gave us.
     pub fn facts(&self) -> &Facts {
         &self.facts
     }

@@ -1,4 +1,4 @@
-//! The parts of an answer, in whatever API it is written.
+//! The parts of a response, in whatever API it is written.
 
 use std::borrow::Cow;
 
@@ -11,9 +11,9 @@ use crate::model::{custom, reasoning::ReasoningVisibility};
 pub(crate) enum Fragment<'a> {
     /// A JSON string.
     Literal(JsonStr<'a>),
-    /// A JSON value that becomes text: the answer of a model that was asked for JSON by means of a tool.
+    /// A JSON value that becomes text: the response of a model that was asked for JSON by means of a tool.
     Json(&'a str),
-    /// The text for a custom tool, which is no JSON. Written as arguments, it is their only member.
+    /// The text for a custom tool, which is no JSON. Written as arguments, it is their only field.
     Input(JsonStr<'a>),
 }
 
@@ -48,10 +48,10 @@ impl<'a> Fragment<'a> {
         json.close_string();
     }
 
-    /// Writes several pieces as one string.
-    pub(crate) fn write_all(pieces: &[Fragment<'_>], json: &mut Json<'_>) {
+    /// Writes several chunks as one string.
+    pub(crate) fn write_all(chunks: &[Fragment<'_>], json: &mut Json<'_>) {
         json.open_string();
-        pieces.iter().for_each(|piece| piece.write_inner(json));
+        chunks.iter().for_each(|chunk| chunk.write_inner(json));
         json.close_string();
     }
 
@@ -71,7 +71,7 @@ pub(crate) struct Detail<'a> {
     pub(crate) body: DetailBody<'a>,
     /// The vendor's format for such blocks; it decides which upstreams may get the block back.
     pub(crate) format: &'static str,
-    /// Index among the answer's blocks; deltas of one block have the same index.
+    /// Index among the response's blocks; deltas of one block have the same index.
     pub(crate) index: u32,
 }
 
@@ -107,8 +107,8 @@ impl<'a> Detail<'a> {
     }
 
     /// The part that the caller may see, if any.
-    pub(crate) fn as_seen(&self, thoughts: ReasoningVisibility) -> Option<Cow<'_, Self>> {
-        match (thoughts, &self.body) {
+    pub(crate) fn as_seen(&self, reasoning_visibility: ReasoningVisibility) -> Option<Cow<'_, Self>> {
+        match (reasoning_visibility, &self.body) {
             (ReasoningVisibility::Shown, _) | (ReasoningVisibility::Hidden, DetailBody::Encrypted { .. }) => Some(Cow::Borrowed(self)),
             (ReasoningVisibility::Hidden, DetailBody::Text { signature: None, .. } | DetailBody::Summary { .. }) => None,
             (ReasoningVisibility::Hidden, DetailBody::Text { signature, .. }) => {
@@ -136,7 +136,7 @@ pub(crate) struct Media<'a> {
 }
 
 impl Media<'_> {
-    /// Audio has its own member in the answer; everything else is shown as an image.
+    /// Audio has its own field in the response; everything else is shown as an image.
     pub(crate) fn is_audio(&self) -> bool {
         self.media_type.starts_with("audio")
     }
@@ -147,9 +147,9 @@ impl Media<'_> {
 pub(crate) struct Annotation<'a> {
     pub(crate) source: Source<'a>,
     pub(crate) title: Option<JsonStr<'a>>,
-    /// The quoted text of the source, or the text of the answer that the source supports.
+    /// The quoted text of the source, or the text of the response that the source supports.
     pub(crate) quote: Option<JsonStr<'a>>,
-    /// Range of the answer's text that the source supports, in characters. It is empty at 0 when unknown, because typed clients need the numbers.
+    /// Range of the response's text that the source supports, in characters. It is empty at 0 when unknown, because typed clients need the numbers.
     pub(crate) range: (u64, u64),
 }
 
@@ -162,10 +162,10 @@ pub(crate) enum Source<'a> {
     Document(u64),
 }
 
-/// The name of the member for arguments that are no JSON object.
+/// The name of the field for arguments that are no JSON object.
 pub(crate) const MODELS_WORDS: &str = "arguments";
 
-/// Writes the arguments as an object, for APIs that require one. If the model did not write an object, the caller gets the model's text in one member.
+/// Writes the arguments as an object, for APIs that require one. If the model did not write an object, the caller gets the model's text in one field.
 pub(crate) fn write_input(arguments: Fragment<'_>, json: &mut Json<'_>) {
     let text = arguments.decode();
     let text = text.trim();

@@ -2,10 +2,10 @@
 
 use tidegate_json::Json;
 
-/// What the answer needs to know of the request.
+/// What the response needs to know of the request.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// Members of the request that an answer repeats, with their commas.
+    /// Fields of the request that a response repeats, with their commas.
     pub(crate) repeated: Vec<u8>,
     /// The tools in namespaces, each with the single name that other APIs use instead of namespace and name.
     pub(crate) namespaced: Vec<Namespaced>,
@@ -13,16 +13,16 @@ pub(crate) struct Context {
     pub(crate) custom: Vec<Box<str>>,
 }
 
-/// Members that typed clients need in every answer, whatever was asked.
+/// Fields that typed clients need in every response, whatever was asked.
 pub(crate) const ALWAYS: [(&str, &str); 4] =
     [("instructions", "null"), ("parallel_tool_calls", "true"), ("tool_choice", "\"auto\""), ("tools", "[]")];
 
 impl Default for Context {
-    /// The context of a request that has none of the repeated members.
+    /// The context of a request that has none of the repeated fields.
     fn default() -> Self {
         let mut repeated = Vec::with_capacity(64);
-        let mut members = Json::continuing(&mut repeated);
-        ALWAYS.iter().for_each(|(name, usual)| members.copy(name, usual));
+        let mut fields = Json::continuing(&mut repeated);
+        ALWAYS.iter().for_each(|(name, usual)| fields.copy(name, usual));
         Self { repeated, namespaced: Vec::new(), custom: Vec::new() }
     }
 }

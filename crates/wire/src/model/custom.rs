@@ -50,7 +50,7 @@ impl<'a> Format<'a> {
     }
 }
 
-/// Writes the members of a function, apart from its name, when it replaces a tool with this description and format. Returns whether there was a
+/// Writes the fields of a function, apart from its name, when it replaces a tool with this description and format. Returns whether there was a
 /// grammar.
 pub(crate) fn describe(description: Option<JsonStr<'_>>, format: Option<&Format<'_>>, json: &mut Json<'_>) -> bool {
     let grammar = format.and_then(Format::grammar);
@@ -67,8 +67,8 @@ pub(crate) fn describe(description: Option<JsonStr<'_>>, format: Option<&Format<
                 out.extend_from_slice(b"\\n\\n");
             }
             let kind = if *syntax == "regex" { "regular expression" } else { "Lark grammar" };
-            for piece in ["`input` must follow this ", kind, ":\\n\\n", definition.inner()] {
-                out.extend_from_slice(piece.as_bytes());
+            for chunk in ["`input` must follow this ", kind, ":\\n\\n", definition.inner()] {
+                out.extend_from_slice(chunk.as_bytes());
             }
         }
         json.close_string();
@@ -183,11 +183,11 @@ pub(crate) fn is_in(names: &[Box<str>], name: JsonStr<'_>) -> bool {
 
 /// The text that a model meant when its arguments have another form: their only string, or all of them.
 fn meant_by(arguments: &str) -> Cow<'_, str> {
-    let Ok(members) = tidegate_json::from_str::<Map<String, Value>>(arguments) else { return arguments.into() };
-    let only = if members.len() == 1 { members.values().next() } else { None };
-    match members.get(INPUT).or(only) {
+    let Ok(fields) = tidegate_json::from_str::<Map<String, Value>>(arguments) else { return arguments.into() };
+    let only = if fields.len() == 1 { fields.values().next() } else { None };
+    match fields.get(INPUT).or(only) {
         Some(Value::String(text)) => text.clone().into(),
-        None if members.is_empty() => "".into(),
+        None if fields.is_empty() => "".into(),
         _ => arguments.into(),
     }
 }
@@ -227,17 +227,17 @@ mod tests {
 
     use super::*;
 
-    /// The text that is read from arguments that arrive in pieces of this length.
+    /// The text that is read from arguments that arrive in chunks of this length.
     fn read(arguments: &str, length: usize) -> String {
         let (mut reader, mut text) = (InputReader::default(), String::from("\""));
         let characters: Vec<char> = arguments.chars().collect();
-        for piece in characters.chunks(length) {
+        for chunk in characters.chunks(length) {
             let mut out = BytesMut::new();
-            reader.push(Fragment::Json(&piece.iter().collect::<String>()), &mut out);
-            let piece = std::str::from_utf8(&out).unwrap();
-            let alone: Result<String, _> = tidegate_json::from_str(&format!("\"{piece}\""));
-            assert!(alone.is_ok(), "a client reads each piece alone: {piece}");
-            text.push_str(piece);
+            reader.push(Fragment::Json(&chunk.iter().collect::<String>()), &mut out);
+            let chunk = std::str::from_utf8(&out).unwrap();
+            let alone: Result<String, _> = tidegate_json::from_str(&format!("\"{chunk}\""));
+            assert!(alone.is_ok(), "a client reads each piece alone: {chunk}");
+            text.push_str(chunk);
         }
         let mut out = BytesMut::new();
         reader.finish(&mut out);
@@ -294,7 +294,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_text_comes_through_in_any_pieces(text in "\\PC*|(.|\n|\"|\\\\|🦀){0,40}", length in 1_usize..9) {
+        fn every_text_comes_through_in_any_chunks(text in "\\PC*|(.|\n|\"|\\\\|🦀){0,40}", length in 1_usize..9) {
             prop_assert_eq!(read(&serde_json::json!({ INPUT: text }).to_string(), length), text.clone());
             // Every character as an escape sequence.
             let escaped: String = text.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect();

@@ -1,4 +1,4 @@
-//! The deltas of a streamed answer, on their way from a provider's dialect to the caller's API.
+//! The deltas of a streamed response, on their way from a provider's dialect to the caller's API.
 
 use bytes::BytesMut;
 use tidegate_json::{JsonStr, sse::Event};
@@ -11,7 +11,7 @@ use crate::model::{
     usage::RawUsage,
 };
 
-/// One delta of an answer.
+/// One delta of a response.
 #[derive(Debug)]
 pub(crate) enum Delta<'d> {
     Text(Fragment<'d>),
@@ -76,7 +76,7 @@ pub(crate) struct DeltaWriter<W: ?Sized = dyn WriteDelta> {
     /// Collects the tool calls, if they are to be validated.
     pub(crate) calls: Option<Box<ToolCalls>>,
     /// Whether the client receives the model's reasoning.
-    pub(crate) thoughts: ReasoningVisibility,
+    pub(crate) reasoning_visibility: ReasoningVisibility,
     pub(crate) accepts: Accepts,
     pub(crate) stream: W,
 }
@@ -84,7 +84,7 @@ pub(crate) struct DeltaWriter<W: ?Sized = dyn WriteDelta> {
 /// What is known at the end of a stream.
 pub(crate) struct End<'e> {
     pub(crate) stamp: &'e Stamp,
-    /// When the answer was begun, in Unix seconds.
+    /// When the response was begun, in Unix seconds.
     pub(crate) created: u64,
     pub(crate) facts: &'e Facts,
     /// The upstream's own usage object, if it has the caller's shape.
@@ -92,7 +92,7 @@ pub(crate) struct End<'e> {
     pub(crate) closing: &'e Closing<'e>,
 }
 
-/// Where a delta goes: its answer and choice, and everything that changes when it is written.
+/// Where a delta goes: its response and choice, and everything that changes when it is written.
 pub(crate) struct Position<'s> {
     pub(crate) choice: u32,
     pub(crate) stamp: &'s Stamp,
@@ -121,12 +121,12 @@ impl Position<'_> {
         self.write(&Delta::Refusal(text));
     }
 
-    /// Writes a part of a thought. Only readable ones count as the beginning of an answer.
+    /// Writes a part of a thought. Only readable ones count as the beginning of a response.
     pub(crate) fn detail(&mut self, detail: &Detail<'_>) {
         if let Some(text) = detail.text() {
             self.note(text.inner().len());
         }
-        let seen = detail.as_seen(self.writer.thoughts);
+        let seen = detail.as_seen(self.writer.reasoning_visibility);
         self.write(&Delta::Reasoning(seen.as_deref()));
     }
 

@@ -29,7 +29,7 @@ impl RequestError {
         }
     }
 
-    /// The answer for this error; the details of an internal fault are masked.
+    /// The response for this error; the details of an internal fault are masked.
     pub fn body(&self) -> ErrorBody<'_> {
         let own = self.status == 500;
         ErrorBody {
@@ -145,7 +145,7 @@ impl ErrorType {
         }
     }
 
-    /// The HTTP status of the answer.
+    /// The HTTP status of the response.
     pub fn status(self) -> u16 {
         match self {
             Self::ContextLengthExceeded
@@ -211,7 +211,7 @@ pub struct Availability {
     pub constraint: Option<(String, String)>,
 }
 
-/// An error answer. Absent fields are left out of the JSON, never written empty.
+/// An error response. Absent fields are left out of the JSON, never written empty.
 #[derive(Debug, Clone, Default)]
 pub struct ErrorBody<'a> {
     /// `error.code`, equal to the HTTP status before the first byte.
@@ -240,11 +240,11 @@ pub struct ErrorBody<'a> {
     pub limit_source: Option<&'a str>,
     /// `metadata.remedy_hint`: what the caller can do about it.
     pub remedy_hint: Option<&'a str>,
-    /// More members of `metadata`: name and raw JSON.
+    /// More fields of `metadata`: name and raw JSON.
     pub extra: &'a [(&'a str, &'a str)],
     /// Router metadata as raw JSON, a sibling of `error`.
     pub router_metadata: Option<&'a str>,
-    /// Name of the member with the router metadata.
+    /// Name of the field with the router metadata.
     pub metadata_field: &'a str,
     /// `user_id` at the top level.
     pub user_id: Option<&'a str>,
@@ -263,7 +263,7 @@ impl ErrorBody<'_> {
     /// What callers read instead of the details of an internal fault.
     pub const MASKED: &'static str = "Internal server error. The request was not completed.";
 
-    /// Writes only `metadata` and `availability`, after other members of the error.
+    /// Writes only `metadata` and `availability`, after other fields of the error.
     pub(crate) fn write_details(&self, error: &mut Json<'_, Vec<u8>>) {
         if self.has_metadata() {
             let out = error.key("metadata");
@@ -292,7 +292,7 @@ impl ErrorBody<'_> {
         }
     }
 
-    /// Writes the members next to `error`.
+    /// Writes the fields next to `error`.
     pub(crate) fn write_siblings(&self, top: &mut Json<'_, Vec<u8>>) {
         if let Some(raw) = self.router_metadata.filter(|_| !self.metadata_field.is_empty()) {
             top.copy(self.metadata_field, raw);
@@ -317,13 +317,13 @@ impl ErrorBody<'_> {
 impl Availability {
     fn write(&self, out: &mut Vec<u8>) {
         out.push(b'{');
-        let mut members = Json::new(out);
-        members.string_at("code", self.code);
-        members.raw_at("retryable", if self.retryable { b"true" } else { b"false" });
-        write_strings(members.key("requested_models"), &self.requested_models);
-        members.string_at("docs_url", &self.docs_url);
+        let mut fields = Json::new(out);
+        fields.string_at("code", self.code);
+        fields.raw_at("retryable", if self.retryable { b"true" } else { b"false" });
+        write_strings(fields.key("requested_models"), &self.requested_models);
+        fields.string_at("docs_url", &self.docs_url);
         if let Some(wait) = self.retry_after {
-            members.integer_at("retry_after", seconds_up(wait));
+            fields.integer_at("retry_after", seconds_up(wait));
         }
         for (name, list) in [
             ("affected_providers", &self.affected_providers),
@@ -331,11 +331,11 @@ impl Availability {
             ("fallback_models", &self.fallback_models),
         ] {
             if !list.is_empty() {
-                write_strings(members.key(name), list);
+                write_strings(fields.key(name), list);
             }
         }
         if let Some((field, detail)) = &self.constraint {
-            let out = members.key("constraint");
+            let out = fields.key("constraint");
             out.push(b'{');
             let mut constraint = Json::new(out);
             constraint.string_at("field", field);
@@ -350,10 +350,10 @@ fn write_previous(out: &mut Vec<u8>, errors: &[PreviousError]) {
     out.push(b'[');
     for (index, error) in errors.iter().enumerate() {
         out.extend_from_slice(if index == 0 { b"{" } else { b",{" });
-        let mut members = Json::new(out);
-        members.string_at("provider", &error.provider);
-        members.string_at("code", &error.code);
-        members.integer_at("status", u64::from(error.status));
+        let mut fields = Json::new(out);
+        fields.string_at("provider", &error.provider);
+        fields.string_at("code", &error.code);
+        fields.integer_at("status", u64::from(error.status));
         out.push(b'}');
     }
     out.push(b']');

@@ -3,13 +3,13 @@
 use bytes::BytesMut;
 use tidegate_json::{scan::Cursor, sse::Event};
 
-use crate::model::call::members;
+use crate::model::call::fields;
 
 /// Appends an event.
 pub(crate) fn write(out: &mut BytesMut, name: &[u8], data: &[u8]) {
     out.reserve(name.len() + data.len() + 16);
-    for piece in [b"event: ".as_slice(), name, b"\ndata: ", data, b"\n\n"] {
-        out.extend_from_slice(piece);
+    for chunk in [b"event: ".as_slice(), name, b"\ndata: ", data, b"\n\n"] {
+        out.extend_from_slice(chunk);
     }
 }
 
@@ -19,8 +19,8 @@ pub(crate) fn name_of<'e>(event: &Event<'e>) -> &'e [u8] {
 }
 
 fn kind_of(data: &[u8]) -> Option<&[u8]> {
-    let members = members(data, 0).ok()?;
-    let kind = members.iter().find(|member| member.key.is(data, "type"))?;
+    let fields = fields(data, 0).ok()?;
+    let kind = fields.iter().find(|field| field.key.is(data, "type"))?;
     Some(Cursor::resume(data, kind.value.start).string().ok()?.inner.of(data))
 }
 

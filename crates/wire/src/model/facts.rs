@@ -1,11 +1,11 @@
-//! The facts that an answer gives us, apart from its text. The readers of all dialects share these types.
+//! The facts that a response gives us, apart from its text. The readers of all dialects share these types.
 
 use std::{borrow::Cow, sync::Arc};
 
 use tidegate_json::Json;
 use tidegate_ledger::{Metered, Usage};
 
-/// The identity that the gateway writes over the upstream's own, in every answer and every chunk.
+/// The identity that the gateway writes over the upstream's own, in every response and every chunk.
 #[derive(Debug, Clone)]
 pub struct Stamp {
     /// Our generation id (`gen-…`), which replaces the upstream's `id`.
@@ -18,7 +18,7 @@ pub struct Stamp {
     pub created: u64,
 }
 
-/// Facts that are collected while an answer passes through. They grow with the stream and are final at its end.
+/// Facts that are collected while a response passes through. They grow with the stream and are final at its end.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Facts {
     /// The upstream's counts. The last report replaces earlier ones; reports are never added up.
@@ -120,7 +120,7 @@ pub enum FinishReason {
     Length,
     /// The model wants tools to be called.
     ToolCalls,
-    /// A filter or a refusal ended the answer.
+    /// A filter or a refusal ended the response.
     ContentFilter,
     /// The upstream failed while it generated.
     Error,
@@ -138,7 +138,7 @@ impl FinishReason {
         }
     }
 
-    /// Normalises an upstream's word. Vendors differ in case and spelling. An unknown word counts as an ordinary stop, because the answer before
+    /// Normalises an upstream's word. Vendors differ in case and spelling. An unknown word counts as an ordinary stop, because the response before
     /// it is complete; the caller also gets the original word.
     pub fn from_native(native: &str) -> Self {
         let mut lower = [0_u8; 40];
@@ -188,18 +188,18 @@ impl FinishReason {
     }
 }
 
-/// What the gateway adds at the end of an answer.
+/// What the gateway adds at the end of a response.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Closing<'a> {
     /// Money; left out of `usage` when unknown.
     pub cost: Option<Cost<'a>>,
     /// Router metadata as raw JSON, for callers who asked for it.
     pub metadata: Option<&'a str>,
-    /// Name of the member that carries the metadata, such as `openrouter_metadata`.
+    /// Name of the field that carries the metadata, such as `openrouter_metadata`.
     pub metadata_field: &'a str,
 }
 
-/// The cost of one answer. Every amount is the text of a decimal JSON number in US dollars.
+/// The cost of one response. Every amount is the text of a decimal JSON number in US dollars.
 #[derive(Debug, Clone, Copy)]
 pub struct Cost<'a> {
     /// What the caller is charged.
@@ -215,16 +215,16 @@ pub struct Cost<'a> {
 }
 
 impl Cost<'_> {
-    /// Writes the members that a `usage` object has for money.
+    /// Writes the fields that a `usage` object has for money.
     pub(crate) fn write(&self, usage: &mut Json<'_, Vec<u8>>) {
         usage.raw_at("cost", self.total.as_bytes());
         usage.raw_at("is_byok", if self.is_byok { b"true" } else { b"false" });
         let details = usage.key("cost_details");
         details.push(b'{');
-        let mut members = Json::new(details);
-        members.raw_at("upstream_inference_cost", self.upstream.as_bytes());
-        members.raw_at("upstream_inference_prompt_cost", self.upstream_prompt.as_bytes());
-        members.raw_at("upstream_inference_completions_cost", self.upstream_completion.as_bytes());
+        let mut fields = Json::new(details);
+        fields.raw_at("upstream_inference_cost", self.upstream.as_bytes());
+        fields.raw_at("upstream_inference_prompt_cost", self.upstream_prompt.as_bytes());
+        fields.raw_at("upstream_inference_completions_cost", self.upstream_completion.as_bytes());
         details.push(b'}');
     }
 }
@@ -232,7 +232,7 @@ impl Cost<'_> {
 /// The prefix of the ids that the gateway gives to tool calls that have none.
 pub(crate) const OWN_CALL_ID: &str = "call_tg_";
 
-/// An id for the `number`th call of an answer.
+/// An id for the `number`th call of a response.
 pub(crate) fn own_call_id(stamp: &Stamp, choice: u32, number: u32) -> String {
     let generation = stamp.generation_id.strip_prefix("gen-").unwrap_or(&stamp.generation_id);
     format!("{OWN_CALL_ID}{generation}_{choice}_{number}")

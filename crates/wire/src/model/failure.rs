@@ -38,7 +38,7 @@ pub struct Failure {
     pub message: String,
     /// How long the provider wants us to wait.
     pub retry_after: Option<Duration>,
-    /// The provider's raw answer; bounded.
+    /// The provider's raw response; bounded.
     pub raw: Option<String>,
 }
 
@@ -81,11 +81,11 @@ pub enum FailureKind {
     Server,
     /// The upstream has no capacity now.
     Overloaded,
-    /// The answer does not follow the dialect.
+    /// The response does not follow the dialect.
     Malformed,
-    /// The answer was well-formed but empty.
+    /// The response was well-formed but empty.
     Empty,
-    /// The body ended before the answer was complete.
+    /// The body ended before the response was complete.
     Cut,
 }
 
@@ -204,7 +204,7 @@ impl FailureKind {
     }
 }
 
-/// Finds out what an unsuccessful answer means, from its status, its headers and its body, if there is one. `unix_now` is in seconds.
+/// Finds out what an unsuccessful response means, from its status, its headers and its body, if there is one. `unix_now` is in seconds.
 pub fn classify(status: u16, headers: &dyn Headers, body: &[u8], unix_now: u64) -> Failure {
     let mut said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
     // Bedrock puts its exception into a header: `ThrottlingException:http://…`.
@@ -233,7 +233,7 @@ pub(crate) fn reported_in_body(error: &[u8]) -> Failure {
     build(status, said, retry_after, error)
 }
 
-/// A successful answer without choices: an error if it has a message, otherwise an empty answer.
+/// A successful response without choices: an error if it has a message, otherwise an empty response.
 pub(crate) fn without_choices(body: &[u8]) -> Failure {
     let said = ErrorFields::read(&body[..body.len().min(MAX_READ)]);
     if said.message.is_none() {

@@ -19,7 +19,7 @@ const DAY: u64 = 24 * 3600;
 /// Number of fields per endpoint that are watched at the same time, so that answers with many names cost nothing.
 const WATCHED: usize = 8;
 
-/// Fields that can be left out: the answer is still useful without them.
+/// Fields that can be left out: the response is still useful without them.
 const HARMLESS: [Field; 18] = [
     Field::PromptCacheKey,
     Field::PromptCacheRetention,
@@ -69,7 +69,7 @@ pub struct RefusedField {
 impl RefusedFields {
     /// Notes that `key` got a refusal that names `field`. Returns the lesson if this refusal was the last one needed for it.
     pub fn hear(&mut self, field: &'static str, key: u64, now: u64) -> Option<RefusedField> {
-        if self.holding(now).any(|lesson| lesson.field == field) {
+        if self.holding(now).any(|refusal| refusal.field == field) {
             return None;
         }
         for suspicion in &mut self.suspicions {
@@ -93,15 +93,15 @@ impl RefusedFields {
         }
         self.suspicions.remove(at);
         let left_out = HARMLESS.iter().any(|harmless| harmless.name() == field);
-        let lesson = RefusedField { field, left_out, until: now + DAY };
+        let refusal = RefusedField { field, left_out, until: now + DAY };
         self.learnt.retain(|old| old.until > now);
-        self.learnt.push(lesson);
-        Some(lesson)
+        self.learnt.push(refusal);
+        Some(refusal)
     }
 
     /// The lessons that hold now.
     pub fn holding(&self, now: u64) -> impl Iterator<Item = &RefusedField> {
-        self.learnt.iter().filter(move |lesson| lesson.until > now)
+        self.learnt.iter().filter(move |refusal| refusal.until > now)
     }
 }
 
@@ -111,9 +111,9 @@ pub fn refused_field(call: &RequestFacts, failure: &Failure) -> Option<&'static 
     if !is_refusal || !matches!(failure.status, Some(400 | 422)) {
         return None;
     }
-    // A request that was refused here, and not by the vendor, has no raw answer.
+    // A request that was refused here, and not by the vendor, has no raw response.
     let said = failure.raw.as_deref()?;
-    let mut named = call.members().iter().filter_map(|member| member.field).map(Field::name).filter(|name| names(said, name));
+    let mut named = call.json_fields().iter().filter_map(|field| field.field).map(Field::name).filter(|name| names(said, name));
     let first = named.next()?;
     // A vendor never stops accepting the conversation or the model.
     (named.next().is_none() && !matches!(first, "messages" | "model" | "stream")).then_some(first)
@@ -168,25 +168,25 @@ mod tests {
 
     #[test]
     fn it_takes_several_keys_within_an_hour_and_holds_for_a_day() {
-        let mut lessons = RefusedFields::default();
+        let mut refusals = RefusedFields::default();
         for time in 0..50 {
-            assert_eq!(lessons.hear("store", 1, time), None, "one caller changes nothing, however often");
+            assert_eq!(refusals.hear("store", 1, time), None, "one caller changes nothing, however often");
         }
-        assert_eq!(lessons.hear("store", 2, 60), None);
-        assert_eq!(lessons.hear("store", 3, 60 + MEMORY), None, "the first two are forgotten");
-        assert_eq!(lessons.hear("store", 4, 70 + MEMORY), None);
+        assert_eq!(refusals.hear("store", 2, 60), None);
+        assert_eq!(refusals.hear("store", 3, 60 + MEMORY), None, "the first two are forgotten");
+        assert_eq!(refusals.hear("store", 4, 70 + MEMORY), None);
         let until = 80 + MEMORY + DAY;
-        assert_eq!(lessons.hear("store", 5, 80 + MEMORY), Some(RefusedField { field: "store", left_out: true, until }));
-        assert_eq!(lessons.hear("store", 6, 90 + MEMORY), None, "known");
-        assert_eq!((lessons.holding(until - 1).count(), lessons.holding(until).count()), (1, 0));
+        assert_eq!(refusals.hear("store", 5, 80 + MEMORY), Some(RefusedField { field: "store", left_out: true, until }));
+        assert_eq!(refusals.hear("store", 6, 90 + MEMORY), None, "known");
+        assert_eq!((refusals.holding(until - 1).count(), refusals.holding(until).count()), (1, 0));
     }
 
     #[test]
     fn only_what_is_harmless_is_left_out() {
         for (field, left_out) in [("prompt_cache_key", true), ("tools", false), ("response_format", false), ("stop", false)] {
-            let mut lessons = RefusedFields::default();
-            let learnt = (0..KEYS as u64).filter_map(|key| lessons.hear(field, key, 0)).last();
-            assert_eq!(learnt.map(|lesson| lesson.left_out), Some(left_out), "{field}");
+            let mut refusals = RefusedFields::default();
+            let learnt = (0..KEYS as u64).filter_map(|key| refusals.hear(field, key, 0)).last();
+            assert_eq!(learnt.map(|refusal| refusal.left_out), Some(left_out), "{field}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Vendors as data: their addresses, how they authenticate, what they send, and where they differ from their dialect.
 //!
-//! A provider that speaks a known dialect is one entry in `providers.toml`, or in an operator's own file of the same form. The catalogue, and not
+//! A provider that speaks a known dialect is one entry in `providers.toml`, or in an operator's own file of the same form. The catalog, and not
 //! this file, says what a provider charges, and which models it serves in which regions.
 
 use std::{
@@ -189,7 +189,7 @@ impl ProviderInfo {
             || self.corrections.models.iter().any(|(names, _)| model.is(names))
     }
 
-    /// The fixed headers, parsed; names and values were checked when the catalogue was read.
+    /// The fixed headers, parsed; names and values were checked when the catalog was read.
     pub fn headers(&self) -> impl Iterator<Item = (HeaderName, HeaderValue)> + '_ {
         self.extra_headers.iter().filter_map(|(name, value)| Some((HeaderName::try_from(name.as_str()).ok()?, value.parse().ok()?)))
     }

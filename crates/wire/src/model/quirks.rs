@@ -87,7 +87,7 @@ quirks! {
     aggregator: bool = false,
     /// It accepts `user`.
     user: bool = true,
-    /// Members of messages, of their parts and of their tool calls that it answers with 400 or 422, although other vendors' answers
+    /// Fields of messages, of their parts and of their tool calls that it answers with 400 or 422, although other vendors' answers
     /// have them and clients give them back; they are left out. `cache_control` is left out of tools too.
     message_rejects: Vec<String> = Vec::new(),
     /// Where it reads a model's earlier thoughts.
@@ -105,7 +105,7 @@ quirks! {
     custom_tools: bool = false,
     /// Whether the model can be made to call a tool.
     forced_tools: ForcedTools = ForcedTools::Always,
-    /// It goes on with an answer that the caller began: the last message may be the assistant's.
+    /// It goes on with a response that the caller began: the last message may be the assistant's.
     prefill: bool = true,
     /// It takes system messages between the turns; otherwise they are sent as text of the user. For `anthropic-messages`.
     late_system: bool = false,
@@ -139,7 +139,7 @@ quirks! {
     one_sampler: bool = false,
     /// Prompt and output limit together must fit into the context.
     shared_context: bool = false,
-    /// Schemas of answers and of strict tools must be closed, and without bounds. For `anthropic-messages`.
+    /// Schemas of responses and of strict tools must be closed, and without bounds. For `anthropic-messages`.
     closed_schemas: bool = false,
     /// The schema of a tool may begin with a choice (`anyOf`, `oneOf`, `allOf`).
     schema_choices: bool = true,
@@ -156,11 +156,11 @@ quirks! {
     stop_as_list: bool = false,
     /// Its `temperature` ends at 1; a higher one is lowered to that. For `openai-chat`.
     temperature_to_one: bool = false,
-    /// Function tools exclude search and a fixed form of the answer. For `gemini`.
+    /// Function tools exclude search and a fixed form of the response. For `gemini`.
     functions_alone: bool = false,
     /// It refuses calls of the turn in progress without a signature. For `gemini`.
     signs_calls: bool = false,
-    /// Which pictures and files it takes within the result of a tool; others follow the result.
+    /// Which images and files it takes within the result of a tool; others follow the result.
     result_media: ResultMedia = ResultMedia::Any,
     /// In whose shape it is asked for embeddings. For `openai-chat`.
     embeddings_api: EmbeddingsApi = EmbeddingsApi::Openai,
@@ -204,7 +204,7 @@ pub enum CallIds {
     None,
 }
 
-/// The member of an assistant message in which a provider reads what the model thought before.
+/// The field of an assistant message in which a provider reads what the model thought before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -299,13 +299,13 @@ pub enum ThinkingOff {
     /// `disabled`.
     #[default]
     Disabled,
-    /// `between_tools`: nothing before the answer, a few words between calls.
+    /// `between_tools`: nothing before the response, a few words between calls.
     BetweenTools,
     /// It cannot be told; the lowest effort is the nearest.
     Never,
 }
 
-/// Pictures and files within the result of a tool.
+/// Images and files within the result of a tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -364,7 +364,7 @@ pub struct RequiredFeatures {
     tools: bool,
     custom_tools: bool,
     forced_tool: bool,
-    /// Whether the caller has already begun the answer.
+    /// Whether the caller has already begun the response.
     prefill: bool,
     /// The only dialect that can express everything that was asked, if there is only one.
     only: Option<Dialect>,
@@ -454,12 +454,12 @@ mod tests {
 
     #[test]
     fn it_is_known_beforehand_who_serves_a_request_as_it_is() {
-        let call = |members: &str| {
-            let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}]{members}}}"#);
+        let call = |fields: &str| {
+            let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}]{fields}}}"#);
             ChatCall::read(body.into(), &ReadLimits::default()).unwrap()
         };
         let forced = r#","tools":[{"type":"function","function":{"name":"f"}}],"tool_choice":"required""#;
-        for (provider, model, members, expected) in [
+        for (provider, model, fields, expected) in [
             ("anthropic", "claude-opus-5", forced, true),
             ("anthropic", "claude-opus-5-5", forced, false),
             ("deepseek", "deepseek-v4-pro", forced, false),
@@ -471,9 +471,9 @@ mod tests {
             ("openai", "gpt-5.1", r#","reasoning_effort":"minimal""#, false),
             ("openai", "gpt-4o", r#","reasoning_effort":"minimal""#, true),
         ] {
-            let required = RequiredFeatures::of(&call(members)).unwrap();
+            let required = RequiredFeatures::of(&call(fields)).unwrap();
             let own = ProviderCatalog::shipped().get(provider).unwrap().dialect;
-            assert_eq!(quirks(provider, model).serves(required, own), expected, "{provider} {model} {members}");
+            assert_eq!(quirks(provider, model).serves(required, own), expected, "{provider} {model} {fields}");
         }
         assert_eq!(RequiredFeatures::of(&call("")), None, "every model serves a plain request");
         let prefill = r#"{"messages":[{"role":"user","content":"x"},{"role":"assistant","content":"y"}]}"#;
@@ -486,8 +486,8 @@ mod tests {
     #[test]
     fn the_responses_api_serves_what_chat_refuses() {
         let tools = r#","tools":[{"type":"function","function":{"name":"f"}}]"#;
-        let read = |messages: &str, members: &str| {
-            let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}{messages}]{members}}}"#);
+        let read = |messages: &str, fields: &str| {
+            let body = format!(r#"{{"messages":[{{"role":"user","content":"x"}}{messages}]{fields}}}"#);
             ChatCall::read(body.into(), &ReadLimits::default()).unwrap()
         };
         let shown = r#",{"role":"tool","tool_call_id":"a","content":[{"type":"image_url","image_url":{"url":"data:,"}}]}"#;

@@ -1,4 +1,4 @@
-//! What is left of the upstream's rate limits, from the headers of an ordinary answer.
+//! What is left of the upstream's rate limits, from the headers of an ordinary response.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub struct RateLimits {
     pub reset: Option<Duration>,
 }
 
-/// Reads the headers of one answer; `None` if they contain no limits. `unix_now` is in seconds.
+/// Reads the headers of one response; `None` if they contain no limits. `unix_now` is in seconds.
 pub fn rate_limits(headers: &dyn Headers, scheme: RateLimitScheme, unix_now: u64) -> Option<RateLimits> {
     let mut tightest: Option<RateLimits> = None;
     for dimension in dimensions(scheme) {

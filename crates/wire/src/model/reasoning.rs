@@ -7,7 +7,7 @@
 /// Whether the client receives the model's reasoning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum ReasoningVisibility {
-    /// Thoughts are shown next to the answer.
+    /// Thoughts are shown next to the response.
     #[default]
     Shown,
     /// Readable thoughts are removed: some upstreams can be asked not to send them, and many send them anyway. Chunks are still sent while the

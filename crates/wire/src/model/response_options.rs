@@ -13,12 +13,12 @@ use crate::model::{
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ResponseOptions {
     pub(crate) api: Api,
-    pub(crate) thoughts: ReasoningVisibility,
+    pub(crate) reasoning_visibility: ReasoningVisibility,
     /// Whether usage comes in a chunk without any choice; see [`crate::RequestFacts::wants_usage_apart`].
     pub(crate) usage_apart: bool,
-    /// Anything else from the request that the answer needs.
+    /// Anything else from the request that the response needs.
     pub(crate) context: Option<Arc<Context>>,
-    /// Whether an answer that is already in the caller's own API is forwarded as it is.
+    /// Whether a response that is already in the caller's own API is forwarded as it is.
     pub(crate) forwards: bool,
     pub(crate) framing: Framing,
     /// Custom tools, whose calls the caller gets as texts although the upstream calls functions.

@@ -46,8 +46,8 @@ pub(crate) fn write(detail: &Detail<'_>, own: &str, json: &mut Json<'_>) -> bool
     };
     json.open_string();
     if detail.format != own {
-        for piece in [MARK, kind, "|", detail.format, "|"] {
-            json.buffer().extend_from_slice(piece.as_bytes());
+        for chunk in [MARK, kind, "|", detail.format, "|"] {
+            json.buffer().extend_from_slice(chunk.as_bytes());
         }
         // Ids consist of letters, digits, `_` and `-`; a `|` inside an id would look like its end.
         escape(&id.unwrap_or_default().replace('|', "_"), json.buffer());
@@ -117,7 +117,7 @@ pub(crate) fn summary(text: &[JsonStr<'_>], format: &'static str, index: usize, 
     end(format, index, json);
 }
 
-/// Writes the last members of an entry, and ends it.
+/// Writes the last fields of an entry, and ends it.
 pub(crate) fn end(format: &'static str, index: usize, json: &mut Json<'_>) {
     json.string_at("format", format);
     json.key("index");

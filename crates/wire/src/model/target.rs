@@ -65,8 +65,8 @@ pub struct UpstreamRequest {
     pub dropped: SmallVec<[&'static str; 4]>,
     /// Parameters that are sent in another way than the caller gave them, because the endpoint refuses that way.
     pub changed: SmallVec<[Change; 2]>,
-    /// Whether an answer in the caller's own API can be forwarded as it is, because the request used the same names as the caller.
-    pub answer_fits: bool,
+    /// Whether a response in the caller's own API can be forwarded as it is, because the request used the same names as the caller.
+    pub response_fits: bool,
 }
 
 /// What must be known about a provider to read its response.
@@ -74,7 +74,7 @@ pub struct UpstreamRequest {
 pub struct ResponseForm {
     /// The API that it speaks.
     pub dialect: Dialect,
-    /// See [`UpstreamRequest::answer_fits`].
+    /// See [`UpstreamRequest::response_fits`].
     pub fits: bool,
     /// The cloud's API that carries the dialect.
     pub cloud_api: CloudApi,

@@ -1,7 +1,7 @@
-//! Checks whether the tool calls of an answer can be carried out.
+//! Checks whether the tool calls of a response can be carried out.
 //!
 //! Only errors that would stop any caller count: arguments that are not valid JSON, a tool that was not offered, or arguments that the tool's own
-//! schema forbids. Whether the call was a good idea is not judged. While an answer passes, the deltas of its calls are only copied. They are
+//! schema forbids. Whether the call was a good idea is not judged. While a response passes, the deltas of its calls are only copied. They are
 //! judged afterwards, with a limited amount of work, whatever callers put into their schemas and models into their arguments.
 
 mod fit;
@@ -20,7 +20,7 @@ use crate::model::{
     content::{Fragment, MODELS_WORDS},
 };
 
-/// What is wrong with the tool calls of an answer, if anything. If several calls are wrong, the first one decides.
+/// What is wrong with the tool calls of a response, if anything. If several calls are wrong, the first one decides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ToolVerdict {
     /// Every call can be carried out.
@@ -47,7 +47,7 @@ impl ToolVerdict {
         }
     }
 
-    /// Judges the calls of an answer by the request's `tools`, a JSON array. `None` if nothing can be judged: there is no call, there were too
+    /// Judges the calls of a response by the request's `tools`, a JSON array. `None` if nothing can be judged: there is no call, there were too
     /// many to keep, or the tools cannot be read. If a call cannot be judged with certainty and within the limits, it counts as valid.
     pub fn of(tools: &str, calls: &ToolCalls) -> Option<Self> {
         if calls.calls.is_empty() {
@@ -60,7 +60,7 @@ impl ToolVerdict {
     }
 }
 
-/// The calls of one answer, joined from their deltas. If there are more than 64 KiB or 64 calls, none are kept.
+/// The calls of one response, joined from their deltas. If there are more than 64 KiB or 64 calls, none are kept.
 #[derive(Debug, Default)]
 pub struct ToolCalls {
     calls: Vec<Called>,
@@ -82,23 +82,23 @@ struct Called {
 }
 
 impl ToolCalls {
-    /// Reads a `tool_calls` array of the caller's dialect, from a whole answer or a chunk. It was already checked as JSON.
+    /// Reads a `tool_calls` array of the caller's dialect, from a whole response or a chunk. It was already checked as JSON.
     pub(crate) fn read(&mut self, array: &[u8]) {
-        if self.read_pieces(array).is_err() {
+        if self.read_chunks(array).is_err() {
             self.give_up();
         }
     }
 
     /// Begins a call, whose arguments may follow.
     pub(crate) fn begins(&mut self, index: u32, name: JsonStr<'_>) {
-        if let Some(call) = self.piece(index.into(), b"", name.inner().len()) {
+        if let Some(call) = self.chunk(index.into(), b"", name.inner().len()) {
             call.name.extend_from_slice(name.inner().as_bytes());
         }
     }
 
     /// Adds a delta of a call's arguments.
     pub(crate) fn continues(&mut self, index: u32, arguments: Fragment<'_>) {
-        let Some(call) = self.piece(index.into(), b"", arguments.len()) else { return };
+        let Some(call) = self.chunk(index.into(), b"", arguments.len()) else { return };
         match arguments {
             Fragment::Input(_) => call.is_custom = true,
             arguments => arguments.write_inner(&mut Json::new(&mut call.arguments)),
@@ -114,7 +114,7 @@ impl ToolCalls {
         }
     }
 
-    fn read_pieces(&mut self, array: &[u8]) -> Result<(), ScanError> {
+    fn read_chunks(&mut self, array: &[u8]) -> Result<(), ScanError> {
         let mut cursor = Cursor::resume(array, 0);
         let mut elements = cursor.enter_array()?;
         let mut position = 0;
@@ -124,8 +124,8 @@ impl ToolCalls {
                 continue;
             }
             let (mut index, mut id, mut function) = (position, Span::default(), Function::default());
-            let mut members = cursor.enter_object()?;
-            while let Some(key) = cursor.next_key(&mut members)? {
+            let mut fields = cursor.enter_object()?;
+            while let Some(key) = cursor.next_key(&mut fields)? {
                 match (key.inner.of(array), cursor.kind()?) {
                     (b"index", Kind::Number) => index = cursor.skip()?.text(array).parse().unwrap_or(position),
                     (b"id", Kind::String) => id = cursor.string()?.inner,
@@ -136,7 +136,7 @@ impl ToolCalls {
                 }
             }
             position += 1;
-            if let Some(call) = self.piece(index, id.of(array), function.name.len() + function.arguments.len()) {
+            if let Some(call) = self.chunk(index, id.of(array), function.name.len() + function.arguments.len()) {
                 // Some vendors repeat the name in every delta.
                 if call.name.is_empty() {
                     call.name.extend_from_slice(function.name.of(array));
@@ -148,7 +148,7 @@ impl ToolCalls {
     }
 
     /// The call that a delta of this length belongs to. Some vendors give parallel calls the same index; then the ids distinguish them.
-    fn piece(&mut self, index: u64, id: &[u8], length: usize) -> Option<&mut Called> {
+    fn chunk(&mut self, index: u64, id: &[u8], length: usize) -> Option<&mut Called> {
         if self.given_up {
             return None;
         }
@@ -170,7 +170,7 @@ impl ToolCalls {
     }
 }
 
-/// The `function` member of a call or of a delta.
+/// The `function` field of a call or of a delta.
 #[derive(Default)]
 struct Function {
     name: Span,
@@ -181,8 +181,8 @@ impl Function {
     fn read(cursor: &mut Cursor<'_>) -> Result<Self, ScanError> {
         let bytes = cursor.bytes();
         let mut function = Self::default();
-        let mut members = cursor.enter_object()?;
-        while let Some(key) = cursor.next_key(&mut members)? {
+        let mut fields = cursor.enter_object()?;
+        while let Some(key) = cursor.next_key(&mut fields)? {
             match (key.inner.of(bytes), cursor.kind()?) {
                 (b"name", Kind::String) => function.name = cursor.string()?.inner,
                 (b"arguments", Kind::String) => function.arguments = cursor.string()?.inner,
@@ -230,7 +230,7 @@ fn decode(escaped: &[u8]) -> std::borrow::Cow<'_, str> {
     StringToken::new(0, escaped.len(), escaped.contains(&b'\\')).decode(escaped)
 }
 
-/// Most bytes of names and arguments in one answer. Models also write files by means of tools, but few are larger than this.
+/// Most bytes of names and arguments in one response. Models also write files by means of tools, but few are larger than this.
 const MOST_BYTES: usize = 64 * 1024;
 const MOST_CALLS: usize = 64;
 

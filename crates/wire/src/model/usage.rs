@@ -10,7 +10,7 @@ use tidegate_ledger::{Metered, Usage};
 
 use crate::model::facts::Facts;
 
-/// An upstream's own usage object. Its unknown members are kept.
+/// An upstream's own usage object. Its unknown fields are kept.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RawUsage {
     /// The object's bytes.
@@ -18,11 +18,11 @@ pub(crate) struct RawUsage {
     theirs: VendorFields,
 }
 
-/// The members of an upstream's usage object that we copy. They are on the heap, because an answer is moved a dozen times.
+/// The fields of an upstream's usage object that we copy. They are on the heap, because a response is moved a dozen times.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct VendorFields(Vec<VendorField>);
 
-/// One such member: the key with its quotes, and the value. Spans count from the start of the object, so that they are also right in a copy of it.
+/// One such field: the key with its quotes, and the value. Spans count from the start of the object, so that they are also right in a copy of it.
 #[derive(Debug, Clone, Copy)]
 struct VendorField {
     place: Part,
@@ -30,12 +30,12 @@ struct VendorField {
     value: Span,
 }
 
-/// Where the member is put in our usage object.
+/// Where the field is put in our usage object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     PromptDetails,
     CompletionDetails,
-    /// Next to our own members: the vendor's own, such as queue times.
+    /// Next to our own fields: the vendor's own, such as queue times.
     Beside,
 }
 
@@ -54,7 +54,7 @@ impl RawUsage {
         Self { bytes, theirs }
     }
 
-    /// An object of which every member is kept.
+    /// An object of which every field is kept.
     pub(crate) fn whole(bytes: Bytes) -> Self {
         Self { bytes, theirs: VendorFields::default() }
     }
@@ -63,7 +63,7 @@ impl RawUsage {
         &self.bytes
     }
 
-    /// Appends the members for `place` to an object that already has a member.
+    /// Appends the fields for `place` to an object that already has a field.
     pub(crate) fn copy(&self, place: Part, out: &mut Vec<u8>) {
         let mut object = Json::continuing(out);
         for their in self.theirs.0.iter().filter(|their| their.place == place) {
@@ -72,7 +72,7 @@ impl RawUsage {
     }
 }
 
-/// Consumes the OpenAI-like usage object at the cursor, and stores its counts in `facts`. Returns its span, and the members that we copy. An
+/// Consumes the OpenAI-like usage object at the cursor, and stores its counts in `facts`. Returns its span, and the fields that we copy. An
 /// object without counts changes nothing.
 pub(crate) fn read_openai(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<(Span, VendorFields), ScanError> {
     let (mut counts, mut theirs) = (Raw::default(), VendorFields::default());
@@ -221,14 +221,14 @@ fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorFields) -
                 let span = cursor.skip()?;
                 let count = || number(span.of(raw));
                 match name {
-                    // These members are written again.
+                    // These fields are written again.
                     b"prompt_tokens" | b"input_tokens" => counts.prompt = counts.prompt.or(count()),
                     b"completion_tokens" | b"output_tokens" => counts.completion = counts.completion.or(count()),
                     b"total_tokens" => counts.total = count(),
                     b"cost" => counts.has_billing = true,
                     b"prompt_tokens_details" | b"completion_tokens_details" | b"cost_details" | b"is_byok" => {}
                     _ => {
-                        // Names that DeepSeek, Moonshot and Anthropic use; if the standard member exists, its value is used, whichever comes
+                        // Names that DeepSeek, Moonshot and Anthropic use; if the standard field exists, its value is used, whichever comes
                         // first.
                         match name {
                             b"prompt_cache_hit_tokens" | b"cached_tokens" | b"cache_read_input_tokens" => {
@@ -248,7 +248,7 @@ fn parse(cursor: &mut Cursor<'_>, counts: &mut Raw, theirs: &mut VendorFields) -
     Ok(Span { start, end: cursor.position() })
 }
 
-/// Consumes a details object. Calls `visit` for every member, and keeps those that are not null and that we do not write ourselves.
+/// Consumes a details object. Calls `visit` for every field, and keeps those that are not null and that we do not write ourselves.
 fn details(
     cursor: &mut Cursor<'_>,
     mut kept: Option<(&mut VendorFields, Part)>,
@@ -274,7 +274,7 @@ fn details(
     Ok(Span { start, end: cursor.position() })
 }
 
-/// Usual number of members that OpenAI has and we do not.
+/// Usual number of fields that OpenAI has and we do not.
 const USUAL: usize = 4;
 
 /// Reads a count; some vendors write integers as floats, such as `12.0`. Not inlined, so that all counts share one copy.

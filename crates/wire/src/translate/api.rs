@@ -29,8 +29,8 @@ use crate::{
 };
 
 impl Api {
-    /// The name of a member of chat completions in this API, for messages that tell a caller what became of it.
-    pub(crate) fn member(self, chat: &'static str) -> &'static str {
+    /// The name of a field of chat completions in this API, for messages that tell a caller what became of it.
+    pub(crate) fn field_name(self, chat: &'static str) -> &'static str {
         let names: &[(&str, &'static str)] = match self {
             Self::Chat | Self::Embeddings | Self::Rerank | Self::Mcp | Self::Media(_) => &[],
             Self::Completions => &completions::FIELD_NAMES,
@@ -84,7 +84,7 @@ impl Api {
             .then(|| facts.native_finish_reason.as_deref().unwrap_or("error"))
     }
 
-    /// Bytes that are written while an upstream is silent. No client takes them for a part of the answer.
+    /// Bytes that are written while an upstream is silent. No client takes them for a part of the response.
     pub fn keep_alive(self) -> &'static [u8] {
         match self {
             Self::Chat
@@ -99,7 +99,7 @@ impl Api {
         }
     }
 
-    /// Writes a note about an answer whose HTTP head was already sent, but none of its content.
+    /// Writes a note about a response whose HTTP head was already sent, but none of its content.
     pub fn write_note(self, framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
         match self {
             Self::Chat
@@ -110,8 +110,8 @@ impl Api {
             | Self::Rerank
             | Self::Mcp
             | Self::Media(_) => {
-                for piece in [": ", name, ": ", value, "\n\n"] {
-                    out.extend_from_slice(piece.as_bytes());
+                for chunk in [": ", name, ": ", value, "\n\n"] {
+                    out.extend_from_slice(chunk.as_bytes());
                 }
             }
             Self::Gemini => gemini::write_note(framing, name, value, out),
@@ -131,7 +131,7 @@ impl Api {
         }
     }
 
-    /// Appends usage, cost and router metadata to an object that has at least one member. `upstream` is the upstream's own usage object, if
+    /// Appends usage, cost and router metadata to an object that has at least one field. `upstream` is the upstream's own usage object, if
     /// it has the caller's shape.
     pub(crate) fn write_closing(self, out: &mut Vec<u8>, facts: &Facts, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
         let usage = facts.usage.as_ref();
@@ -159,7 +159,7 @@ impl ErrorBody<'_> {
 }
 
 impl Completion {
-    /// The answer with usage, cost and router metadata; and the facts that it gave us.
+    /// The response with usage, cost and router metadata; and the facts that it gave us.
     pub fn write(self, closing: &Closing<'_>) -> (Bytes, Facts) {
         let Self { api, facts, head: mut out, usage, text_type } = self;
         if text_type.is_some() {
@@ -176,7 +176,8 @@ impl ResponseOptions {
         let forwards = form.fits && call.api().dialect() == Some(form.dialect) && call.is_as_sent();
         let returns_signatures = matches!(call.api(), Api::Messages | Api::Gemini);
         let seals_reasoning = call.hides_reasoning() && returns_signatures && call.has_tools() && form.dialect == Dialect::OpenaiChat;
-        let thoughts = if call.hides_reasoning() && !seals_reasoning { ReasoningVisibility::Hidden } else { ReasoningVisibility::Shown };
+        let reasoning_visibility =
+            if call.hides_reasoning() && !seals_reasoning { ReasoningVisibility::Hidden } else { ReasoningVisibility::Shown };
         // A response that is forwarded needs nothing from the translation.
         let (context, custom, path) = match call {
             Call::Chat(chat) if !forwards => (None, chat.custom_tools().to_vec(), None),
@@ -200,7 +201,7 @@ impl ResponseOptions {
             seals_reasoning,
             warms_cache: call.paid_options().is_some_and(|paid| paid.warms_cache),
             stop_sequences: stops.and_then(|stops| tidegate_json::from_str(stops).ok()).unwrap_or_default(),
-            thoughts,
+            reasoning_visibility,
             usage_apart: call.wants_usage_apart(),
             context,
             framing: path.map(|path| path.framing).unwrap_or_default(),
@@ -210,8 +211,8 @@ impl ResponseOptions {
         }
     }
 
-    /// An answer up to its usage, without its closing brace.
-    pub(crate) fn answer(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
+    /// A response up to its usage, without its closing brace.
+    pub(crate) fn write_response(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
         if self.restores() {
             restore::whole(self, choices, |choices| self.write(stamp, facts, choices))
         } else {
@@ -221,11 +222,11 @@ impl ResponseOptions {
 
     fn write(&self, stamp: &Stamp, facts: &Facts, choices: &[Choice<'_>]) -> Vec<u8> {
         match self.api {
-            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::answer(stamp, facts, self, choices),
-            Api::Completions => completions::answer(stamp, self, choices),
-            Api::Responses => responses::answer(stamp, facts, self, choices),
-            Api::Messages => messages::answer(stamp, facts, self, choices),
-            Api::Gemini => gemini::answer(stamp, facts, self.thoughts, choices),
+            Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => chat::write_response(stamp, facts, self, choices),
+            Api::Completions => completions::write_response(stamp, self, choices),
+            Api::Responses => responses::write_response(stamp, facts, self, choices),
+            Api::Messages => messages::write_response(stamp, facts, self, choices),
+            Api::Gemini => gemini::write_response(stamp, facts, self.reasoning_visibility, choices),
         }
     }
 }

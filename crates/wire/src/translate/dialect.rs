@@ -72,15 +72,15 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
     let with_short_names = edited.unwrap_or(call).with_short_tool_names(target.dialect)?;
     let mut request = match with_short_names.as_ref().or(edited) {
         None => translate(call, target),
-        Some(call) => translate(call, target).map(|request| UpstreamRequest { answer_fits: false, ..request }),
+        Some(call) => translate(call, target).map(|request| UpstreamRequest { response_fits: false, ..request }),
     }
     .map_err(|error| in_words_of(call.api(), error))?;
     if let Some((_, true)) = with_functions {
         request.changed.push(Change { field: Field::Tools.name(), instead: GRAMMAR_IN_WORDS });
     }
-    request.dropped.iter_mut().for_each(|field| *field = call.api().member(field));
-    request.changed.iter_mut().for_each(|change| change.field = call.api().member(change.field));
-    request.dropped.extend(lost.into_iter().flat_map(|lost| lost.members.iter().copied()));
+    request.dropped.iter_mut().for_each(|field| *field = call.api().field_name(field));
+    request.changed.iter_mut().for_each(|change| change.field = call.api().field_name(change.field));
+    request.dropped.extend(lost.into_iter().flat_map(|lost| lost.fields.iter().copied()));
     request.changed.extend(lost.into_iter().flat_map(|lost| lost.changed.iter().copied()));
     Ok(request)
 }
@@ -92,7 +92,7 @@ fn in_words_of(api: Api, mut error: RequestError) -> RequestError {
     {
         let top = Field::names().find(|name| param.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '['])));
         if let Some(top) = top {
-            *param = api.member(top).to_owned();
+            *param = api.field_name(top).to_owned();
         }
     }
     error
@@ -107,7 +107,7 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
     }
 }
 
-/// Reads a whole answer. `call` is the request that it answers, if it is still available.
+/// Reads a whole response. `call` is the request that it answers, if it is still available.
 pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
     match call {
         Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, stamp),
@@ -119,9 +119,9 @@ pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<
     let body = if form.cloud_api == CloudApi::BedrockConverse { bedrock::to_message(&body)? } else { body };
     let wanted = call.map(|call| ResponseOptions::by(call, form)).unwrap_or_default();
     match form.dialect {
-        Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
-        Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
-        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
-        Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, ResponseOptions::answer),
+        Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
+        Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
+        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
+        Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
     }
 }

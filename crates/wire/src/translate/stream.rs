@@ -66,8 +66,8 @@ impl StreamReader {
         Self::wanted(&ResponseOptions::default(), dialect.into(), stamp, expect_usage)
     }
 
-    /// For the answer to `call`, by an upstream that was asked to report usage.
-    pub fn answering(call: &Call, form: impl Into<ResponseForm>, stamp: Stamp) -> Self {
+    /// For the response to `call`, by an upstream that was asked to report usage.
+    pub fn for_call(call: &Call, form: impl Into<ResponseForm>, stamp: Stamp) -> Self {
         let form = form.into();
         let several_choices = call.field("n").is_some_and(|number| number != "1");
         Self { several_choices, ..Self::wanted(&ResponseOptions::by(call, form), form, stamp, true) }
@@ -133,7 +133,7 @@ impl StreamReader {
     /// After an error the stream is over: `out` has everything before the error, and no more chunks may be pushed.
     pub fn push(&mut self, chunk: Bytes, out: &mut BytesMut) -> Result<Progress, Failure> {
         let Self { decoder, stamp, facts, writer, .. } = self;
-        // The answer is about as long as the chunk; one reservation instead of one per event.
+        // The response is about as long as the chunk; one reservation instead of one per event.
         out.reserve(chunk.len() + 128);
         decoder.push(&chunk, &mut Position { choice: 0, stamp, facts, writer, out })?;
         // The edge holds `out` back until the first content, so that it can still fail over.
@@ -145,7 +145,7 @@ impl StreamReader {
         Ok(self.progress())
     }
 
-    /// The upstream's body has ended. A finish reason counts as the end even without the dialect's end marker; without both, the answer was cut
+    /// The upstream's body has ended. A finish reason counts as the end even without the dialect's end marker; without both, the response was cut
     /// off.
     pub fn end(&mut self) -> Result<(), Failure> {
         if self.decoder.finished() || self.facts.finish_reason.is_some() {
@@ -157,7 +157,7 @@ impl StreamReader {
         Err(Failure::seen(FailureKind::Cut, "the upstream's stream ended before the answer did"))
     }
 
-    /// Whether the answer is complete, so that nothing is lost if the connection breaks now.
+    /// Whether the response is complete, so that nothing is lost if the connection breaks now.
     pub fn is_whole(&self) -> bool {
         let ended = self.facts.finish_reason.is_some_and(|reason| reason != FinishReason::Error);
         self.decoder.finished() || (ended && !self.several_choices)

@@ -7,7 +7,7 @@ use crate::{
 
 impl ToolCalls {
     /// The tool calls of a non-streamed response in `api`, as [`crate::Completion::write`] returns it.
-    pub fn of_answer(api: Api, body: &[u8]) -> Self {
+    pub fn of_response(api: Api, body: &[u8]) -> Self {
         let mut calls = Self::default();
         match api {
             Api::Chat | Api::Completions | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_) => {

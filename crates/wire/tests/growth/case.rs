@@ -73,7 +73,7 @@ impl Case {
                 });
             }
             Kind::Validation => {
-                let (call, calls) = (call(), ToolCalls::of_answer(api, &self.response));
+                let (call, calls) = (call(), ToolCalls::of_response(api, &self.response));
                 let tools = call.tools().unwrap();
                 step("validation", &|| ToolVerdict::of(&tools.as_chat().unwrap(), &calls).map(drop).ok_or_else(|| "no verdict".to_owned()));
             }
@@ -91,7 +91,7 @@ pub(crate) fn whole(call: &Call, dialect: Dialect, response: Bytes) -> Result<By
 
 /// Relays a stream that arrives in small chunks. Returns the number of bytes that the client gets.
 pub(crate) fn stream(call: &Call, dialect: Dialect, response: &Bytes) -> Result<usize, Failure> {
-    let mut reader = StreamReader::answering(call, form(call, dialect), stamp());
+    let mut reader = StreamReader::for_call(call, form(call, dialect), stamp());
     let (mut out, mut sent) = (BytesMut::new(), 0);
     for chunk in response.chunks(256) {
         reader.push(response.slice_ref(chunk), &mut out)?;

@@ -142,7 +142,7 @@ fn the_output_that_a_stream_buffers_is_limited() {
     // How many events of about 512 KiB are accepted. The output is never sent.
     let accepted = |api, event: Value| {
         let call = case::read(api, Request::default().write(api).to_string()).unwrap();
-        let mut reader = StreamReader::answering(&call, Dialect::AnthropicMessages, case::stamp());
+        let mut reader = StreamReader::for_call(&call, Dialect::AnthropicMessages, case::stamp());
         let (event, mut out) = (Bytes::from(events([event])), BytesMut::new());
         (0..129).take_while(|_| reader.push(event.clone(), &mut out).is_ok()).count()
     };

@@ -1,8 +1,8 @@
-//! The APIs of callers: how requests are read, and whether every answer of every dialect is one that the API's clients understand.
+//! The APIs of callers: how requests are read, and whether every response of every dialect is one that the API's clients understand.
 //!
 //! `testdata/apis/<api>/<case>.request.json` is read and compared with `<case>.chat.json`, the same request as a chat completion, and with
 //! `<case>.forwarded.json`, what an upstream of the same API gets. Missing expectations are written, and the test fails so that somebody reads
-//! them. Answers are those of `testdata/<dialect>`: whatever an upstream does to its stream, and wherever it is cut, the caller's events must
+//! them. Responses are those of `testdata/<dialect>`: whatever an upstream does to its stream, and wherever it is cut, the caller's events must
 //! keep the rules that SDKs build on.
 
 #![expect(clippy::disallowed_methods, reason = "golden files are read, and once written")]
@@ -208,12 +208,12 @@ fn relay<'a>(api: Api, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>)
 
 fn relay_to<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> Vec<Value> {
     let text = written(call, dialect, chunks);
-    if call.api() == Api::Gemini { pieces(&text) } else { events(&text) }
+    if call.api() == Api::Gemini { parse_chunks(&text) } else { events(&text) }
 }
 
 /// The bytes that answer `call`.
 fn written<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> String {
-    let mut reader = StreamReader::answering(call, dialect, stamp());
+    let mut reader = StreamReader::for_call(call, dialect, stamp());
     let mut out = BytesMut::new();
     let mut failed = false;
     for chunk in chunks {
@@ -243,23 +243,23 @@ fn events(text: &str) -> Vec<Value> {
 }
 
 /// Events as Google's SDKs read them: every line begins with `data: ` or is empty. An error is repeated behind its event.
-fn pieces(text: &str) -> Vec<Value> {
-    let mut pieces: Vec<Value> = Vec::new();
+fn parse_chunks(text: &str) -> Vec<Value> {
+    let mut chunks: Vec<Value> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         let data = line.strip_prefix("data: ");
-        let piece = tidegate_json::from_str(data.unwrap_or(line)).unwrap_or_else(|error| panic!("{error}: {line}"));
+        let chunk = tidegate_json::from_str(data.unwrap_or(line)).unwrap_or_else(|error| panic!("{error}: {line}"));
         match data {
-            Some(_) => pieces.push(piece),
-            None => assert_eq!(pieces.last(), Some(&piece), "{text}"),
+            Some(_) => chunks.push(chunk),
+            None => assert_eq!(chunks.last(), Some(&chunk), "{text}"),
         }
     }
-    pieces
+    chunks
 }
 
 fn check(api: Api, events: &[Value]) {
     match api {
         Api::Responses => check_response(events),
-        Api::Gemini => check_pieces(events),
+        Api::Gemini => check_chunks(events),
         _ => check_message(events),
     }
 }
@@ -342,21 +342,21 @@ fn check_message(events: &[Value]) {
     assert!(last == "error" || kinds.ends_with(&["message_delta", "message_stop"]), "{kinds:?}");
 }
 
-/// Each piece has a candidate with a part, without which SDKs forget the conversation; the last one says why the model stopped.
-fn check_pieces(pieces: &[Value]) {
-    let (last, others) = pieces.split_last().unwrap();
-    for piece in others {
+/// Each chunk has a candidate with a part, without which SDKs forget the conversation; the last one says why the model stopped.
+fn check_chunks(chunks: &[Value]) {
+    let (last, others) = chunks.split_last().unwrap();
+    for chunk in others {
         assert_eq!(
-            (piece.get("error"), &piece["responseId"], &piece["modelVersion"]),
+            (chunk.get("error"), &chunk["responseId"], &chunk["modelVersion"]),
             (None, &json!("gen-1"), &json!("author/model")),
-            "{piece}"
+            "{chunk}"
         );
         assert!(
-            piece["candidates"].as_array().is_some_and(|candidates| candidates.iter().all(|one| one.get("finishReason").is_none())),
-            "{piece}"
+            chunk["candidates"].as_array().is_some_and(|candidates| candidates.iter().all(|one| one.get("finishReason").is_none())),
+            "{chunk}"
         );
     }
-    for candidate in pieces.iter().filter_map(|piece| piece["candidates"].as_array()).flatten() {
+    for candidate in chunks.iter().filter_map(|chunk| chunk["candidates"].as_array()).flatten() {
         let parts = candidate["content"]["parts"].as_array().unwrap();
         assert!(candidate["content"]["role"] == "model" && candidate["index"].is_u64() && !parts.is_empty(), "{candidate}");
         for part in parts {
@@ -372,22 +372,22 @@ fn check_pieces(pieces: &[Value]) {
     }
 }
 
-/// What a call is made of, whatever the upstream does to its pieces.
+/// What a call is made of, whatever the upstream does to its chunks.
 #[test]
 fn huge_arguments_arrive_whole() {
     let text = "a \"harbour\"\n".repeat(100_000);
     let arguments = json!({ "content": text }).to_string();
     let head = json!({ "choices": [{ "index": 0, "delta": { "tool_calls": [{ "index": 0, "id": "call_1", "type": "function", "function": { "name": "write", "arguments": "" } }] } }] });
     let mut stream = format!("data: {head}\n\n");
-    for piece in arguments.as_bytes().chunks(30_000) {
-        let piece = std::str::from_utf8(piece).unwrap();
-        let delta = json!({ "choices": [{ "index": 0, "delta": { "tool_calls": [{ "index": 0, "function": { "arguments": piece } }] } }] });
+    for chunk in arguments.as_bytes().chunks(30_000) {
+        let chunk = std::str::from_utf8(chunk).unwrap();
+        let delta = json!({ "choices": [{ "index": 0, "delta": { "tool_calls": [{ "index": 0, "function": { "arguments": chunk } }] } }] });
         stream.push_str(&format!("data: {delta}\n\n"));
     }
     stream.push_str("data: {\"choices\":[{\"index\":0,\"delta\":{},\"finish_reason\":\"tool_calls\"}]}\n\ndata: [DONE]\n\n");
-    let pieces = relay(Api::Gemini, Dialect::OpenaiChat, stream.as_bytes().chunks(8_000));
-    check_pieces(&pieces);
-    let calls: Vec<&Value> = pieces.iter().filter_map(|piece| piece.pointer("/candidates/0/content/parts/0/functionCall")).collect();
+    let chunks = relay(Api::Gemini, Dialect::OpenaiChat, stream.as_bytes().chunks(8_000));
+    check_chunks(&chunks);
+    let calls: Vec<&Value> = chunks.iter().filter_map(|chunk| chunk.pointer("/candidates/0/content/parts/0/functionCall")).collect();
     assert_eq!(calls.len(), 1);
     assert!(calls[0]["args"]["content"] == text, "the arguments are others");
 }
@@ -433,7 +433,7 @@ fn forwarded_streams_end_with_usage_and_cost() {
 }
 
 #[test]
-fn whole_answers_have_the_shape_of_the_api() {
+fn whole_responses_have_the_shape_of_the_api() {
     for api in APIS {
         for (dialect, folder) in [
             (Dialect::AnthropicMessages, "anthropic_messages"),
@@ -447,28 +447,32 @@ fn whole_answers_have_the_shape_of_the_api() {
                     continue;
                 }
                 let Ok(completion) = read_completion(dialect, fs::read(&path).unwrap().into(), Some(&ask(api)), &stamp()) else { continue };
-                let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
+                let response: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
                 if api == Api::Gemini {
-                    // Google's own answer is handed on as it is.
+                    // Google's own response is handed on as it is.
                     if dialect != Dialect::Gemini {
-                        check_pieces(std::slice::from_ref(&answer));
+                        check_chunks(std::slice::from_ref(&response));
                     }
-                    assert!(answer["responseId"] == "gen-1" && answer["usageMetadata"]["cost"].is_number(), "{}: {answer}", path.display());
+                    assert!(
+                        response["responseId"] == "gen-1" && response["usageMetadata"]["cost"].is_number(),
+                        "{}: {response}",
+                        path.display()
+                    );
                     continue;
                 }
-                assert_eq!((&answer["id"], &answer["model"]), (&json!("gen-1"), &json!("author/model")), "{}", path.display());
+                assert_eq!((&response["id"], &response["model"]), (&json!("gen-1"), &json!("author/model")), "{}", path.display());
                 let (kind, content) = if api == Api::Responses { ("object", "output") } else { ("type", "content") };
-                assert_eq!(answer[kind], if api == Api::Responses { "response" } else { "message" }, "{}", path.display());
-                assert!(answer[content].is_array() && answer["usage"]["cost"].is_number(), "{}: {answer}", path.display());
+                assert_eq!(response[kind], if api == Api::Responses { "response" } else { "message" }, "{}", path.display());
+                assert!(response[content].is_array() && response["usage"]["cost"].is_number(), "{}: {response}", path.display());
             }
         }
     }
 }
 
-/// A stream in which the model calls `patch` with these arguments, told in pieces of so many characters.
+/// A stream in which the model calls `patch` with these arguments, told in chunks of so many characters.
 fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
     let characters: Vec<char> = arguments.chars().collect();
-    let pieces = characters.chunks(length).map(|piece| piece.iter().collect::<String>());
+    let chunks = characters.chunks(length).map(|fragment| fragment.iter().collect::<String>());
     let event = |event: Value| match event["type"].as_str() {
         Some(name) => format!("event: {name}\ndata: {event}\n\n"),
         None => format!("data: {event}\n\n"),
@@ -478,17 +482,17 @@ fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
         Dialect::OpenaiChat => {
             let call = json!({ "index": 0, "id": "call_1", "type": "function", "function": { "name": "patch", "arguments": "" } });
             let begin = chunk(json!({ "role": "assistant", "tool_calls": [call] }), Value::Null);
-            let pieces =
-                pieces.map(|piece| chunk(json!({ "tool_calls": [{ "index": 0, "function": { "arguments": piece } }] }), Value::Null));
-            std::iter::once(begin).chain(pieces).chain([chunk(json!({}), json!("tool_calls")), "data: [DONE]\n\n".to_owned()]).collect()
+            let chunks =
+                chunks.map(|fragment| chunk(json!({ "tool_calls": [{ "index": 0, "function": { "arguments": fragment } }] }), Value::Null));
+            std::iter::once(begin).chain(chunks).chain([chunk(json!({}), json!("tool_calls")), "data: [DONE]\n\n".to_owned()]).collect()
         }
         Dialect::AnthropicMessages => {
             let usage = json!({ "input_tokens": 1, "output_tokens": 1 });
             let start = event(json!({ "type": "message_start", "message": { "id": "msg_1", "role": "assistant", "usage": usage } }));
             let block = json!({ "type": "tool_use", "id": "toolu_1", "name": "patch", "input": {} });
             let begin = event(json!({ "type": "content_block_start", "index": 0, "content_block": block }));
-            let pieces = pieces.map(|piece| {
-                let delta = json!({ "type": "input_json_delta", "partial_json": piece });
+            let chunks = chunks.map(|fragment| {
+                let delta = json!({ "type": "input_json_delta", "partial_json": fragment });
                 event(json!({ "type": "content_block_delta", "index": 0, "delta": delta }))
             });
             let end = [
@@ -496,7 +500,7 @@ fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
                 json!({ "type": "message_delta", "delta": { "stop_reason": "tool_use" }, "usage": { "output_tokens": 9 } }),
                 json!({ "type": "message_stop" }),
             ];
-            [start, begin].into_iter().chain(pieces).chain(end.into_iter().map(event)).collect()
+            [start, begin].into_iter().chain(chunks).chain(end.into_iter().map(event)).collect()
         }
         Dialect::Gemini => {
             let args: Value = tidegate_json::from_str(arguments).unwrap();
@@ -534,11 +538,11 @@ proptest! {
             if dialect != Dialect::AnthropicMessages {
                 check_message(&events);
             }
-            let pieces: String = events.iter().filter_map(|event| event["delta"]["partial_json"].as_str()).collect();
-            prop_assert_eq!(tidegate_json::from_str::<Value>(&pieces).unwrap(), json!({ "input": text }));
+            let fragments: String = events.iter().filter_map(|event| event["delta"]["partial_json"].as_str()).collect();
+            prop_assert_eq!(tidegate_json::from_str::<Value>(&fragments).unwrap(), json!({ "input": text }));
 
             let form = ResponseForm { fits: false, ..dialect.into() };
-            let (mut reader, mut out) = (StreamReader::answering(&for_chat, form, stamp()), BytesMut::new());
+            let (mut reader, mut out) = (StreamReader::for_call(&for_chat, form, stamp()), BytesMut::new());
             for chunk in stream.as_bytes().chunks(cut) {
                 reader.push(Bytes::copy_from_slice(chunk), &mut out).unwrap();
             }

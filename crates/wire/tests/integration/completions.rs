@@ -1,4 +1,4 @@
-//! OpenAI's first API: how prompts become conversations, and whether every answer of every dialect comes as text.
+//! OpenAI's first API: how prompts become conversations, and whether every response of every dialect comes as text.
 //!
 //! `testdata/apis/completions/<case>.request.json` is compared with `<case>.chat.json`. Missing expectations are written, and the test fails so
 //! that somebody reads them.
@@ -31,9 +31,9 @@ const DIALECTS: [(Dialect, &str); 4] = [
     (Dialect::OpenaiResponses, "openai_responses"),
 ];
 
-fn ask(members: &Value) -> Call {
+fn ask(fields: &Value) -> Call {
     let mut request = json!({ "model": "m", "prompt": "Say \"hi\"", "stream": true });
-    request.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+    request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     Api::Completions.read(request.to_string().into(), &ReadLimits::default()).unwrap()
 }
 
@@ -68,7 +68,7 @@ fn prompts_become_conversations() {
 
 #[test]
 fn what_has_no_counterpart_is_refused_by_name() {
-    for (members, param) in [
+    for (fields, param) in [
         (json!({ "suffix": "end" }), "suffix"),
         (json!({ "best_of": 3 }), "best_of"),
         (json!({ "n": 2, "best_of": 3 }), "best_of"),
@@ -81,15 +81,15 @@ fn what_has_no_counterpart_is_refused_by_name() {
         (json!({ "messages": [] }), "messages"),
     ] {
         let mut request = json!({ "model": "m", "prompt": "x" });
-        request.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+        request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         let error = Api::Completions.read(request.to_string().into(), &ReadLimits::default()).unwrap_err();
-        assert_eq!((error.status, error.param.as_deref()), (400, Some(param)), "{members}: {error}");
+        assert_eq!((error.status, error.param.as_deref()), (400, Some(param)), "{fields}: {error}");
     }
 }
 
 /// The chunks that a caller gets of a stream.
 fn relay(call: &Call, dialect: Dialect, stream: &[u8]) -> Vec<Value> {
-    let mut reader = StreamReader::answering(call, dialect, stamp());
+    let mut reader = StreamReader::for_call(call, dialect, stamp());
     let mut out = BytesMut::new();
     if reader.push(Bytes::copy_from_slice(stream), &mut out).is_err() || reader.end_into(&mut out).is_err() {
         reader.fail(&ErrorBody { code: 502, message: "the provider broke the stream off", ..ErrorBody::default() }, &mut out);
@@ -138,19 +138,19 @@ fn every_stream_comes_as_text() {
 }
 
 #[test]
-fn whole_answers_have_the_old_shape() {
+fn whole_responses_have_the_old_shape() {
     let mut read = 0;
     for (dialect, folder) in DIALECTS {
         for path in files(folder, ".response.json") {
             let body = Bytes::from(fs::read(&path).unwrap());
-            let answer = |members: Value| {
-                let completion = read_completion(dialect, body.clone(), Some(&ask(&members)), &stamp()).ok()?;
+            let response = |fields: Value| {
+                let completion = read_completion(dialect, body.clone(), Some(&ask(&fields)), &stamp()).ok()?;
                 tidegate_json::from_slice::<Value>(&completion.write(&closing()).0).ok()
             };
-            let Some(plain) = answer(json!({})) else { continue };
+            let Some(plain) = response(json!({})) else { continue };
             assert_eq!((&plain["object"], &plain["model"]), (&json!("text_completion"), &json!("author/model")), "{}", path.display());
             let text = plain["choices"][0]["text"].as_str().unwrap_or_else(|| panic!("{}: {plain}", path.display()));
-            let echoed = answer(json!({ "echo": true })).unwrap();
+            let echoed = response(json!({ "echo": true })).unwrap();
             assert_eq!(echoed["choices"][0]["text"], format!("Say \"hi\"{text}"), "{}", path.display());
             assert!(plain["usage"]["cost"].is_number());
             read += 1;
@@ -169,7 +169,7 @@ fn probabilities_stand_side_by_side() {
     });
     let call = ask(&json!({ "logprobs": 1, "echo": true }));
     let completion = read_completion(Dialect::OpenaiChat, body.to_string().into(), Some(&call), &stamp()).unwrap();
-    let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
+    let response: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
     let expected = json!({ "tokens": ["Hi"], "token_logprobs": [-0.5], "top_logprobs": [{ "Hi": -0.5 }], "text_offset": [8] });
-    assert_eq!(answer["choices"][0]["logprobs"], expected);
+    assert_eq!(response["choices"][0]["logprobs"], expected);
 }

@@ -56,14 +56,14 @@ fn requests_are_sent_as_expected() {
 }
 
 #[test]
-fn answers_are_read_as_expected() {
+fn responses_are_read_as_expected() {
     for path in cases("response.json") {
         let body = Bytes::from(fs::read(&path).unwrap());
         let actual = match read_completion(Dialect::OpenaiChat, body, None, &stamp()) {
             Ok(completion) => {
                 let facts = learnt(completion.facts());
-                let answer: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
-                serde_json::json!({"facts": facts, "answer": answer})
+                let response: Value = tidegate_json::from_slice(&completion.write(&closing()).0).unwrap();
+                serde_json::json!({"facts": facts, "answer": response})
             }
             Err(failure) => serde_json::json!({"failure": failed(&failure)}),
         };
@@ -80,8 +80,8 @@ fn streams_are_rewritten_as_expected() {
         let whole = run(&[&stream]);
         let bytes: Vec<&[u8]> = stream.chunks(1).collect();
         assert_eq!(run(&bytes), whole, "{} byte by byte", path.display());
-        let pieces: Vec<&[u8]> = stream.chunks(37).collect();
-        assert_eq!(run(&pieces), whole, "{} in pieces", path.display());
+        let chunks: Vec<&[u8]> = stream.chunks(37).collect();
+        assert_eq!(run(&chunks), whole, "{} in pieces", path.display());
         compare(&path, "expected.sse", &whole);
     }
     nothing_was_missing();

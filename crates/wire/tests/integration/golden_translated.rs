@@ -7,8 +7,8 @@
 //! | `request.json` | what the caller sent |
 //! | `target.json` | the endpoint, where it differs from the dialect's default one: `model`, `provider`, `lacks` (parameters), `max_output`, `user`, `stream` |
 //! | `upstream.json` | expected: path, headers, dropped parameters and body of the upstream request, or the refusal |
-//! | `response.json` | an upstream's whole answer |
-//! | `expected.json` | expected: the caller's answer and the facts, or the failure |
+//! | `response.json` | an upstream's whole response |
+//! | `expected.json` | expected: the caller's response and the facts, or the failure |
 //! | `sse` | an upstream's stream |
 //! | `expected.sse` | expected: the caller's stream, then the facts or the failure as a comment |
 //!
@@ -150,8 +150,8 @@ impl Case {
             Err(failure) => return failed(&failure),
         };
         let facts = shown(completion.facts());
-        let (answer, _) = completion.write(&closing());
-        json!({"answer": tidegate_json::from_slice::<Value>(&answer).unwrap(), "facts": facts})
+        let (reply, _) = completion.write(&closing());
+        json!({"answer": tidegate_json::from_slice::<Value>(&reply).unwrap(), "facts": facts})
     }
 }
 
@@ -285,7 +285,7 @@ fn streams() -> Vec<(Dialect, String)> {
 }
 
 #[test]
-fn every_single_split_of_a_stream_gives_the_same_answer() {
+fn every_single_split_of_a_stream_gives_the_same_response() {
     for (dialect, stream) in streams() {
         let bytes = stream.as_bytes();
         let whole = streamed(dialect, std::iter::once(bytes));
@@ -322,7 +322,7 @@ fn any_json() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(3, 24, 4, |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-            prop::collection::vec((any::<String>(), inner), 0..4).prop_map(|members| Value::Object(members.into_iter().collect())),
+            prop::collection::vec((any::<String>(), inner), 0..4).prop_map(|fields| Value::Object(fields.into_iter().collect())),
         ]
     })
 }
@@ -402,7 +402,7 @@ proptest! {
     }
 
     #[test]
-    fn any_split_of_a_stream_gives_the_same_answer(which in any::<prop::sample::Index>(), mut cuts in prop::collection::vec(any::<prop::sample::Index>(), 0..12)) {
+    fn any_split_of_a_stream_gives_the_same_response(which in any::<prop::sample::Index>(), mut cuts in prop::collection::vec(any::<prop::sample::Index>(), 0..12)) {
         let streams = streams();
         let (dialect, stream) = which.get(&streams);
         let bytes = stream.as_bytes();
@@ -410,8 +410,8 @@ proptest! {
         places.sort_unstable();
         let ends = places.iter().copied().chain([bytes.len()]);
         let starts = [0].into_iter().chain(places.iter().copied());
-        let pieces = starts.zip(ends).map(|(start, end)| &bytes[start..end]);
-        prop_assert_eq!(streamed(*dialect, pieces), streamed(*dialect, std::iter::once(bytes)));
+        let chunks = starts.zip(ends).map(|(start, end)| &bytes[start..end]);
+        prop_assert_eq!(streamed(*dialect, chunks), streamed(*dialect, std::iter::once(bytes)));
     }
 
     #[test]
@@ -433,8 +433,8 @@ proptest! {
         let mut reader = StreamReader::new(*dialect, stamp(), false);
         let _ = reader.push(Bytes::from(bytes.clone()), &mut out).map(|_| reader.end_into(&mut out));
         if let Ok(completion) = read_completion(*dialect, Bytes::from(bytes), None, &stamp()) {
-            let (answer, _) = completion.write(&closing());
-            prop_assert!(tidegate_json::from_slice::<Value>(&answer).is_ok());
+            let (response, _) = completion.write(&closing());
+            prop_assert!(tidegate_json::from_slice::<Value>(&response).is_ok());
         }
     }
 

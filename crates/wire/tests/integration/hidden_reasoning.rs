@@ -7,32 +7,31 @@ use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
 use tidegate_wire::{Api, Call, Closing, Dialect, ReadLimits, Stamp, StreamReader, read_completion};
 
-const THOUGHT: &str = "a secret thought";
+const REASONING: &str = "a secret thought";
 const SIGNATURE: &str = "c2lnbmF0dXJl";
 
-/// An answer with a thought, as each dialect writes it: whole, and as the events of a stream. The last one's thought is not signed.
-fn answers() -> Vec<(Dialect, Value, Vec<Value>, bool)> {
+/// A response with a thought, as each dialect writes it: whole, and as the events of a stream. The last one's thought is not signed.
+fn responses() -> Vec<(Dialect, Value, Vec<Value>, bool)> {
     let chat = |part: &str, detail: Value| {
-        let part_with_thoughts = json!({"role": "assistant", "content": "hello", "reasoning": THOUGHT, "reasoning_details": [detail]});
-        json!({"id": "up", "choices": [{"index": 0, part: part_with_thoughts, "finish_reason": "stop"}]})
+        let part_with_reasoning = json!({"role": "assistant", "content": "hello", "reasoning": REASONING, "reasoning_details": [detail]});
+        json!({"id": "up", "choices": [{"index": 0, part: part_with_reasoning, "finish_reason": "stop"}]})
     };
-    let signed = json!({"type": "reasoning.text", "text": THOUGHT, "signature": SIGNATURE, "format": "x", "index": 0});
-    let summary = json!({"type": "reasoning.summary", "summary": THOUGHT, "format": "x", "index": 0});
+    let signed = json!({"type": "reasoning.text", "text": REASONING, "signature": SIGNATURE, "format": "x", "index": 0});
+    let summary = json!({"type": "reasoning.summary", "summary": REASONING, "format": "x", "index": 0});
     let block = |kind: &str, text: &str| json!({"type": kind, kind: text});
     let gemini = json!({"candidates": [{"content": {"parts": [
-        {"text": THOUGHT, "thought": true}, {"text": "hello", "thoughtSignature": SIGNATURE}]}, "finishReason": "STOP"}]});
-    let sealed =
-        json!({"type": "reasoning", "id": "rs_1", "summary": [{"type": "summary_text", "text": THOUGHT}], "encrypted_content": SIGNATURE});
+        {"text": REASONING, "thought": true}, {"text": "hello", "thoughtSignature": SIGNATURE}]}, "finishReason": "STOP"}]});
+    let sealed = json!({"type": "reasoning", "id": "rs_1", "summary": [{"type": "summary_text", "text": REASONING}], "encrypted_content": SIGNATURE});
     let said = json!({"type": "message", "role": "assistant", "content": [{"type": "output_text", "text": "hello"}]});
     vec![
         (Dialect::OpenaiChat, chat("message", signed.clone()), vec![chat("delta", signed)], true),
         (Dialect::OpenaiChat, chat("message", summary.clone()), vec![chat("delta", summary)], false),
         (
             Dialect::AnthropicMessages,
-            json!({"content": [{"type": "thinking", "thinking": THOUGHT, "signature": SIGNATURE}, block("text", "hello")], "stop_reason": "end_turn"}),
+            json!({"content": [{"type": "thinking", "thinking": REASONING, "signature": SIGNATURE}, block("text", "hello")], "stop_reason": "end_turn"}),
             vec![
                 json!({"type": "content_block_start", "index": 0, "content_block": block("thinking", "")}),
-                json!({"type": "content_block_delta", "index": 0, "delta": {"type": "thinking_delta", "thinking": THOUGHT}}),
+                json!({"type": "content_block_delta", "index": 0, "delta": {"type": "thinking_delta", "thinking": REASONING}}),
                 json!({"type": "content_block_delta", "index": 0, "delta": {"type": "signature_delta", "signature": SIGNATURE}}),
                 json!({"type": "content_block_stop", "index": 0}),
                 json!({"type": "content_block_start", "index": 1, "content_block": block("text", "hello")}),
@@ -47,7 +46,7 @@ fn answers() -> Vec<(Dialect, Value, Vec<Value>, bool)> {
             json!({"status": "completed", "output": [sealed, said]}),
             vec![
                 json!({"type": "response.output_item.added", "output_index": 0, "item": {"type": "reasoning", "id": "rs_1", "summary": []}}),
-                json!({"type": "response.reasoning_summary_text.delta", "output_index": 0, "delta": THOUGHT}),
+                json!({"type": "response.reasoning_summary_text.delta", "output_index": 0, "delta": REASONING}),
                 json!({"type": "response.output_item.done", "output_index": 0, "item": sealed}),
                 json!({"type": "response.output_text.delta", "output_index": 1, "delta": "hello"}),
                 json!({"type": "response.output_item.done", "output_index": 1, "item": said}),
@@ -57,9 +56,9 @@ fn answers() -> Vec<(Dialect, Value, Vec<Value>, bool)> {
         ),
         (
             Dialect::AnthropicMessages,
-            json!({"content": [block("thinking", THOUGHT), block("text", "hello")], "stop_reason": "end_turn"}),
+            json!({"content": [block("thinking", REASONING), block("text", "hello")], "stop_reason": "end_turn"}),
             vec![
-                json!({"type": "content_block_start", "index": 0, "content_block": block("thinking", THOUGHT)}),
+                json!({"type": "content_block_start", "index": 0, "content_block": block("thinking", REASONING)}),
                 json!({"type": "content_block_start", "index": 1, "content_block": block("text", "hello")}),
                 json!({"type": "message_delta", "delta": {"stop_reason": "end_turn"}}),
             ],
@@ -74,18 +73,18 @@ fn stamp() -> Stamp {
 
 const EXCLUDE: &str = r#", "reasoning": {"effort": "low", "exclude": true}"#;
 
-fn call(members: &str) -> Call {
-    let call = format!(r#"{{"model": "author/model", "messages": [{{"role": "user", "content": "x"}}]{members}}}"#);
+fn call(fields: &str) -> Call {
+    let call = format!(r#"{{"model": "author/model", "messages": [{{"role": "user", "content": "x"}}]{fields}}}"#);
     Api::Chat.read(Bytes::from(call), &ReadLimits::default()).unwrap()
 }
 
-fn whole(dialect: Dialect, body: &Value, members: &str) -> String {
-    let completion = read_completion(dialect, body.to_string().into(), Some(&call(members)), &stamp()).unwrap();
+fn whole(dialect: Dialect, body: &Value, fields: &str) -> String {
+    let completion = read_completion(dialect, body.to_string().into(), Some(&call(fields)), &stamp()).unwrap();
     String::from_utf8(completion.write(&Closing::default()).0.to_vec()).unwrap()
 }
 
-fn streamed(dialect: Dialect, events: &[Value], members: &str) -> String {
-    let mut reader = StreamReader::answering(&call(members), dialect, stamp());
+fn streamed(dialect: Dialect, events: &[Value], fields: &str) -> String {
+    let mut reader = StreamReader::for_call(&call(fields), dialect, stamp());
     let mut out = BytesMut::new();
     for event in events {
         reader.push(format!("data: {event}\n\n").into(), &mut out).unwrap();
@@ -96,13 +95,13 @@ fn streamed(dialect: Dialect, events: &[Value], members: &str) -> String {
 
 #[test]
 fn no_dialect_shows_excluded_reasoning() {
-    for (dialect, body, events, signed) in answers() {
+    for (dialect, body, events, signed) in responses() {
         for (shown, hidden) in [
             (whole(dialect, &body, ""), whole(dialect, &body, EXCLUDE)),
             (streamed(dialect, &events, ""), streamed(dialect, &events, EXCLUDE)),
         ] {
-            assert!(shown.contains(THOUGHT), "{dialect:?}: {shown}");
-            assert!(!hidden.contains(THOUGHT), "{dialect:?}: {hidden}");
+            assert!(shown.contains(REASONING), "{dialect:?}: {shown}");
+            assert!(!hidden.contains(REASONING), "{dialect:?}: {hidden}");
             assert!(hidden.contains("hello"), "{dialect:?}: {hidden}");
             assert_eq!(hidden.contains(SIGNATURE), signed, "{dialect:?}: {hidden}");
         }
@@ -111,9 +110,9 @@ fn no_dialect_shows_excluded_reasoning() {
 
 #[test]
 fn chunks_keep_flowing_while_a_model_thinks_unseen() {
-    let thought = json!({"type": "content_block_start", "index": 0, "content_block": {"type": "thinking", "thinking": THOUGHT}});
-    let mut reader = StreamReader::answering(&call(EXCLUDE), Dialect::AnthropicMessages, stamp());
+    let reasoning = json!({"type": "content_block_start", "index": 0, "content_block": {"type": "thinking", "thinking": REASONING}});
+    let mut reader = StreamReader::for_call(&call(EXCLUDE), Dialect::AnthropicMessages, stamp());
     let mut out = BytesMut::new();
-    assert!(reader.push(format!("data: {thought}\n\n").into(), &mut out).unwrap().content);
+    assert!(reader.push(format!("data: {reasoning}\n\n").into(), &mut out).unwrap().content);
     assert!(out.starts_with(b"data: {"), "{out:?}");
 }

@@ -1,4 +1,4 @@
-//! What must hold for any answer of the OpenAI dialect, however it is cut.
+//! What must hold for any response of the OpenAI dialect, however it is cut.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the property")]
 
@@ -50,10 +50,10 @@ fn expected(mut chunk: Value) -> Value {
     if choice["finish_reason"] == "length" {
         choice["native_finish_reason"] = "length".into();
     }
-    let thought = choice["delta"]["reasoning_content"].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-    if let Some(thought) = thought {
-        choice["delta"]["reasoning_details"] = json!([{"type": "reasoning.text", "text": thought, "format": "unknown", "index": 0}]);
-        choice["delta"]["reasoning"] = thought.into();
+    let reasoning = choice["delta"]["reasoning_content"].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+    if let Some(reasoning) = reasoning {
+        choice["delta"]["reasoning_details"] = json!([{"type": "reasoning.text", "text": reasoning, "format": "unknown", "index": 0}]);
+        choice["delta"]["reasoning"] = reasoning.into();
     }
     chunk
 }
@@ -162,42 +162,42 @@ proptest! {
     }
 
     #[test]
-    fn hidden_thoughts_are_nowhere(thoughts in prop::collection::vec("[a-z]{12}", 1..5), details: bool) {
+    fn hidden_reasoning_is_nowhere(reasoning_blocks in prop::collection::vec("[a-z]{12}", 1..5), details: bool) {
         let call = br#"{"messages":[{"role":"user","content":"x"}],"reasoning":{"exclude":true}}"#;
         let call = Api::Chat.read(Bytes::from_static(call), &ReadLimits::default()).unwrap();
-        let mut reader = StreamReader::answering(&call, Dialect::OpenaiChat, stamp());
+        let mut reader = StreamReader::for_call(&call, Dialect::OpenaiChat, stamp());
         let mut out = BytesMut::new();
-        for thought in &thoughts {
+        for reasoning in &reasoning_blocks {
             let delta = if details {
-                json!({"reasoning": thought, "reasoning_details": [{"text": thought}]})
+                json!({"reasoning": reasoning, "reasoning_details": [{"text": reasoning}]})
             } else {
-                json!({"reasoning_content": thought})
+                json!({"reasoning_content": reasoning})
             };
             let chunk = json!({"choices": [{"index": 0, "delta": delta, "finish_reason": null}]});
             reader.push(format!("data: {chunk}\n\n").into(), &mut out).unwrap();
         }
         let text = String::from_utf8(out.to_vec()).unwrap();
-        for thought in &thoughts {
-            prop_assert!(!text.contains(thought.as_str()));
+        for reasoning in &reasoning_blocks {
+            prop_assert!(!text.contains(reasoning.as_str()));
         }
-        prop_assert_eq!(events(text.as_bytes()).len(), thoughts.len());
+        prop_assert_eq!(events(text.as_bytes()).len(), reasoning_blocks.len());
         prop_assert!(reader.facts().content_seen);
     }
 
     #[test]
-    fn whole_answers_keep_their_unknown_members(content: String, extra: String, position in 0..3_usize) {
-        let mut answer = serde_json::Map::new();
+    fn whole_responses_keep_their_unknown_fields(content: String, extra: String, position in 0..3_usize) {
+        let mut response = serde_json::Map::new();
         let choice = json!([{"index": 0, "message": {"role": "assistant", "content": content, "odd": extra}, "finish_reason": "stop"}]);
         for (index, name) in ["x_vendor", "choices", "created"].iter().cycle().skip(position).take(3).enumerate() {
             let value = match *name { "choices" => choice.clone(), "created" => json!(index), _ => json!({"v": extra}) };
-            answer.insert((*name).to_owned(), value);
+            response.insert((*name).to_owned(), value);
         }
-        let body = Value::Object(answer.clone()).to_string();
+        let body = Value::Object(response.clone()).to_string();
         let read = read_completion(Dialect::OpenaiChat, body.into(), None, &stamp()).unwrap();
         let written: Value = tidegate_json::from_slice(&read.write(&Closing::default()).0).unwrap();
-        prop_assert_eq!(&written["x_vendor"], &answer["x_vendor"]);
-        prop_assert_eq!(&written["created"], &answer["created"]);
-        prop_assert_eq!(&written["choices"][0]["message"], &answer["choices"][0]["message"]);
+        prop_assert_eq!(&written["x_vendor"], &response["x_vendor"]);
+        prop_assert_eq!(&written["created"], &response["created"]);
+        prop_assert_eq!(&written["choices"][0]["message"], &response["choices"][0]["message"]);
         prop_assert_eq!(&written["choices"][0]["native_finish_reason"], "stop");
         prop_assert_eq!(&written["id"], "gen-1");
     }

@@ -1,4 +1,4 @@
-//! Embeddings and ranking: what each provider is asked, and what callers get of its answers.
+//! Embeddings and ranking: what each provider is asked, and what callers get of its responses.
 //!
 //! `testdata/apis/<api>/<case>.request.json` is compared with `<case>.sent.json`, which has one entry for each provider. Missing expectations are
 //! written, and the test fails so that somebody reads them.
@@ -106,12 +106,12 @@ fn every_provider_is_asked_in_its_own_shape() {
     assert_eq!(missing, 0, "so many expectations were missing and are written now: read them");
 }
 
-/// What a caller gets of an upstream's answer.
-fn answered(api: Api, request: &Value, answer: &Value) -> Result<Value, Failure> {
+/// What a caller gets of an upstream's response.
+fn translate_response(api: Api, request: &Value, response: &Value) -> Result<Value, Failure> {
     let call = read(api, request).unwrap();
     let stamp = Stamp { generation_id: "gen-1".into(), model: "author/model".into(), provider: "Vendor".into(), created: 1_700_000_000 };
     let dialect = tidegate_wire::Dialect::OpenaiChat;
-    let completion = read_completion(dialect, answer.to_string().into(), Some(&call), &stamp)?;
+    let completion = read_completion(dialect, response.to_string().into(), Some(&call), &stamp)?;
     assert!(completion.facts().content_seen);
     let cost = Cost { total: "0.1", upstream: "0.1", upstream_prompt: "0.1", upstream_completion: "0", is_byok: false };
     let closing = Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata" };
@@ -126,14 +126,14 @@ fn vectors_come_in_the_form_that_was_asked_for() {
             { "object": "embedding", "index": 1, "embedding": vector }, { "object": "embedding", "index": 0, "embedding": vector },
         ], "usage": { "prompt_tokens": 3, "total_tokens": 3 } })
     };
-    let answers = [
+    let responses = [
         openai(&numbers),
         openai(&base64),
         json!({ "embeddings": [{ "values": numbers }, { "values": numbers }], "usageMetadata": { "promptTokenCount": 3 } }),
         json!({ "id": "1", "embeddings": { "float": [numbers, numbers] }, "texts": [], "meta": { "billed_units": { "input_tokens": 3.0 } } }),
         json!({ "id": "1", "embeddings": { "base64": [base64, base64] }, "meta": { "billed_units": { "input_tokens": 3 } } }),
     ];
-    for answer in &answers {
+    for response in &responses {
         for (format, wanted) in [(json!("base64"), &base64), (json!("float"), &numbers), (Value::Null, &numbers)] {
             let request = json!({ "model": "m", "input": ["a", "b"], "encoding_format": format });
             let embedding = |index: u64| json!({ "object": "embedding", "index": index, "embedding": wanted });
@@ -145,15 +145,15 @@ fn vectors_come_in_the_form_that_was_asked_for() {
                 } },
                 "openrouter_metadata": { "attempt": 1 },
             });
-            assert_eq!(answered(Api::Embeddings, &request, answer).unwrap(), expected, "{format}: {answer}");
+            assert_eq!(translate_response(Api::Embeddings, &request, response).unwrap(), expected, "{format}: {response}");
         }
     }
 }
 
 #[test]
-fn answers_that_are_none_are_told() {
+fn responses_that_are_none_are_told() {
     let vector = |numbers: usize| json!({ "embedding": vec![0.5; numbers] });
-    for (request, answer, message) in [
+    for (request, response, message) in [
         (json!({ "input": ["a", "b"] }), json!({ "data": [vector(1)] }), "1 vectors for 2 texts"),
         (json!({ "input": "a", "dimensions": 2 }), json!({ "data": [vector(3)] }), "have 3 numbers"),
         (json!({ "input": [1, 2], "dimensions": 2 }), json!({ "data": [{ "embedding": "AAAA" }] }), "have 0 numbers"),
@@ -161,15 +161,15 @@ fn answers_that_are_none_are_told() {
         (json!({ "input": "a" }), json!({}), "no vectors"),
         (json!({ "input": "a" }), json!({ "error": { "message": "no capacity" } }), "no capacity"),
     ] {
-        let failure = answered(Api::Embeddings, &request, &answer).unwrap_err();
+        let failure = translate_response(Api::Embeddings, &request, &response).unwrap_err();
         assert!(failure.message.contains(message), "{failure:?}");
     }
-    for (answer, message) in [
+    for (response, message) in [
         (json!({ "results": [{ "index": 2, "relevance_score": 0.1 }, { "index": 0, "relevance_score": 0.1 }] }), "of no document"),
         (json!({ "results": [{ "index": 1, "relevance_score": 0.1 }] }), "1 results instead of 2"),
         (json!({}), "no results"),
     ] {
-        let failure = answered(Api::Rerank, &json!({ "query": "q", "documents": ["a", "b"] }), &answer).unwrap_err();
+        let failure = translate_response(Api::Rerank, &json!({ "query": "q", "documents": ["a", "b"] }), &response).unwrap_err();
         assert!(failure.message.contains(message), "{failure:?}");
     }
 }
@@ -181,7 +181,7 @@ fn a_ranking_is_in_order_and_has_its_documents() {
         json!([{ "index": 0, "relevance_score": 0.25 }, { "index": 2, "relevance_score": 0.125 }, { "index": 1, "relevance_score": 0.5 }]);
     let cohere = json!({ "id": "1", "results": results, "meta": { "billed_units": { "search_units": 1 } } });
     let jina = json!({ "model": "x", "usage": { "total_tokens": 9 }, "results": results });
-    let ranked = |request: &Value, answer: &Value| answered(Api::Rerank, request, answer).unwrap();
+    let ranked = |request: &Value, response: &Value| translate_response(Api::Rerank, request, response).unwrap();
     let all = ranked(&json!({ "query": "q", "documents": documents }), &cohere);
     let expected = json!([
         { "index": 1, "relevance_score": 0.5, "document": { "text": "b", "id": 7 } },

@@ -1,4 +1,4 @@
-//! What has come of an answer when its connection breaks: all of it, or a part.
+//! What has come of a response when its connection breaks: all of it, or a part.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the test")]
 
@@ -6,17 +6,17 @@ use bytes::{Bytes, BytesMut};
 use serde_json::{Value, json};
 use tidegate_wire::{Api, Dialect, ReadLimits, Stamp, StreamReader};
 
-fn is_whole(members: &str, choice: &Value) -> bool {
-    let request = format!(r#"{{"model":"m","messages":[{{"role":"user","content":"x"}}],"stream":true{members}}}"#);
+fn is_whole(fields: &str, choice: &Value) -> bool {
+    let request = format!(r#"{{"model":"m","messages":[{{"role":"user","content":"x"}}],"stream":true{fields}}}"#);
     let call = Api::Chat.read(Bytes::from(request), &ReadLimits::default()).unwrap();
     let stamp = Stamp { generation_id: "gen-1".into(), model: "m".into(), provider: "P".into(), created: 1 };
-    let mut reader = StreamReader::answering(&call, Dialect::OpenaiChat, stamp);
+    let mut reader = StreamReader::for_call(&call, Dialect::OpenaiChat, stamp);
     reader.push(format!("data: {}\n\n", json!({"id": "up", "choices": [choice]})).into(), &mut BytesMut::new()).unwrap();
     reader.is_whole()
 }
 
 #[test]
-fn an_answer_is_whole_with_the_end_of_its_only_choice() {
+fn a_response_is_whole_with_the_end_of_its_only_choice() {
     let going = json!({"index": 0, "delta": {"content": "hello"}});
     let ended = json!({"index": 0, "delta": {"content": "hello"}, "finish_reason": "stop"});
     assert!(!is_whole("", &going));

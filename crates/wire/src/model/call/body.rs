@@ -47,21 +47,20 @@ impl Body {
         BytesMut::with_capacity(self.len() + self.len() / 8 + 512)
     }
 
-    /// The members of the object at `at`.
-    pub(crate) fn members(&self, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
-        members_at(&mut self.cursor(at))
+    /// The fields of the object at `at`.
+    pub(crate) fn fields(&self, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+        fields_at(&mut self.cursor(at))
     }
 
     /// The value of the field `name` of the object at `at`, if it is of this `kind`.
     pub(crate) fn field(&self, at: usize, name: &str, kind: Kind) -> Result<Option<Span>, ScanError> {
-        Ok(self.members(at)?.iter().find(|member| member.kind == kind && member.key.is(self, name)).map(|member| member.value))
+        Ok(self.fields(at)?.iter().find(|field| field.kind == kind && field.key.is(self, name)).map(|field| field.value))
     }
 
     /// The name, with its quotes, in the chat tool, tool call or tool choice at `at`.
     pub(crate) fn tool_name(&self, at: usize) -> Result<Option<Span>, ScanError> {
-        let holds_name =
-            |member: &JsonField| member.kind == Kind::Object && (member.key.is(self, "function") || member.key.is(self, "custom"));
-        self.members(at)?.into_iter().find(holds_name).map_or(Ok(None), |inner| self.field(inner.value.start, "name", Kind::String))
+        let holds_name = |field: &JsonField| field.kind == Kind::Object && (field.key.is(self, "function") || field.key.is(self, "custom"));
+        self.fields(at)?.into_iter().find(holds_name).map_or(Ok(None), |inner| self.field(inner.value.start, "name", Kind::String))
     }
 
     /// Where the objects in the array at `at` begin.
@@ -97,29 +96,29 @@ impl Deref for Body {
     }
 }
 
-/// The members of the object at `at`, in an answer that is known to be well-formed.
-pub(crate) fn members(answer: &[u8], at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
-    members_at(&mut Cursor::resume(answer, at))
+/// The fields of the object at `at`, in a response that is known to be well-formed.
+pub(crate) fn fields(response: &[u8], at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+    fields_at(&mut Cursor::resume(response, at))
 }
 
-fn members_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
-    let mut members = SmallVec::new();
+fn fields_at(cursor: &mut Cursor<'_>) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
+    let mut fields = SmallVec::new();
     let mut object = cursor.enter_object()?;
     while let Some(key) = cursor.next_key(&mut object)? {
         let kind = cursor.kind()?;
-        members.push(JsonField { key, kind, value: cursor.skip()?, field: None });
+        fields.push(JsonField { key, kind, value: cursor.skip()?, field: None });
     }
-    Ok(members)
+    Ok(fields)
 }
 
-/// Removes members of one object, together with the commas that would be left.
-pub(crate) fn remove(members: &[JsonField], removed: &[bool], edits: &mut Edits) {
+/// Removes fields of one object, together with the commas that would be left.
+pub(crate) fn remove(fields: &[JsonField], removed: &[bool], edits: &mut Edits) {
     let leading = removed.iter().take_while(|removed| **removed).count();
-    if let (Some(first), true) = (members.first(), leading > 0) {
-        let end = members.get(leading).map_or(members[leading - 1].value.end, |kept| kept.key.outer().start);
+    if let (Some(first), true) = (fields.first(), leading > 0) {
+        let end = fields.get(leading).map_or(fields[leading - 1].value.end, |kept| kept.key.outer().start);
         edits.remove(Span { start: first.key.outer().start, end });
     }
-    for (index, pair) in members.windows(2).enumerate().skip(leading) {
+    for (index, pair) in fields.windows(2).enumerate().skip(leading) {
         if removed[index + 1] {
             edits.remove(Span { start: pair[0].value.end, end: pair[1].value.end });
         }

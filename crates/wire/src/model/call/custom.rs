@@ -19,7 +19,7 @@ use crate::model::{
 pub(super) fn names(tools: Value<'_>) -> Result<Vec<Box<str>>, RequestError> {
     let mut names = Vec::new();
     for tool in tools.body.objects(tools.span.start).map_err(not_json)? {
-        if let Some(custom) = custom_in(tools.body, &tools.body.members(tool).map_err(not_json)?) {
+        if let Some(custom) = custom_in(tools.body, &tools.body.fields(tool).map_err(not_json)?) {
             let name: Option<Named<'_>> = tidegate_json::from_str(custom.text(tools.body)).ok();
             names.extend(name.map(|custom| custom.name.inner().into()));
         }
@@ -50,18 +50,18 @@ impl ChatCall {
     fn put_functions(&self, edits: &mut Edits) -> Result<bool, ScanError> {
         let body = &self.body;
         let mut spoken = false;
-        for member in &self.members {
-            match member.field {
+        for field in &self.fields {
+            match field.field {
                 Some(Field::Tools) => {
-                    for tool in body.objects(member.value.start)? {
-                        if let Some(custom) = custom_in(body, &body.members(tool)?) {
+                    for tool in body.objects(field.value.start)? {
+                        if let Some(custom) = custom_in(body, &body.fields(tool)?) {
                             spoken |= replace(body, tool, edits, |json| tool_as_function(custom.text(body), json))?;
                         }
                     }
                 }
-                Some(Field::ToolChoice) if member.kind == Kind::Object => {
-                    if let Some(custom) = custom_in(body, &body.members(member.value.start)?) {
-                        replace(body, member.value.start, edits, |json| {
+                Some(Field::ToolChoice) if field.kind == Kind::Object => {
+                    if let Some(custom) = custom_in(body, &body.fields(field.value.start)?) {
+                        replace(body, field.value.start, edits, |json| {
                             json.string_at("type", "function");
                             json.copy("function", custom.text(body));
                         })?;
@@ -71,12 +71,12 @@ impl ChatCall {
             }
         }
         for &message in &self.messages.rich {
-            let calls = body.members(message)?.into_iter().find(|member| member.kind == Kind::Array && member.key.is(body, "tool_calls"));
+            let calls = body.fields(message)?.into_iter().find(|field| field.kind == Kind::Array && field.key.is(body, "tool_calls"));
             let Some(calls) = calls else { continue };
             for call in body.objects(calls.value.start)? {
-                let call_members = body.members(call)?;
-                let Some(custom) = custom_in(body, &call_members) else { continue };
-                let id = call_members.iter().find(|member| member.key.is(body, "id")).map(|member| member.value.text(body));
+                let call_fields = body.fields(call)?;
+                let Some(custom) = custom_in(body, &call_fields) else { continue };
+                let id = call_fields.iter().find(|field| field.key.is(body, "id")).map(|field| field.value.text(body));
                 replace(body, call, edits, |json| call_of_function(id, custom.text(body), json))?;
             }
         }
@@ -85,9 +85,9 @@ impl ChatCall {
 }
 
 /// The span of the `custom` object of a tool, a call or a choice, if it is of that type.
-fn custom_in(body: &Body, members: &[JsonField]) -> Option<Span> {
-    let is_custom = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == KIND);
-    let custom = members.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "custom"))?;
+fn custom_in(body: &Body, fields: &[JsonField]) -> Option<Span> {
+    let is_custom = fields.iter().any(|field| field.key.is(body, "type") && field.value.of(body) == KIND);
+    let custom = fields.iter().find(|field| field.kind == Kind::Object && field.key.is(body, "custom"))?;
     is_custom.then_some(custom.value)
 }
 

@@ -25,7 +25,7 @@ pub struct RequestFacts {
     /// The JSON object that holds the settings. It is the request itself, unless that is a conversation in another API that was not translated.
     /// Then it has only the translated settings, and placeholders for messages and tools.
     pub(super) body: Body,
-    pub(super) members: Vec<JsonField>,
+    pub(super) fields: Vec<JsonField>,
     pub(super) settings: Settings,
     pub(super) prompt: PromptFacts,
     pub(super) size: InputSize,
@@ -54,8 +54,8 @@ impl RequestFacts {
         size: InputSize,
         limits: &ReadLimits,
     ) -> Result<Self, RequestError> {
-        let Source { body, members } = source;
-        let mut settings = validate::read_settings(&body, &members, Tools::default(), limits)?;
+        let Source { body, fields } = source;
+        let mut settings = validate::read_settings(&body, &fields, Tools::default(), limits)?;
         if settings.stream {
             return Err(RequestError::invalid(Field::Stream.name(), "there is no stream here: the answer comes whole"));
         }
@@ -64,7 +64,7 @@ impl RequestFacts {
         }
         settings.unknown.retain(|name| !own.contains(&name.as_str()));
         settings.max_output = Some(0);
-        Ok(Self { body, members, settings, prompt: PromptFacts::default(), size, origin: Origin { api, ..Origin::default() } })
+        Ok(Self { body, fields, settings, prompt: PromptFacts::default(), size, origin: Origin { api, ..Origin::default() } })
     }
 
     /// Adds what a request for images, audio or moderation has beyond the settings. Its output has no limit in tokens.
@@ -87,8 +87,8 @@ impl RequestFacts {
     /// The JSON of a setting, if it is given and not null. For `messages` and `tools`, only their presence is meaningful.
     pub fn field(&self, name: &str) -> Option<&str> {
         // Only this field is converted to text: the messages are nearly all of the body.
-        let given = |member: &&JsonField| member.kind != Kind::Null && member.key.is(&self.body, name);
-        self.members.iter().find(given).map(|member| member.value.text(&self.body))
+        let given = |field: &&JsonField| field.kind != Kind::Null && field.key.is(&self.body, name);
+        self.fields.iter().find(given).map(|field| field.value.text(&self.body))
     }
 
     /// `model`.
@@ -160,8 +160,8 @@ impl RequestFacts {
     /// `reasoning_effort` as `reasoning`, and a `json_schema` format also as `structured_outputs`. A name may appear twice.
     pub fn parameters(&self) -> impl Iterator<Item = &'static str> {
         let schema = self.settings.response_format == Some(ResponseFormat::JsonSchema);
-        let named = self.members.iter().filter(|member| member.kind != Kind::Null).filter_map(|member| {
-            let field = member.field?;
+        let named = self.fields.iter().filter(|json_field| json_field.kind != Kind::Null).filter_map(|json_field| {
+            let field = json_field.field?;
             match (field, field.treatment()) {
                 (Field::MaxTokens | Field::MaxCompletionTokens, _) => Some("max_tokens"),
                 (Field::ReasoningEffort, _) => Some("reasoning"),
@@ -296,20 +296,20 @@ impl RequestFacts {
         &self.body
     }
 
-    pub(crate) fn members(&self) -> &[JsonField] {
-        &self.members
+    pub(crate) fn json_fields(&self) -> &[JsonField] {
+        &self.fields
     }
 
     pub(crate) fn raw(&self, field: Field) -> Option<&str> {
-        self.given(field).map(|member| member.value.text(&self.body))
+        self.given(field).map(|json_field| json_field.value.text(&self.body))
     }
 
     pub(crate) fn raw_bytes(&self, field: Field) -> Option<&[u8]> {
-        self.given(field).map(|member| member.value.of(&self.body))
+        self.given(field).map(|json_field| json_field.value.of(&self.body))
     }
 
     fn given(&self, field: Field) -> Option<&JsonField> {
-        self.members.iter().find(|member| member.field == Some(field) && member.kind != Kind::Null)
+        self.fields.iter().find(|json_field| json_field.field == Some(field) && json_field.kind != Kind::Null)
     }
 
     fn text<'a>(&'a self, text: &'a Option<Text>) -> Option<&'a str> {

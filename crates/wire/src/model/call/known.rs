@@ -1,7 +1,7 @@
-//! Names of members that a request may have: a typing error is refused, and an unknown name is remembered.
+//! Names of fields that a request may have: a typing error is refused, and an unknown name is remembered.
 //!
-//! An SDK that is newer than this gateway sends members that are new, so an unknown name alone is no mistake. But a name that differs in one
-//! letter from a known one is a mistake, and so is one that asks for a region in a member that is not read: the caller's wish would be ignored
+//! An SDK that is newer than this gateway sends fields that are new, so an unknown name alone is no mistake. But a name that differs in one
+//! letter from a known one is a mistake, and so is one that asks for a region in a field that is not read: the caller's wish would be ignored
 //! without a word.
 
 use tidegate_json::scan::{Kind, Span};
@@ -13,7 +13,7 @@ use crate::model::{
     limits::MAX_FIELDS,
 };
 
-/// The known members of one object, and which of them are objects with known members themselves.
+/// The known fields of one object, and which of them are objects with known fields themselves.
 struct Known {
     names: &'static [&'static str],
     inner: &'static [(&'static str, &'static Known)],
@@ -73,7 +73,7 @@ fn of(field: Field) -> Option<&'static Known> {
     }
 }
 
-/// Checks the members of a known field's object, and adds the paths of unknown ones to `unknown`.
+/// Checks the fields of a known field's object, and adds the paths of unknown ones to `unknown`.
 pub(super) fn look_into(value: Value<'_>, unknown: &mut Vec<String>) -> Result<(), RequestError> {
     match of(value.field) {
         Some(known) if value.kind == Kind::Object => known.look_into(value, value.field.name(), unknown),
@@ -106,8 +106,10 @@ pub(super) fn extra_body(name: &str, body: &Body, object: Span) -> Result<(), Re
             || MISPLACED.contains(&inner)
             || asks_for_a_place(inner)
     };
-    let members = body.members(object.start).map_err(not_json)?;
-    let Some(inner) = members.iter().map(|member| member.key.decode(body)).find(|inner| is_for_gateway(inner)) else { return Ok(()) };
+    let fields = body.fields(object.start).map_err(not_json)?;
+    let Some(inner) = fields.iter().map(|json_field| json_field.key.decode(body)).find(|inner| is_for_gateway(inner)) else {
+        return Ok(());
+    };
     let inner: String = inner.chars().take(LONGEST_NAME).collect();
     let message = format!("`{inner}` has no effect inside `{name}`. Move the fields of `{name}` to the top level of the request");
     Err(RequestError::invalid(format!("{name}.{inner}"), message))
@@ -176,7 +178,7 @@ fn asks_for_a_place(name: &str) -> bool {
     !name.starts_with("user") && name.split(['_', '-']).any(|word| PLACES.iter().any(|place| word.eq_ignore_ascii_case(place)))
 }
 
-/// Members of `provider` that callers sometimes put at the top level. No vendor has a parameter with such a name.
+/// Fields of `provider` that callers sometimes put at the top level. No vendor has a parameter with such a name.
 const MISPLACED: [&str; 7] =
     ["data_region", "zdr", "data_collection", "allow_fallbacks", "require_parameters", "max_price", "quantizations"];
 const PLACES: [&str; 11] =
@@ -191,14 +193,14 @@ mod tests {
     use super::*;
     use crate::{ChatCall, ReadLimits};
 
-    fn read(members: &str) -> Result<ChatCall, RequestError> {
-        let body = format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{members}}}"#);
+    fn read(fields: &str) -> Result<ChatCall, RequestError> {
+        let body = format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{fields}}}"#);
         ChatCall::read(body.into(), &ReadLimits::default())
     }
 
     #[test]
     fn a_near_miss_is_refused_with_what_was_meant() {
-        for (members, name, meant) in [
+        for (fields, name, meant) in [
             (r#""provider":{"zdrr":true}"#, "provider.zdrr", "provider.zdr"),
             (r#""provider":{"allowFallbacks":false}"#, "provider.allowFallbacks", "provider.allow_fallbacks"),
             (r#""provider":{"data-region":"eu"}"#, "provider.data-region", "provider.data_region"),
@@ -221,9 +223,9 @@ mod tests {
             (r#""topP":1"#, "topP", "top_p"),
             (r#""function":[]"#, "function", "functions"),
         ] {
-            let error = read(members).expect_err(members);
-            assert_eq!(error.param.as_deref(), Some(name), "{members}");
-            assert!(error.message.ends_with(&format!("Did you mean `{meant}`?")), "{members}: {}", error.message);
+            let error = read(fields).expect_err(fields);
+            assert_eq!(error.param.as_deref(), Some(name), "{fields}");
+            assert!(error.message.ends_with(&format!("Did you mean `{meant}`?")), "{fields}: {}", error.message);
         }
     }
 

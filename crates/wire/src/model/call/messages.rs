@@ -29,7 +29,7 @@ pub(crate) struct Messages {
     pub(crate) cache_marked: bool,
     /// Whether the last message is one of the assistant without calls.
     ends_with_assistant: bool,
-    /// Whether the result of a tool contains a picture or a file.
+    /// Whether the result of a tool contains an image or a file.
     media_in_results: bool,
     /// Whether a message has an empty `tool_calls`. Clients send it back, and several vendors refuse it.
     pub(crate) empty_calls: bool,

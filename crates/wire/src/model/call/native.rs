@@ -17,8 +17,8 @@ use crate::model::{
 /// The parts of a request that only an upstream of the request's own API receives.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Untranslatable {
-    /// Members that are left out for other upstreams. The answer is still useful without them, and the caller is told.
-    pub(crate) members: SmallVec<[&'static str; 2]>,
+    /// Fields that are left out for other upstreams. The response is still useful without them, and the caller is told.
+    pub(crate) fields: SmallVec<[&'static str; 2]>,
     /// What other upstreams are asked for in another way.
     pub(crate) changed: SmallVec<[Change; 1]>,
     /// Whether it has tools of kinds that only OpenAI's newer models know, and not every upstream of the same API.
@@ -30,14 +30,14 @@ pub(crate) struct Untranslatable {
 }
 
 impl Untranslatable {
-    /// Notes a member that other upstreams will not receive.
+    /// Notes a field that other upstreams will not receive.
     pub(crate) fn note(&mut self, name: &'static str) {
-        if !self.members.contains(&name) {
-            self.members.push(name);
+        if !self.fields.contains(&name) {
+            self.fields.push(name);
         }
     }
 
-    /// Notes a member that is replaced by something similar for other upstreams.
+    /// Notes a field that is replaced by something similar for other upstreams.
     pub(crate) fn change(&mut self, field: &'static str, instead: &'static str) {
         if !self.changed.iter().any(|change| change.field == field) {
             self.changed.push(Change { field, instead });
@@ -64,15 +64,15 @@ impl Untranslatable {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.members.is_empty() && self.changed.is_empty() && self.needed.is_none()
+        self.fields.is_empty() && self.changed.is_empty() && self.needed.is_none()
     }
 }
 
-/// A body and the spans of its top-level members.
+/// A body and the spans of its top-level fields.
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
     pub(crate) body: Body,
-    pub(crate) members: Vec<JsonField>,
+    pub(crate) fields: Vec<JsonField>,
 }
 
 impl Source {
@@ -88,25 +88,25 @@ impl Source {
             let no_object = RequestError::of(ErrorType::InvalidRequest, "the request body must be a JSON object");
             return Err(cursor.wrong_text().map_or(no_object, not_json));
         }
-        let mut members = Vec::with_capacity(super::USUAL_FIELDS);
+        let mut fields = Vec::with_capacity(super::USUAL_FIELDS);
         let mut object = cursor.enter_object().map_err(not_json)?;
         while let Some(key) = cursor.next_key(&mut object).map_err(not_json)? {
-            super::check_field(key, members.len(), &body)?;
+            super::check_field(key, fields.len(), &body)?;
             let field = Field::from_name(key.decode(&body).as_bytes());
             let kind = cursor.kind().map_err(not_json)?;
-            members.push(JsonField { key, value: cursor.skip().map_err(not_json)?, kind, field });
+            fields.push(JsonField { key, value: cursor.skip().map_err(not_json)?, kind, field });
         }
         limits.check_count(cursor.count())?;
         let body = Body { outline: cursor.finish_outline().map_err(not_json)?, bytes: body };
-        refuse_duplicates(&members, &body)?;
-        Ok(Self { body, members })
+        refuse_duplicates(&fields, &body)?;
+        Ok(Self { body, fields })
     }
 
-    /// The members that are not null: name, kind and raw JSON.
+    /// The fields that are not null: name, kind and raw JSON.
     pub(crate) fn given(&self) -> impl Iterator<Item = (Cow<'_, str>, Kind, Checked<'_>)> {
         let all = self.body.checked();
-        let given = self.members.iter().filter(|member| member.kind != Kind::Null);
-        given.map(move |member| (member.key.decode(&self.body), member.kind, all.at(member.value)))
+        let given = self.fields.iter().filter(|field| field.kind != Kind::Null);
+        given.map(move |field| (field.key.decode(&self.body), field.kind, all.at(field.value)))
     }
 
     /// The same, with the values that `placeholder` returns for some names. The bytes of those fields are not read.
@@ -114,15 +114,15 @@ impl Source {
         &'a self,
         placeholder: impl Fn(&str) -> Option<&'a str>,
     ) -> impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)> {
-        self.members.iter().filter(|member| member.kind != Kind::Null).map(move |member| {
-            let name = member.key.decode(&self.body);
-            let value = placeholder(&name).unwrap_or_else(|| member.value.text(&self.body));
-            (name, member.kind, Checked::alone(value))
+        self.fields.iter().filter(|field| field.kind != Kind::Null).map(move |field| {
+            let name = field.key.decode(&self.body);
+            let value = placeholder(&name).unwrap_or_else(|| field.value.text(&self.body));
+            (name, field.kind, Checked::alone(value))
         })
     }
 
-    /// Whether this member is given, and not null.
+    /// Whether this field is given, and not null.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.members.iter().any(|member| member.kind != Kind::Null && member.key.is(&self.body, name))
+        self.fields.iter().any(|field| field.kind != Kind::Null && field.key.is(&self.body, name))
     }
 }

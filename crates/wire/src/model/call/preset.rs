@@ -14,7 +14,7 @@ use crate::model::{error::RequestError, field::Field, limits::MAX_OPTIONS};
 /// The preset's name for a system prompt. It is put before the messages of a request that has no system message.
 const SYSTEM_PROMPT: &str = "system_prompt";
 
-/// Members of `provider` that say how data may be used.
+/// Fields of `provider` that say how data may be used.
 const DATA_POLICY: [&str; 3] = ["data_region", "data_collection", "zdr"];
 
 /// A model name that stands for a whole preset; the preset's model replaces it.
@@ -26,23 +26,23 @@ impl ChatCall {
     /// has no system message. The request's `preset` field is removed, because it has no further use.
     pub fn with_preset(&self, fields: &str) -> Result<Self, RequestError> {
         let preset = fields.as_bytes();
-        let preset_members = read_members(preset)?;
+        let preset_fields = read_fields(preset)?;
         let mut body = Vec::with_capacity(self.body.len() + preset.len());
         body.push(b'{');
         let mut out = Json::new(&mut body);
         let preset_model = self.model().is_some_and(|model| model.starts_with(PRESET_MODEL));
-        for member in &self.members {
+        for field in &self.fields {
             let replaced =
-                member.kind == Kind::Null || member.field == Some(Field::Preset) || (member.field == Some(Field::Model) && preset_model);
+                field.kind == Kind::Null || field.field == Some(Field::Preset) || (field.field == Some(Field::Model) && preset_model);
             if replaced {
                 continue;
             }
-            let theirs = |name: &str| preset_members.iter().find(|(key, kind, _)| key == name && *kind != Kind::Null);
-            let name = member.key.decode(&self.body);
+            let theirs = |name: &str| preset_fields.iter().find(|(key, kind, _)| key == name && *kind != Kind::Null);
+            let name = field.key.decode(&self.body);
             let value = out.escaped_key(&name);
-            match member.field {
+            match field.field {
                 Some(Field::Tools) if let Some((_, Kind::Array, tools)) = theirs("tools") => {
-                    unite_tools(value, member.value.of(&self.body), tools.of(preset))?;
+                    unite_tools(value, field.value.of(&self.body), tools.of(preset))?;
                 }
                 Some(Field::Messages)
                     if let Some((_, Kind::String, prompt)) = theirs(SYSTEM_PROMPT)
@@ -52,15 +52,15 @@ impl ChatCall {
                     value.extend_from_slice(prompt.of(preset));
                     value.extend_from_slice(b"},");
                     // The array is not empty and starts with its bracket.
-                    value.extend_from_slice(&member.value.of(&self.body)[1..]);
+                    value.extend_from_slice(&field.value.of(&self.body)[1..]);
                 }
                 Some(Field::Provider) if let Some((_, Kind::Object, policy)) = theirs("provider") => {
-                    keep_policy(value, member.value.of(&self.body), policy.of(preset))?;
+                    keep_policy(value, field.value.of(&self.body), policy.of(preset))?;
                 }
-                _ => value.extend_from_slice(member.value.of(&self.body)),
+                _ => value.extend_from_slice(field.value.of(&self.body)),
             }
         }
-        for (name, kind, value) in &preset_members {
+        for (name, kind, value) in &preset_fields {
             let given = match name.as_str() {
                 SYSTEM_PROMPT | "messages" | "preset" => true,
                 "model" if preset_model => false,
@@ -75,17 +75,17 @@ impl ChatCall {
     }
 }
 
-fn read_members(object: &[u8]) -> Result<Vec<(String, Kind, Span)>, RequestError> {
+fn read_fields(object: &[u8]) -> Result<Vec<(String, Kind, Span)>, RequestError> {
     let broken = |error| RequestError { param: Some("preset".to_owned()), ..not_json(error) };
-    let mut members = Vec::new();
+    let mut fields = Vec::new();
     let mut cursor = Cursor::open(object).map_err(broken)?;
     let mut pull = cursor.enter_object().map_err(broken)?;
     while let Some(key) = cursor.next_key(&mut pull).map_err(broken)? {
         let kind = cursor.kind().map_err(broken)?;
-        members.push((key.decode(object).into_owned(), kind, cursor.skip().map_err(broken)?));
+        fields.push((key.decode(object).into_owned(), kind, cursor.skip().map_err(broken)?));
     }
     cursor.finish().map_err(broken)?;
-    Ok(members)
+    Ok(fields)
 }
 
 /// Writes the request's `provider`, and adds the preset's rules about data where the request has none: a request that sorts by price does not ask

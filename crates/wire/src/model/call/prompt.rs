@@ -85,7 +85,7 @@ impl InputSize {
 /// Computes [`PromptFacts`] from messages in the order that they have in the chat form.
 ///
 /// A message is [`begin`](Self::begin), then exactly one content, with its calls and reasoning before or after it. A `text` argument is what
-/// stands between the quotes of a JSON string, still escaped; it may come in several pieces.
+/// stands between the quotes of a JSON string, still escaped; it may come in several chunks.
 #[derive(Default)]
 pub(crate) struct PromptCounter {
     pub(super) facts: PromptFacts,
@@ -180,7 +180,7 @@ impl PromptCounter {
     /// The content is one string.
     #[inline]
     pub(crate) fn string(&mut self, text: &[&[u8]]) {
-        self.add(text.iter().map(|piece| piece.len()).sum());
+        self.add(text.iter().map(|chunk| chunk.len()).sum());
         self.hash(&[&[b"\""], text, &[b"\""]]);
     }
 
@@ -198,7 +198,7 @@ impl PromptCounter {
     #[inline]
     pub(crate) fn text_part(&mut self, kind: &'static str, text: &[&[u8]], mark: Option<&[u8]>) {
         if !text.first().is_some_and(|text| text.starts_with(b"data:")) {
-            self.add(text.iter().map(|piece| piece.len()).sum());
+            self.add(text.iter().map(|chunk| chunk.len()).sum());
         }
         self.hash_part(kind, &[&[b"\""], text, &[b"\""]], mark);
     }
@@ -295,9 +295,9 @@ impl PromptCounter {
     }
 
     #[inline]
-    fn hash(&mut self, pieces: &[&[&[u8]]]) {
+    fn hash(&mut self, chunks: &[&[&[u8]]]) {
         if let Some(excerpt) = self.current.opens.and_then(|index| self.opening[index].as_mut()) {
-            excerpt.extend(pieces);
+            excerpt.extend(chunks);
         }
     }
 }
@@ -330,15 +330,15 @@ impl Default for Excerpt {
 
 impl Excerpt {
     #[inline(never)]
-    fn extend(&mut self, pieces: &[&[&[u8]]]) {
-        for piece in pieces.iter().copied().flatten() {
+    fn extend(&mut self, chunks: &[&[&[u8]]]) {
+        for chunk in chunks.iter().copied().flatten() {
             let room = self.head.get_mut(self.len..).unwrap_or_default();
-            let first = room.len().min(piece.len());
-            room[..first].copy_from_slice(&piece[..first]);
-            let last = piece.len().min(HASHED_TAIL);
+            let first = room.len().min(chunk.len());
+            room[..first].copy_from_slice(&chunk[..first]);
+            let last = chunk.len().min(HASHED_TAIL);
             self.tail.copy_within(last.., 0);
-            self.tail[HASHED_TAIL - last..].copy_from_slice(&piece[piece.len() - last..]);
-            self.len += piece.len();
+            self.tail[HASHED_TAIL - last..].copy_from_slice(&chunk[chunk.len() - last..]);
+            self.len += chunk.len();
         }
     }
 

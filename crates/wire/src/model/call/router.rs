@@ -40,16 +40,16 @@ mod tests {
 
     #[test]
     fn what_only_a_router_runs_is_named() {
-        for (member, expected) in [
+        for (field, expected) in [
             (r#""plugins":[]"#, None),
             (r#""plugins":[{"id":"web","enabled":false}]"#, None),
             (r#""plugins":[{"id":"web","enabled":false},{"id":"moderation"}]"#, Some(("plugins", "moderation"))),
             (r#""tools":[{"type":"function","function":{"name":"f","description":"not openrouter:web"}}]"#, None),
             (r#""tools":[{"type":"function"},{"type":"openrouter:web_search"}]"#, Some(("tools", "openrouter:web_search"))),
         ] {
-            let body = format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{member}}}"#);
+            let body = format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{field}}}"#);
             let call = ChatCall::read(body.into(), &ReadLimits::default()).unwrap();
-            assert_eq!(call.for_routers(), expected, "{member}");
+            assert_eq!(call.for_routers(), expected, "{field}");
         }
     }
 }

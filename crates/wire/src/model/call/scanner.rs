@@ -61,19 +61,19 @@ impl<'a> Scanner<'a> {
         require(body.len() <= limits.max_body)?;
         let mut scanner = Self(Cursor::open(body).ok()?.bounded(limits.max_depth.min(MAX_DEPTH - ADDED_DEPTH)), most(limits));
         scanner.0.begin_outline();
-        let mut members = Vec::with_capacity(USUAL_FIELDS);
+        let mut fields = Vec::with_capacity(USUAL_FIELDS);
         let mut object = scanner.0.enter_object().ok()?;
         while let Some(key) = scanner.0.next_key(&mut object).ok()? {
             require(!key.is_escaped())?;
-            check_field(key, members.len(), body).ok()?;
+            check_field(key, fields.len(), body).ok()?;
             let (name, kind, start) = (key.inner.of(body), scanner.kind()?, scanner.position());
             if kind == Kind::Null { scanner.skip() } else { field(&mut scanner, name) }?;
-            members.push(JsonField { key, value: Span { start, end: scanner.position() }, kind, field: Field::from_name(name) });
+            fields.push(JsonField { key, value: Span { start, end: scanner.position() }, kind, field: Field::from_name(name) });
         }
         limits.check_count(scanner.0.count()).ok()?;
         let body = Body { outline: scanner.0.finish_outline().ok()?, bytes: body.clone() };
-        refuse_duplicates(&members, &body).ok()?;
-        Some(Source { body, members })
+        refuse_duplicates(&fields, &body).ok()?;
+        Some(Source { body, fields })
     }
 
     /// Scans a value again that was skipped before its meaning was known.

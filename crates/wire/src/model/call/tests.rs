@@ -6,9 +6,9 @@ fn read(json: &str) -> Result<ChatCall, RequestError> {
     ChatCall::read(Bytes::copy_from_slice(json.as_bytes()), &ReadLimits::default())
 }
 
-/// A valid request with more members.
-fn with(members: &str) -> String {
-    format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{members}}}"#)
+/// A valid request with more fields.
+fn with(fields: &str) -> String {
+    format!(r#"{{"messages":[{{"role":"user","content":"hi"}}],{fields}}}"#)
 }
 
 fn refused(json: &str) -> (String, u16) {
@@ -50,7 +50,7 @@ fn facts_are_found() {
 
 #[test]
 fn ranges_are_those_of_the_api() {
-    for (member, param) in [
+    for (field, param) in [
         (r#""temperature":2.1"#, "temperature"),
         (r#""temperature":"1""#, "temperature"),
         (r#""top_p":-0.1"#, "top_p"),
@@ -81,9 +81,9 @@ fn ranges_are_those_of_the_api() {
         (r#""mod\u0065l":"a","model":"b""#, "model"),
         (r#""x":1,"\u0078":2"#, "x"),
     ] {
-        assert_eq!(refused(&with(member)), (param.to_owned(), 400), "{member}");
+        assert_eq!(refused(&with(field)), (param.to_owned(), 400), "{field}");
     }
-    for member in [
+    for field in [
         r#""temperature":2"#,
         r#""temperature":0.0"#,
         r#""top_p":1"#,
@@ -95,7 +95,7 @@ fn ranges_are_those_of_the_api() {
         r#""temperature":null,"model":null,"tools":null"#,
         r#""unknown":{"a":[]}"#,
     ] {
-        assert!(read(&with(member)).is_ok(), "{member}");
+        assert!(read(&with(field)).is_ok(), "{field}");
     }
 }
 

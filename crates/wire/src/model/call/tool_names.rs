@@ -68,7 +68,7 @@ impl ChatCall {
 
     fn long_names_in_tools(&self, dialect: Dialect) -> Result<Vec<(Span, String)>, ScanError> {
         let mut names = Vec::new();
-        for tools in self.members.iter().filter(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array) {
+        for tools in self.fields.iter().filter(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array) {
             for tool in self.body.objects(tools.value.start)? {
                 names.extend(long_name(&self.body, tool, dialect)?);
             }
@@ -79,7 +79,7 @@ impl ChatCall {
     /// Adds the names in `tool_choice` and in earlier calls.
     fn add_long_names_in_use(&self, dialect: Dialect, names: &mut Vec<(Span, String)>) -> Result<(), ScanError> {
         let body = &self.body;
-        for choice in self.members.iter().filter(|member| member.field == Some(Field::ToolChoice) && member.kind == Kind::Object) {
+        for choice in self.fields.iter().filter(|field| field.field == Some(Field::ToolChoice) && field.kind == Kind::Object) {
             names.extend(long_name(body, choice.value.start, dialect)?);
         }
         for message in body.objects(self.messages.span.start)? {

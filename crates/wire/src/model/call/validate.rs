@@ -23,18 +23,18 @@ const MAX_METADATA_PAIRS: usize = 16;
 const MAX_METADATA_KEY: usize = 64;
 const MAX_METADATA_VALUE: usize = 512;
 
-pub(super) fn read_settings(body: &Body, members: &[JsonField], tools: Tools, limits: &ReadLimits) -> Result<Settings, RequestError> {
+pub(super) fn read_settings(body: &Body, fields: &[JsonField], tools: Tools, limits: &ReadLimits) -> Result<Settings, RequestError> {
     let mut settings = Settings { tools, ..Settings::default() };
-    for member in members {
-        if member.kind == Kind::Null {
+    for json_field in fields {
+        if json_field.kind == Kind::Null {
             continue;
         }
-        match member.field {
-            Some(field) => Value { body, field, span: member.value, kind: member.kind }.read(&mut settings, limits)?,
+        match json_field.field {
+            Some(field) => Value { body, field, span: json_field.value, kind: json_field.kind }.read(&mut settings, limits)?,
             None => {
-                let name = member.key.decode(body);
-                if member.kind == Kind::Object && matches!(&*name, "extra_body" | "extraBody") {
-                    known::extra_body(&name, body, member.value)?;
+                let name = json_field.key.decode(body);
+                if json_field.kind == Kind::Object && matches!(&*name, "extra_body" | "extraBody") {
+                    known::extra_body(&name, body, json_field.value)?;
                 }
                 known::top_level(&name, &mut settings.unknown)?;
             }
@@ -229,7 +229,7 @@ impl Value<'_> {
         if whole { Ok(()) } else { Err(self.invalid("must be a whole number")) }
     }
 
-    /// A boolean member of an object; false when absent or null.
+    /// A boolean field of an object; false when absent or null.
     fn flag(self, name: &str) -> Result<bool, RequestError> {
         self.expect(Kind::Object, "must be an object")?;
         let mut found = false;

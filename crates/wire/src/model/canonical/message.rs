@@ -133,7 +133,7 @@ pub(crate) struct Part<'a> {
 #[derive(Debug)]
 pub(crate) struct Address<'a> {
     pub(crate) url: Cow<'a, str>,
-    /// How precisely the model reads the picture.
+    /// How precisely the model reads the image.
     pub(crate) detail: Option<Text<'a>>,
 }
 
@@ -213,7 +213,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for ToolCall<'a> {
     }
 }
 
-/// The `function` member of a [`ToolCall`].
+/// The `function` field of a [`ToolCall`].
 #[derive(Debug, serde::Deserialize)]
 pub(crate) struct Function<'a> {
     #[serde(borrow)]
@@ -324,7 +324,7 @@ impl CacheControl<'_> {
     }
 }
 
-/// The pieces of a `data:` URL whose data is base64.
+/// The chunks of a `data:` URL whose data is base64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DataUrl<'a> {
     /// Media type without parameters; empty when the URL names none.

@@ -1,4 +1,4 @@
-//! The format that the answer's text must have.
+//! The format that the response's text must have.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;

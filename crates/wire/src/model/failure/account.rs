@@ -107,8 +107,8 @@ const RULES: &[Rule] = &[
     },
 ];
 
-/// The trouble with the account, if the answer is about that. Codes and message are in lower case.
-pub(super) fn trouble(status: Option<u16>, codes: &[String], message: &str) -> Option<FailureKind> {
+/// The trouble with the account, if the response is about that. Codes and message are in lower case.
+pub(super) fn failure_kind(status: Option<u16>, codes: &[String], message: &str) -> Option<FailureKind> {
     let place = match status {
         // A server error may contain a stack trace, and with it any phrase.
         Some(500..) => None,

@@ -45,7 +45,7 @@ impl ErrorFields {
     }
 
     fn object(&mut self, object: &Map<String, Value>, depth: u8) {
-        // Inner members are more specific than outer ones, so they are read first.
+        // Inner fields are more specific than outer ones, so they are read first.
         for name in ["error", "errors", "detail"] {
             if let Some(inner) = object.get(name) {
                 self.value(inner, depth + 1);

@@ -239,7 +239,7 @@ impl Meaning {
 pub(super) fn of(status: Option<u16>, said: &ErrorFields) -> Meaning {
     let codes: Vec<String> = said.codes.iter().map(|code| code.to_ascii_lowercase()).collect();
     let message = said.message.as_deref().unwrap_or_default().to_ascii_lowercase();
-    if let Some(kind) = account::trouble(status, &codes, &message) {
+    if let Some(kind) = account::failure_kind(status, &codes, &message) {
         return Meaning { kind, error_type: None, reason: None };
     }
     if status == Some(500)

@@ -11,7 +11,7 @@ use crate::model::dialect::Dialect;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
-    /// The models, by their name in the catalogue or by the provider's own name.
+    /// The models, by their name in the catalog or by the provider's own name.
     names: Vec<NamePattern>,
     /// Slugs of the shipped providers for which this entry holds; all if absent. `custom` stands for providers that do not ship with Tidegate.
     #[serde(default)]
@@ -50,7 +50,7 @@ impl Entry {
     }
 }
 
-/// The two names of a model: that of the catalogue, and the provider's own.
+/// The two names of a model: that of the catalog, and the provider's own.
 #[derive(Debug, Clone, Copy)]
 pub struct ModelName<'a> {
     /// `author/name`.
@@ -75,7 +75,7 @@ impl ModelName<'_> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamePattern {
     text: String,
-    pieces: Vec<PatternPart>,
+    parts: Vec<PatternPart>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,25 +97,25 @@ impl FromStr for NamePattern {
     type Err = BadPattern;
 
     fn from_str(text: &str) -> Result<Self, BadPattern> {
-        let mut pieces = Vec::new();
+        let mut parts = Vec::new();
         let lower = text.to_ascii_lowercase();
         let mut rest = lower.as_str();
         while !rest.is_empty() {
             let plain = rest.find(['*', '{']).unwrap_or(rest.len());
             if plain > 0 {
-                pieces.push(PatternPart::Text(rest[..plain].to_owned()));
+                parts.push(PatternPart::Text(rest[..plain].to_owned()));
                 rest = &rest[plain..];
             } else if let Some(after) = rest.strip_prefix('*') {
-                pieces.push(PatternPart::Anything);
+                parts.push(PatternPart::Anything);
                 rest = after;
             } else {
                 let end = rest.find('}').map_or(rest.len(), |end| end + 1);
                 let range = rest[..end].strip_prefix('{').and_then(|range| range.strip_suffix('}')).and_then(range);
-                pieces.push(range.ok_or_else(|| BadPattern(rest[..end].to_owned()))?);
+                parts.push(range.ok_or_else(|| BadPattern(rest[..end].to_owned()))?);
                 rest = &rest[end..];
             }
         }
-        Ok(Self { text: text.to_owned(), pieces })
+        Ok(Self { text: text.to_owned(), parts })
     }
 }
 
@@ -145,13 +145,13 @@ fn range(text: &str) -> Option<PatternPart> {
 impl NamePattern {
     /// Whether the whole `name` matches.
     pub fn fits(&self, name: &str) -> bool {
-        fits(&self.pieces, name.as_bytes(), 0)
+        fits(&self.parts, name.as_bytes(), 0)
     }
 }
 
 /// Whether `pieces` match the part of `name` from `at` on.
-fn fits(pieces: &[PatternPart], name: &[u8], at: usize) -> bool {
-    let Some((first, rest)) = pieces.split_first() else { return at == name.len() };
+fn fits(parts: &[PatternPart], name: &[u8], at: usize) -> bool {
+    let Some((first, rest)) = parts.split_first() else { return at == name.len() };
     match first {
         PatternPart::Text(text) => {
             name[at..].get(..text.len()).is_some_and(|part| part.eq_ignore_ascii_case(text.as_bytes())) && fits(rest, name, at + text.len())

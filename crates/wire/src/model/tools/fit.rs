@@ -55,7 +55,7 @@ impl Walk<'_> {
             Value::Bool(any) => return (*any).into(),
             _ => return Fit::Unknown,
         };
-        // Each keyword may have to read each member.
+        // Each keyword may have to read each field.
         if self.depth == DEEPEST
             || !self.spend(keywords.len() * size(value))
             || (value.is_object() && !self.spend(keywords.len() * text_steps(value)))
@@ -103,7 +103,7 @@ impl Walk<'_> {
             ("maxLength", Value::String(text)) => self.length(rule, text, |length, bound| length <= bound),
             ("pattern", Value::String(_)) => Fit::Unknown,
             (_, Value::Array(items)) => self.array_keyword(beside, keyword, rule, items),
-            (_, Value::Object(members)) => self.object_keyword(beside, keyword, rule, members, value),
+            (_, Value::Object(fields)) => self.object_keyword(beside, keyword, rule, fields, value),
             ("$dynamicRef" | "$recursiveRef", _) => Fit::Unknown,
             _ => Fit::Yes,
         }
@@ -129,30 +129,30 @@ impl Walk<'_> {
         }
     }
 
-    fn object_keyword(&mut self, beside: &Object, keyword: &str, rule: &Value, members: &Object, value: &Value) -> Fit {
+    fn object_keyword(&mut self, beside: &Object, keyword: &str, rule: &Value, fields: &Object, value: &Value) -> Fit {
         match (keyword, rule) {
             ("properties", Value::Object(schemas)) => {
-                let given = members.iter().filter_map(|(name, member)| Some((schemas.get(name)?, member)));
-                all(given, |(schema, member)| self.schema(schema, member))
+                let given = fields.iter().filter_map(|(name, field)| Some((schemas.get(name)?, field)));
+                all(given, |(schema, field)| self.schema(schema, field))
             }
             ("additionalProperties", _) => {
                 let known = beside.get("properties").and_then(Value::as_object);
-                let others = members.iter().filter(|(name, _)| known.is_none_or(|known| !known.contains_key(*name)));
-                // The member may be allowed by a pattern, which is not checked.
+                let others = fields.iter().filter(|(name, _)| known.is_none_or(|known| !known.contains_key(*name)));
+                // The field may be allowed by a pattern, which is not checked.
                 let least = if beside.contains_key("patternProperties") { Fit::Unknown } else { Fit::No };
-                all(others, |(_, member)| self.schema(rule, member).max(least))
+                all(others, |(_, field)| self.schema(rule, field).max(least))
             }
-            ("patternProperties", Value::Object(patterns)) if !patterns.is_empty() && !members.is_empty() => Fit::Unknown,
-            ("propertyNames", _) => all(members.keys(), |name| self.schema(rule, &Value::String(name.clone()))),
-            ("required", Value::Array(names)) => self.has_all(names, members),
-            ("minProperties", _) => count(rule, members.len(), |length, bound| length >= bound),
-            ("maxProperties", _) => count(rule, members.len(), |length, bound| length <= bound),
+            ("patternProperties", Value::Object(patterns)) if !patterns.is_empty() && !fields.is_empty() => Fit::Unknown,
+            ("propertyNames", _) => all(fields.keys(), |name| self.schema(rule, &Value::String(name.clone()))),
+            ("required", Value::Array(names)) => self.has_all(names, fields),
+            ("minProperties", _) => count(rule, fields.len(), |length, bound| length >= bound),
+            ("maxProperties", _) => count(rule, fields.len(), |length, bound| length <= bound),
             ("dependencies" | "dependentRequired" | "dependentSchemas", _) if !self.spend(size(rule)) || !self.spend(text_steps(rule)) => {
                 Fit::Unknown
             }
             ("dependencies" | "dependentRequired" | "dependentSchemas", Value::Object(rules)) => {
-                all(rules.iter().filter(|(name, _)| members.contains_key(*name)), |(_, rule)| match rule {
-                    Value::Array(names) => self.has_all(names, members),
+                all(rules.iter().filter(|(name, _)| fields.contains_key(*name)), |(_, rule)| match rule {
+                    Value::Array(names) => self.has_all(names, fields),
                     schema => self.schema(schema, value),
                 })
             }
@@ -211,11 +211,11 @@ impl Walk<'_> {
         }
     }
 
-    fn has_all(&mut self, names: &[Value], members: &Object) -> Fit {
+    fn has_all(&mut self, names: &[Value], fields: &Object) -> Fit {
         if !self.spend(names.len()) || !self.spend(names.iter().filter_map(Value::as_str).map(str::len).sum::<usize>() / BYTES_PER_STEP) {
             return Fit::Unknown;
         }
-        names.iter().filter_map(Value::as_str).all(|name| members.contains_key(name)).into()
+        names.iter().filter_map(Value::as_str).all(|name| fields.contains_key(name)).into()
     }
 
     /// Checks a length, in characters.
@@ -287,11 +287,11 @@ fn is_multiple(number: &Number, step: &Number) -> Fit {
     times.map_or(Fit::Unknown, |times| ((times - times.round()).abs() <= times.abs().max(1.0) * ROUNDING).into())
 }
 
-/// Number of members of a value, at least 1.
+/// Number of fields of a value, at least 1.
 fn size(value: &Value) -> usize {
     match value {
         Value::Array(items) => items.len().max(1),
-        Value::Object(members) => members.len().max(1),
+        Value::Object(fields) => fields.len().max(1),
         _ => 1,
     }
 }
@@ -306,7 +306,7 @@ fn text_steps(value: &Value) -> usize {
     bytes / BYTES_PER_STEP
 }
 
-/// Steps for all calls of one answer: they take a few milliseconds at most. A usual call needs a few hundred.
+/// Steps for all calls of one response: they take a few milliseconds at most. A usual call needs a few hundred.
 pub(super) const STEPS: u32 = 100_000;
 /// Deepest nesting of schemas, including references; serde reads no value that is deeper.
 const DEEPEST: u32 = 128;

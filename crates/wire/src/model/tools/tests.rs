@@ -8,8 +8,8 @@ const TOOLS: &str = r#"[
     {"type":"function","function":{"name":"weather","parameters":{"type":"object","required":["city"],"properties":{"city":{"type":"string"}}}}},
     {"type":"function","function":{"name":"now"}}]"#;
 
-/// A whole answer with these calls: name and arguments.
-fn answer(calls: &[(&str, &str)]) -> Vec<u8> {
+/// A whole response with these calls: name and arguments.
+fn response_with(calls: &[(&str, &str)]) -> Vec<u8> {
     let calls: Vec<Value> = calls
         .iter()
         .enumerate()
@@ -20,7 +20,7 @@ fn answer(calls: &[(&str, &str)]) -> Vec<u8> {
 }
 
 fn verdict(calls: &[(&str, &str)]) -> Option<ToolVerdict> {
-    ToolVerdict::of(TOOLS, &ToolCalls::of_answer(Api::Chat, &answer(calls)))
+    ToolVerdict::of(TOOLS, &ToolCalls::of_response(Api::Chat, &response_with(calls)))
 }
 
 #[test]
@@ -49,16 +49,16 @@ fn the_first_wrong_call_decides_and_no_call_is_nothing_to_judge() {
     assert_eq!(verdict(&[("now", "{}"), ("tomorrow", "{}"), ("now", "{")]), Some(ToolVerdict::UnknownName));
     assert_eq!(verdict(&[("now", "{}"), ("now", "{}")]), Some(ToolVerdict::Valid));
     assert_eq!(verdict(&[]), None);
-    assert_eq!(ToolVerdict::of(TOOLS, &ToolCalls::of_answer(Api::Chat, b"{\"choices\":[")), None);
-    assert_eq!(ToolVerdict::of("{}", &ToolCalls::of_answer(Api::Chat, &answer(&[("now", "{}")]))), None);
+    assert_eq!(ToolVerdict::of(TOOLS, &ToolCalls::of_response(Api::Chat, b"{\"choices\":[")), None);
+    assert_eq!(ToolVerdict::of("{}", &ToolCalls::of_response(Api::Chat, &response_with(&[("now", "{}")]))), None);
 }
 
 #[test]
-fn calls_are_found_in_whole_answers_of_every_api() {
+fn calls_are_found_in_whole_responses_of_every_api() {
     let tools = r#"[
         {"type":"function","function":{"name":"sky__weather","parameters":{"type":"object","required":["city"]}}},
         {"type":"function","function":{"name":"patch","parameters":{"type":"object","required":["input"]}}}]"#;
-    let verdict = |api: Api, answer: Value| ToolVerdict::of(tools, &ToolCalls::of_answer(api, answer.to_string().as_bytes()));
+    let verdict = |api: Api, reply: Value| ToolVerdict::of(tools, &ToolCalls::of_response(api, reply.to_string().as_bytes()));
     for (arguments, expected) in
         [(r#"{"city":"Kiel"}"#, ToolVerdict::Valid), ("{}", ToolVerdict::SchemaMismatch), (r#"{"city""#, ToolVerdict::InvalidJson)]
     {
@@ -82,7 +82,7 @@ fn calls_are_found_in_whole_answers_of_every_api() {
 
 #[test]
 fn names_are_only_unknown_where_all_tools_are_functions() {
-    let calls = ToolCalls::of_answer(Api::Chat, &answer(&[("search", "{}")]));
+    let calls = ToolCalls::of_response(Api::Chat, &response_with(&[("search", "{}")]));
     assert_eq!(ToolVerdict::of(r#"[{"type":"web_search"}]"#, &calls), Some(ToolVerdict::Valid));
 }
 
@@ -112,14 +112,14 @@ fn made(name: &str, arguments: &str) -> (String, String) {
 }
 
 #[test]
-fn pieces_of_every_dialect_are_put_together() {
+fn chunks_of_every_dialect_are_put_together() {
     let expected = [made("weather", r#"{"city":"Kiel \"F\""}"#), made("now", "{}")];
-    let piece = |calls: Value| json!({"choices": [{"index": 0, "delta": {"tool_calls": calls}}]});
+    let chunk = |calls: Value| json!({"choices": [{"index": 0, "delta": {"tool_calls": calls}}]});
     let openai = [
-        piece(json!([{"index": 0, "id": "a", "type": "function", "function": {"name": "weather", "arguments": ""}}])),
-        piece(json!([{"index": 0, "function": {"arguments": "{\"city\":\"Ki"}}])),
-        piece(json!([{"index": 1, "id": "b", "type": "function", "function": {"name": "now", "arguments": "{}"}}])),
-        piece(json!([{"index": 0, "function": {"arguments": "el \\\"F\\\"\"}"}}])),
+        chunk(json!([{"index": 0, "id": "a", "type": "function", "function": {"name": "weather", "arguments": ""}}])),
+        chunk(json!([{"index": 0, "function": {"arguments": "{\"city\":\"Ki"}}])),
+        chunk(json!([{"index": 1, "id": "b", "type": "function", "function": {"name": "now", "arguments": "{}"}}])),
+        chunk(json!([{"index": 0, "function": {"arguments": "el \\\"F\\\"\"}"}}])),
     ];
     assert_eq!(streamed(Dialect::OpenaiChat, &openai), expected);
     let anthropic = [
@@ -138,10 +138,10 @@ fn pieces_of_every_dialect_are_put_together() {
 
 #[test]
 fn parallel_calls_under_one_index_are_told_apart_by_their_ids() {
-    let piece = |id: &str, name: &str, arguments: &str| {
+    let chunk = |id: &str, name: &str, arguments: &str| {
         let call = json!({"index": 0, "id": id, "function": {"name": name, "arguments": arguments}});
         json!({"choices": [{"index": 0, "delta": {"tool_calls": [call]}}]})
     };
-    let events = [piece("a", "weather", "{"), piece("a", "weather", "}"), piece("b", "now", "{}")];
+    let events = [chunk("a", "weather", "{"), chunk("a", "weather", "}"), chunk("b", "now", "{}")];
     assert_eq!(streamed(Dialect::OpenaiChat, &events), [made("weather", "{}"), made("now", "{}")]);
 }

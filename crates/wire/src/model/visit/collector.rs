@@ -205,20 +205,20 @@ impl<'a> Node<'a> {
 
     /// The fields.
     pub(crate) fn object(self) -> Object<'a> {
-        let members = if self.kind == Kind::Object { self.body.members(self.span.start).ok() } else { None };
-        Object { body: self.body, members: members.unwrap_or_default() }
+        let fields = if self.kind == Kind::Object { self.body.fields(self.span.start).ok() } else { None };
+        Object { body: self.body, fields: fields.unwrap_or_default() }
     }
 
     /// The elements of an array. Any other value counts as a list of one.
     pub(crate) fn elements(self) -> impl Iterator<Item = Self> + use<'a> {
         let mut alone = (self.kind != Kind::Array).then_some(self);
         let mut array = alone.is_none().then(|| Box::new(self.body.cursor(self.span.start))).and_then(|mut cursor| {
-            let members = cursor.enter_array().ok()?;
-            Some((cursor, members))
+            let fields = cursor.enter_array().ok()?;
+            Some((cursor, fields))
         });
         let mut next = move || {
-            let (cursor, members) = array.as_mut()?;
-            cursor.next_element(members).ok().filter(|has_next| *has_next)?;
+            let (cursor, fields) = array.as_mut()?;
+            cursor.next_element(fields).ok().filter(|has_next| *has_next)?;
             Some(Self { kind: cursor.kind().ok()?, span: cursor.skip().ok()?, ..self })
         };
         std::iter::from_fn(move || alone.take().or_else(&mut next)).fuse()
@@ -240,14 +240,14 @@ impl<'a> Node<'a> {
 /// The fields of an object.
 pub(crate) struct Object<'a> {
     body: &'a Body,
-    members: SmallVec<[JsonField; 8]>,
+    fields: SmallVec<[JsonField; 8]>,
 }
 
 impl<'a> Object<'a> {
     /// The values of the fields with this name, which is given in lower case.
     pub(crate) fn all(&self, name: &str) -> impl Iterator<Item = Node<'a>> {
-        let named = self.members.iter().filter(move |member| letters(&member.key.decode(self.body)).eq(letters(name)));
-        named.map(|member| Node { body: self.body, span: member.value, kind: member.kind })
+        let named = self.fields.iter().filter(move |field| letters(&field.key.decode(self.body)).eq(letters(name)));
+        named.map(|field| Node { body: self.body, span: field.value, kind: field.kind })
     }
 
     /// The objects in the fields with this name: each value, or each of its elements.

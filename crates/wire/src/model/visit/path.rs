@@ -41,9 +41,9 @@ fn descend(cursor: &mut Cursor<'_>, target: usize, path: &mut String) -> Result<
     if cursor.position() == target {
         return Ok(false);
     }
-    let mut members = if kind == Kind::Object { cursor.enter_object()? } else { cursor.enter_array()? };
+    let mut fields = if kind == Kind::Object { cursor.enter_object()? } else { cursor.enter_array()? };
     for index in 0_usize.. {
-        let key = if kind == Kind::Object { cursor.next_key(&mut members)? } else { cursor.next_element(&mut members).map(|_| None)? };
+        let key = if kind == Kind::Object { cursor.next_key(&mut fields)? } else { cursor.next_element(&mut fields).map(|_| None)? };
         let value = cursor.skip()?;
         if value.end > target {
             let _ = match key.map(|key| key.inner.text(document)) {

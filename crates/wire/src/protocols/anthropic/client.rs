@@ -1,7 +1,7 @@
 //! Anthropic's Messages API, as Claude Code and Anthropic's SDKs speak it.
 //!
 //! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]): much of this API exists nowhere
-//! else. For every other upstream, the request is rewritten as a chat completion ([`request`]), and the answer is written as blocks ([`stream`],
+//! else. For every other upstream, the request is rewritten as a chat completion ([`request`]), and the response is written as blocks ([`stream`],
 //! [`response`]).
 
 mod content;
@@ -22,7 +22,7 @@ pub(crate) use self::{
     facts::{History, scan},
     forward::{Forwarder, encode, is_taken, read_completion},
     request::{translate, translate_tools},
-    response::answer,
+    response::write_response,
     stream::StreamWriter,
     tool_calls::read_tool_calls,
     usage::write_closing,
@@ -32,7 +32,7 @@ use tidegate_json::Json;
 
 use crate::model::facts::{Facts, FinishReason};
 
-/// Members of chat completions under the names of this API.
+/// Fields of chat completions under the names of this API.
 pub(crate) const FIELD_NAMES: [(&str, &str); 7] = [
     ("reasoning", "thinking"),
     ("response_format", "output_config.format"),

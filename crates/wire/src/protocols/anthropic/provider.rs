@@ -32,8 +32,8 @@ use crate::model::facts::FinishReason;
 /// Marks the reasoning blocks of this API, so that they are never sent to another one.
 pub(crate) const REASONING_FORMAT: &str = "anthropic-claude-v1";
 
-/// The tool that is used for structured output; its arguments are the answer.
-const ANSWER_TOOL: &str = "tidegate_json_answer";
+/// The tool that is used for structured output; its arguments are the response.
+const OUTPUT_TOOL: &str = "tidegate_json_answer";
 
 /// Why the model stopped, in the caller's words.
 fn finish_reason(stop_reason: &str) -> FinishReason {

@@ -1,8 +1,8 @@
 //! Google's Gemini API, as Gemini CLI and Google's SDKs speak it: `models/{model}:generateContent`.
 //!
-//! The path says which model is asked and whether the answer is streamed ([`InPath`](super::InPath)). An upstream that speaks the same API gets
-//! the caller's bytes, and the caller gets the upstream's answer ([`forward`]). For every other upstream, the request is rewritten as a chat
-//! completion ([`request`]), and the answer is written as candidates with parts ([`stream`], [`response`]).
+//! The path says which model is asked and whether the response is streamed ([`InPath`](super::InPath)). An upstream that speaks the same API gets
+//! the caller's bytes, and the caller gets the upstream's response ([`forward`]). For every other upstream, the request is rewritten as a chat
+//! completion ([`request`]), and the response is written as candidates with parts ([`stream`], [`response`]).
 
 mod calls;
 mod content;
@@ -30,7 +30,7 @@ pub(crate) use self::{
     forward::{Forwarder, encode, read_completion},
     frames::{KEEP_ALIVE, write_note},
     request::{prompt, translate, translate_tools},
-    response::answer,
+    response::write_response,
     stream::StreamWriter,
     tool_calls::read_tool_calls,
     usage::write_closing,
@@ -38,7 +38,7 @@ pub(crate) use self::{
 
 use crate::model::{context::History, facts::FinishReason};
 
-/// Members of chat completions under the names of this API.
+/// Fields of chat completions under the names of this API.
 pub(crate) const FIELD_NAMES: [(&str, &str); 22] = [
     ("messages", "contents"),
     ("max_tokens", "generationConfig.maxOutputTokens"),

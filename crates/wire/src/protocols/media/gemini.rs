@@ -60,7 +60,7 @@ pub(super) fn encode(call: &MediaCall, target: &Target<'_>) -> Result<UpstreamRe
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     })
 }
 

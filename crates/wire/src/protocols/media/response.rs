@@ -27,7 +27,7 @@ impl Document {
     /// Fails if it is not an object, or reports an error.
     pub(super) fn read(json: Bytes) -> Result<Self, Failure> {
         let body = Body::check(json).map_err(malformed)?;
-        let document = Self { fields: body.members(0).map_err(malformed)?.into_vec(), body };
+        let document = Self { fields: body.fields(0).map_err(malformed)?.into_vec(), body };
         document.raw("error").map(failure::reported_in_body).map_or(Ok(document), Err)
     }
 

@@ -53,7 +53,7 @@ impl MediaCall {
             let content_type = HeaderValue::try_from(format!("multipart/form-data; boundary={boundary}")).ok();
             (multipart::write(&fields, &self.files, &boundary), content_type.map(|value| (CONTENT_TYPE, value)).into_iter().collect())
         };
-        Ok(UpstreamRequest { path: path(self.kind, target), body, headers, dropped, changed: SmallVec::new(), answer_fits: true })
+        Ok(UpstreamRequest { path: path(self.kind, target), body, headers, dropped, changed: SmallVec::new(), response_fits: true })
     }
 
     /// Writes `fields`, with the client's lists and objects as it sent them.

@@ -1,7 +1,7 @@
 //! Chat completions, as OpenAI defined them and OpenRouter extended them: every shape of this API that the gateway writes.
 //!
-//! Answers of providers with the same dialect are not written again: [`crate::protocols::openai_chat::provider`] edits their bytes, and takes from here the
-//! members that say who answers.
+//! Responses of providers with the same dialect are not written again: [`crate::protocols::openai_chat::provider`] edits their bytes, and takes from here the
+//! fields that say who answers.
 
 mod custom;
 mod error;
@@ -14,12 +14,12 @@ pub(crate) mod visit;
 pub use self::stream::write_echo;
 pub(crate) use self::{
     error::{error, write_stream_error},
-    response::{answer, preamble},
+    response::{preamble, write_response},
     stream::StreamWriter,
     usage::write_closing,
 };
 
-/// The value of `object` in a whole answer.
+/// The value of `object` in a whole response.
 pub(crate) const COMPLETION: &str = "chat.completion";
 /// The value of `object` in a chunk.
 pub(crate) const CHUNK: &str = "chat.completion.chunk";

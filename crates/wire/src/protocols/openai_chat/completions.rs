@@ -1,7 +1,7 @@
 //! OpenAI's first API, which old clients still use: a prompt goes in, and text comes out.
 //!
 //! It is served as a conversation whose only message is the prompt ([`request`]), by every model that can have a conversation. What such a
-//! conversation cannot do is refused, such as filling the gap between a prompt and a `suffix`. Answers are written in the old shape ([`response`],
+//! conversation cannot do is refused, such as filling the gap between a prompt and a `suffix`. Responses are written in the old shape ([`response`],
 //! [`stream`]).
 
 mod logprobs;
@@ -14,12 +14,12 @@ use crate::model::context::Echo;
 
 pub(crate) use self::{
     request::{echo, translate},
-    response::answer,
+    response::write_response,
     stream::{StreamWriter, write_stream_error},
 };
 
-/// Members of chat completions under the names of this API.
+/// Fields of chat completions under the names of this API.
 pub(crate) const FIELD_NAMES: [(&str, &str); 2] = [("messages", "prompt"), ("top_logprobs", "logprobs")];
 
-/// The value of `object`, in whole answers and in chunks.
+/// The value of `object`, in whole responses and in chunks.
 const OBJECT: &str = "text_completion";

@@ -1,7 +1,7 @@
 //! OpenAI's Responses API, as coding agents and OpenAI's newer SDKs speak it. Stateless: the caller sends the whole conversation each time.
 //!
 //! An upstream that speaks the same API gets the caller's bytes, and the caller gets its events ([`forward`]). For every other upstream, the
-//! request is rewritten as a chat completion ([`request`]), and the answer is written as items and events ([`stream`]).
+//! request is rewritten as a chat completion ([`request`]), and the response is written as items and events ([`stream`]).
 
 mod error;
 mod facts;
@@ -21,7 +21,7 @@ pub(crate) use self::{
     facts::{History, scan},
     forward::{Forwarder, encode, read_completion},
     request::{translate, translate_tools},
-    stream::{StreamWriter, answer},
+    stream::{StreamWriter, write_response},
     tool_calls::read_tool_calls,
     usage::write_closing,
 };
@@ -39,7 +39,7 @@ pub(crate) fn is_taken(call: &RequestFacts, target: &Target<'_>) -> bool {
     target.quirks.custom_tools || !call.is_for_openai()
 }
 
-/// Members of chat completions under the names of this API.
+/// Fields of chat completions under the names of this API.
 pub(crate) const FIELD_NAMES: [(&str, &str); 7] = [
     ("messages", "input"),
     ("max_tokens", "max_output_tokens"),
@@ -53,15 +53,15 @@ pub(crate) const FIELD_NAMES: [(&str, &str); 7] = [
 /// The `response` object up to its `output`: `{"id":…,"output":`.
 fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&str>, out: &mut Vec<u8>) {
     out.push(b'{');
-    let mut members = Json::new(out);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("object", "response");
-    members.integer_at("created_at", stamp.created);
-    members.string_at("status", status);
-    members.string_at("model", &stamp.model);
-    members.string_at("provider", &stamp.provider);
-    members.raw_at("error", error.unwrap_or(b"null"));
-    let details = members.key("incomplete_details");
+    let mut fields = Json::new(out);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("object", "response");
+    fields.integer_at("created_at", stamp.created);
+    fields.string_at("status", status);
+    fields.string_at("model", &stamp.model);
+    fields.string_at("provider", &stamp.provider);
+    fields.raw_at("error", error.unwrap_or(b"null"));
+    let details = fields.key("incomplete_details");
     match incomplete {
         None => details.extend_from_slice(b"null"),
         Some(reason) => {
@@ -71,7 +71,7 @@ fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&
         }
     }
 
-    members.raw_at("previous_response_id", b"null");
-    members.raw_at("store", b"false");
-    members.key("output");
+    fields.raw_at("previous_response_id", b"null");
+    fields.raw_at("store", b"false");
+    fields.key("output");
 }

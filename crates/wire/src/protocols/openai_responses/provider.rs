@@ -5,7 +5,7 @@
 //! account that made a sealed thought can use it, so the edge can ask for a request without sealed thoughts.
 //!
 //! The API lists thoughts, texts and calls in the order in which they were made, but a chat message cannot express that order. They are sent back
-//! as thoughts, text, calls, which is the order of nearly every answer.
+//! as thoughts, text, calls, which is the order of nearly every response.
 
 mod input;
 mod request;

@@ -1,6 +1,6 @@
 //! Ranking texts by a question, in the shape that Cohere introduced and that Jina, vLLM and others copy.
 //!
-//! Hosts accept the same request, except for documents that are objects: these are sent as texts. Answers are written again, because most hosts do
+//! Hosts accept the same request, except for documents that are objects: these are sent as texts. Responses are written again, because most hosts do
 //! not send the documents back.
 
 mod request;

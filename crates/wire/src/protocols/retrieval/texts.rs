@@ -1,5 +1,5 @@
-//! What the APIs that are no conversation have in common: rewriting a request for an upstream whose members are nearly the same, and the usage of
-//! an answer that has no output tokens.
+//! What the APIs that are no conversation have in common: rewriting a request for an upstream whose fields are nearly the same, and the usage of
+//! a response that has no output tokens.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -23,37 +23,37 @@ pub(crate) enum FieldAction {
     Key(&'static str),
     /// Another value under the same name.
     Value(Vec<u8>),
-    /// The member is not sent, and the caller is told.
+    /// The field is not sent, and the caller is told.
     Drop(&'static str),
     Remove,
 }
 
-/// Rewrites the caller's bytes for an upstream of nearly the same shape. `fate` gets each member that chat completions do not have, and says what
+/// Rewrites the caller's bytes for an upstream of nearly the same shape. `fate` gets each field that chat completions do not have, and says what
 /// happens to it.
 pub(crate) fn rewrite(
     call: &RequestFacts,
     target: &Target<'_>,
     path: String,
-    mut fate: impl FnMut(&str, &JsonField) -> Result<FieldAction, RequestError>,
+    mut action: impl FnMut(&str, &JsonField) -> Result<FieldAction, RequestError>,
 ) -> Result<UpstreamRequest, RequestError> {
-    let (body, members) = (call.outlined(), call.members());
+    let (body, fields) = (call.outlined(), call.json_fields());
     let (mut edits, mut dropped) = (Edits::default(), SmallVec::new());
-    let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(members.len());
-    for member in members {
-        let fate = match member.field {
-            _ if member.kind == Kind::Null => FieldAction::Remove,
+    let mut removed: SmallVec<[bool; 16]> = SmallVec::with_capacity(fields.len());
+    for json_field in fields {
+        let action = match json_field.field {
+            _ if json_field.kind == Kind::Null => FieldAction::Remove,
             Some(field) => common(field, target),
-            None => fate(&member.key.decode(body), member)?,
+            None => action(&json_field.key.decode(body), json_field)?,
         };
-        removed.push(matches!(fate, FieldAction::Remove | FieldAction::Drop(_)));
-        match fate {
+        removed.push(matches!(action, FieldAction::Remove | FieldAction::Drop(_)));
+        match action {
             FieldAction::Keep | FieldAction::Remove => {}
-            FieldAction::Key(name) => edits.replace(member.key.inner, name),
-            FieldAction::Value(value) => edits.replace(member.value, value),
+            FieldAction::Key(name) => edits.replace(json_field.key.inner, name),
+            FieldAction::Value(value) => edits.replace(json_field.value, value),
             FieldAction::Drop(name) => dropped.push(name),
         }
     }
-    remove(members, &removed, &mut edits);
+    remove(fields, &removed, &mut edits);
     let mut appended = Vec::new();
     if call.model().is_none() {
         Json::continuing(&mut appended).string_at("model", target.model);
@@ -61,14 +61,14 @@ pub(crate) fn rewrite(
     if let Some(user) = target.user.filter(|_| call.user().is_none() && takes_user(target)) {
         Json::continuing(&mut appended).string_at("user", user);
     }
-    // The member with the texts is always kept, so the new members can follow another one.
-    if let Some(last) = members.last().filter(|_| !appended.is_empty()) {
+    // The field with the texts is always kept, so the new fields can follow another one.
+    if let Some(last) = fields.last().filter(|_| !appended.is_empty()) {
         edits.insert(last.value.end, appended);
     }
-    Ok(UpstreamRequest { path, body: edits.apply(body), headers: SmallVec::new(), dropped, changed: SmallVec::new(), answer_fits: true })
+    Ok(UpstreamRequest { path, body: edits.apply(body), headers: SmallVec::new(), dropped, changed: SmallVec::new(), response_fits: true })
 }
 
-/// What happens to a member that chat completions have too.
+/// What happens to a field that chat completions have too.
 fn common(field: Field, target: &Target<'_>) -> FieldAction {
     match field {
         Field::Model => FieldAction::Value(quoted(target.model)),
@@ -82,9 +82,9 @@ fn common(field: Field, target: &Target<'_>) -> FieldAction {
     }
 }
 
-/// The members that chat completions have too, and that have no meaning here.
+/// The fields that chat completions have too, and that have no meaning here.
 pub(crate) fn meaningless(call: &RequestFacts, target: &Target<'_>) -> SmallVec<[&'static str; 4]> {
-    let given = call.members().iter().filter(|member| member.kind != Kind::Null).filter_map(|member| member.field);
+    let given = call.json_fields().iter().filter(|json_field| json_field.kind != Kind::Null).filter_map(|json_field| json_field.field);
     let dropped = given.filter_map(|field| match common(field, target) {
         FieldAction::Drop(name) => Some(name),
         _ => None,
@@ -96,12 +96,12 @@ fn takes_user(target: &Target<'_>) -> bool {
     target.quirks.user && !rejects(target, Field::User.name())
 }
 
-/// Whether the upstream answers this member with an error.
+/// Whether the upstream answers this field with an error.
 pub(crate) fn rejects(target: &Target<'_>, name: &str) -> bool {
     target.quirks.rejects.iter().any(|known| known == name)
 }
 
-/// The members in which providers report what they counted. An answer has one of them.
+/// The fields in which providers report what they counted. A response has one of them.
 #[derive(Debug, Default)]
 pub(crate) struct Counted<'a> {
     /// `usage` of OpenAI, Jina and their copies.
@@ -115,7 +115,7 @@ pub(crate) struct Counted<'a> {
 }
 
 impl Counted<'_> {
-    /// The facts that the answer reports about itself.
+    /// The facts that the response reports about itself.
     pub(crate) fn facts(&self, id: Option<&str>) -> Facts {
         let usage: OpenaiUsage<'_> = read(self.usage);
         let meta: CohereMeta = read(self.meta);
@@ -140,7 +140,7 @@ impl Counted<'_> {
     }
 }
 
-/// Usage that cannot be read counts as empty, because the answer itself can still be used.
+/// Usage that cannot be read counts as empty, because the response itself can still be used.
 fn read<'a, T: Deserialize<'a> + Default>(raw: Option<&'a RawValue>) -> T {
     raw.and_then(|raw| tidegate_json::from_str(raw.get()).ok()).unwrap_or_default()
 }
@@ -182,25 +182,25 @@ struct GoogleUsage {
     prompt_token_count: Option<f64>,
 }
 
-/// Appends usage, cost and router metadata to an object that has at least one member.
+/// Appends usage, cost and router metadata to an object that has at least one field.
 pub(crate) fn write_closing(out: &mut Vec<u8>, facts: &Facts, closing: &Closing<'_>) {
-    let mut members = Json::continuing(out);
+    let mut fields = Json::continuing(out);
     if facts.usage.is_some() || closing.cost.is_some() {
         let usage = facts.usage.unwrap_or_default();
-        let object = members.key("usage");
+        let object = fields.key("usage");
         object.push(b'{');
-        let mut members = Json::new(object);
-        members.integer_at("prompt_tokens", usage.prompt_tokens);
-        members.integer_at("total_tokens", usage.total_tokens());
+        let mut fields = Json::new(object);
+        fields.integer_at("prompt_tokens", usage.prompt_tokens);
+        fields.integer_at("total_tokens", usage.total_tokens());
         if usage.search_units > 0 {
-            members.integer_at("search_units", usage.search_units);
+            fields.integer_at("search_units", usage.search_units);
         }
         if let Some(cost) = &closing.cost {
-            cost.write(&mut members);
+            cost.write(&mut fields);
         }
         object.push(b'}');
     }
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
-        members.copy(closing.metadata_field, metadata);
+        fields.copy(closing.metadata_field, metadata);
     }
 }

@@ -15,7 +15,7 @@ use super::{Call, OfferedTools};
 use crate::{
     model::{
         api::{Api, InPath},
-        call::{ChatCall, ReadLimits, RequestFacts, Scanned, Source, Translation, members},
+        call::{ChatCall, ReadLimits, RequestFacts, Scanned, Source, Translation, fields},
         context::History,
         dialect::Dialect,
         error::RequestError,
@@ -103,7 +103,7 @@ impl NativeCall {
     }
 
     pub(super) fn sent_field(&self, name: &str) -> Option<&str> {
-        let given = self.source.members.iter().find(|field| field.kind != Kind::Null && field.key.is(&self.source.body, name));
+        let given = self.source.fields.iter().find(|field| field.kind != Kind::Null && field.key.is(&self.source.body, name));
         given.map(|field| field.value.text(&self.source.body))
     }
 
@@ -205,6 +205,6 @@ pub(super) fn translate_tools(api: Api, tools: &str) -> Option<String> {
     json.open_object();
     write(Checked::alone(tools), &mut json).ok()?;
     json.close_object();
-    let tools = members(&object, 0).ok()?.into_iter().find(|member| member.key.is(&object, "tools"))?;
+    let tools = fields(&object, 0).ok()?.into_iter().find(|field| field.key.is(&object, "tools"))?;
     Some(tools.value.text(&object).to_owned())
 }

@@ -126,7 +126,7 @@ impl Model {
 
 /// Everything that the edge reads from a call, apart from sizes.
 fn facts(call: &Call) -> String {
-    let fields = call.members().iter().filter_map(|member| member.field);
+    let fields = call.json_fields().iter().filter_map(|json_field| json_field.field);
     let settings: Vec<_> =
         fields.map(|field| (field, call.raw(field).filter(|_| !matches!(field, Field::Messages | Field::Tools)))).collect();
     let names = (call.api(), call.model(), call.models(), call.user(), call.metadata_user_id(), call.unknown(), call.for_routers());
@@ -263,7 +263,7 @@ fn a_request_is_translated_only_for_another_dialect_and_only_once() {
         let call = api.read(body.into(), &ReadLimits::default()).unwrap();
         Model::of(api).next().unwrap().receives(&call).unwrap();
         let stamp = Stamp { generation_id: "gen-1".into(), model: "a/b".into(), provider: "P".into(), created: 0 };
-        StreamReader::answering(&call, api.dialect().unwrap(), stamp);
+        StreamReader::for_call(&call, api.dialect().unwrap(), stamp);
         assert!(call.tools().unwrap().as_chat().is_some());
         assert!(!is_translated(&call), "{name}");
         let mut others = Model::of(Api::Chat);

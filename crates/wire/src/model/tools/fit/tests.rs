@@ -79,7 +79,7 @@ fn value() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-            prop::collection::btree_map("[abc]", inner, 0..4).prop_map(|members| json!(members)),
+            prop::collection::btree_map("[abc]", inner, 0..4).prop_map(|fields| json!(fields)),
         ]
     })
 }

@@ -42,7 +42,7 @@ struct Block<'a> {
     content: Option<&'a RawValue>,
     #[serde(default)]
     is_error: Option<bool>,
-    /// The source of a picture or a document, or the address of a search result.
+    /// The source of an image or a document, or the address of a search result.
     #[serde(borrow, default)]
     source: Option<&'a RawValue>,
     #[serde(borrow, default)]
@@ -51,7 +51,7 @@ struct Block<'a> {
     cache_control: Option<&'a RawValue>,
 }
 
-/// Where the bytes of a picture or a document are.
+/// Where the bytes of an image or a document are.
 #[derive(Deserialize)]
 struct Source<'a> {
     #[serde(borrow, rename = "type")]
@@ -217,9 +217,13 @@ impl Writer<'_, '_, '_> {
                 self.json.close_array();
             }
         }
-        if blocks.iter().any(is_thought) {
+        if blocks.iter().any(is_reasoning) {
             self.json.array_at("reasoning_details");
-            blocks.iter().filter(|block| is_thought(block)).enumerate().for_each(|(index, block)| block.write_thought(index, self.json));
+            blocks
+                .iter()
+                .filter(|block| is_reasoning(block))
+                .enumerate()
+                .for_each(|(index, block)| block.write_reasoning(index, self.json));
             self.json.close_array();
         }
         let calls = |block: &&Block<'_>| &*block.kind == "tool_use";
@@ -340,12 +344,12 @@ impl Writer<'_, '_, '_> {
     }
 }
 
-fn is_thought(block: &Block<'_>) -> bool {
+fn is_reasoning(block: &Block<'_>) -> bool {
     matches!(&*block.kind, "thinking" | "redacted_thinking")
 }
 
 impl Block<'_> {
-    fn write_thought(&self, index: usize, json: &mut Json<'_>) {
+    fn write_reasoning(&self, index: usize, json: &mut Json<'_>) {
         let text: Vec<JsonStr<'_>> = self.thinking.into_iter().filter(|text| !text.is_empty()).collect();
         let Some(seal) = self.signature.or(self.data).filter(|seal| !seal.is_empty()) else {
             return seal::unsealed(&text, index, json);

@@ -5,7 +5,7 @@ use tidegate_json::Json;
 
 use crate::model::error::ErrorBody;
 
-/// The whole answer, or the data of the event that ends a stream.
+/// The whole response, or the data of the event that ends a stream.
 pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
     let mut out = b"{\"type\":\"error\",\"error\":{".to_vec();
     let mut error = Json::new(&mut out);
@@ -21,8 +21,8 @@ pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
 
 /// Ends a stream that failed.
 pub(crate) fn write_stream_error(body: &ErrorBody<'_>, out: &mut BytesMut) {
-    for piece in [b"event: error\ndata: ".as_slice(), &error(body), b"\n\n"] {
-        out.extend_from_slice(piece);
+    for chunk in [b"event: error\ndata: ".as_slice(), &error(body), b"\n\n"] {
+        out.extend_from_slice(chunk);
     }
 }
 

@@ -1,6 +1,6 @@
 //! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Members for the gateway, and members that the vendor is known to refuse, are removed from a request. An answer gets our identity, and the cost
+//! Fields for the gateway, and fields that the vendor is known to refuse, are removed from a request. A response gets our identity, and the cost
 //! at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     model::{
         api::Api,
-        call::{RequestFacts, Source, members, remove},
+        call::{RequestFacts, Source, fields, remove},
         change::{Change, SYSTEM_AS_USER},
         completion::Completion,
         delta::End,
@@ -35,14 +35,14 @@ use crate::{
     protocols::anthropic::provider,
 };
 
-/// Members for the gateway that chat completions do not know.
+/// Fields for the gateway that chat completions do not know.
 const GATEWAY: &str = "fallbacks";
 
 /// Whether the model accepts the request as it came. Other models get it as a chat completion, whose encoder knows how to replace what they do not
 /// accept.
 pub(crate) fn is_taken(source: &Source, target: &Target<'_>) -> bool {
     let body = &source.body;
-    let value = |name: &str| source.members.iter().find(|member| member.key.is(body, name)).map(|member| member.value.of(body));
+    let value = |name: &str| source.fields.iter().find(|field| field.key.is(body, name)).map(|field| field.value.of(body));
     let has = |name: &str, word: &[u8]| value(name).is_some_and(|value| memchr::memmem::find(value, word).is_some());
     match target.quirks.thinking {
         ThinkingStyle::None => value("thinking").is_none() || has("thinking", b"\"disabled\""),
@@ -65,16 +65,16 @@ pub(crate) fn encode(
     let needs_repair = history.may_have_foreign_signature
         || (history.may_have_foreign_blocks && quirks.strict_history)
         || (history.may_have_system_message && !quirks.late_system);
-    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
-    for member in &source.members {
-        let name = member.key.decode(body);
+    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.fields.len());
+    for json_field in &source.fields {
+        let name = json_field.key.decode(body);
         let refused = target.quirks.refuses(&name, || call.thinking());
-        let is_kept = match (&*name, member.field) {
-            _ if member.kind == Kind::Null || quirks.cloud_api.omits(&name) => false,
+        let is_kept = match (&*name, json_field.field) {
+            _ if json_field.kind == Kind::Null || quirks.cloud_api.omits(&name) => false,
             ("model" | "messages" | "max_tokens" | "stream" | "cache_control", _) => true,
             (GATEWAY, _) => {
                 // The vendor would choose a model that neither the key's policy nor the price table knows.
-                if member.kind == Kind::String {
+                if json_field.kind == Kind::String {
                     dropped.push(GATEWAY);
                 }
                 false
@@ -91,14 +91,14 @@ pub(crate) fn encode(
         };
         removed.push(!is_kept);
         match &*name {
-            "model" if is_kept => edits.replace(member.value, quoted(target.model)),
+            "model" if is_kept => edits.replace(json_field.value, quoted(target.model)),
             "metadata" => {
                 if let Some(user) = target.user {
-                    edits.replace(member.value, [b"{\"user_id\":".as_slice(), &quoted(user), b"}"].concat());
+                    edits.replace(json_field.value, [b"{\"user_id\":".as_slice(), &quoted(user), b"}"].concat());
                 }
             }
             "messages" if needs_repair => {
-                let repaired = history::repair(body, member.value, quirks, &mut edits);
+                let repaired = history::repair(body, json_field.value, quirks, &mut edits);
                 match repaired.map_err(|error| RequestError::invalid("messages", error.to_string()))? {
                     LateSystem::Unchanged => {}
                     LateSystem::AsUser => changed.push(Change { field: "messages", instead: SYSTEM_AS_USER }),
@@ -106,26 +106,26 @@ pub(crate) fn encode(
                 }
             }
             "max_tokens" if let Some(limit) = lowered => {
-                edits.replace(member.value, limit.to_string());
+                edits.replace(json_field.value, limit.to_string());
                 changed.push(Change::output_limit("max_tokens"));
             }
             // The thinking budget must stay below the output limit.
-            "thinking" if lowered.is_some_and(|limit| budget(member.value.of(body)) >= limit.into()) => return Ok(None),
+            "thinking" if lowered.is_some_and(|limit| budget(json_field.value.of(body)) >= limit.into()) => return Ok(None),
             _ => {}
         }
     }
-    remove(&source.members, &removed, &mut edits);
+    remove(&source.fields, &removed, &mut edits);
     let mut appended = Vec::new();
-    let mut members = Json::continuing(&mut appended);
+    let mut fields = Json::continuing(&mut appended);
     // A caller may name several models instead.
     if !source.has("model") && !quirks.cloud_api.omits("model") {
-        members.string_at("model", target.model);
+        fields.string_at("model", target.model);
     }
     if !source.has("max_tokens") {
         // The API demands `max_tokens`.
-        members.raw_at("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
+        fields.raw_at("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
     }
-    if let (Some(last), false) = (source.members.last(), appended.is_empty()) {
+    if let (Some(last), false) = (source.fields.last(), appended.is_empty()) {
         edits.insert(last.value.end, appended);
     }
     Ok(Some(UpstreamRequest {
@@ -134,7 +134,7 @@ pub(crate) fn encode(
         headers: provider::version(target).into_iter().collect(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     }))
 }
 
@@ -142,7 +142,7 @@ fn budget(thinking: &[u8]) -> u64 {
     Checked::alone(str::from_utf8(thinking).unwrap_or_default()).pick(["budget_tokens"])[0].parse().unwrap_or(0)
 }
 
-/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+/// The whole response of an upstream that speaks this API. `facts` are already known from it.
 pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
     let mut head = Vec::with_capacity(body.len() + 512);
     // The body was already read as JSON.
@@ -158,11 +158,11 @@ fn copy_message(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Re
     message.string_at("model", &stamp.model);
     message.string_at("provider", &stamp.provider);
     let mut usage = None;
-    for member in members(bytes, at)? {
-        match member.key.inner.of(bytes) {
+    for field in fields(bytes, at)? {
+        match field.key.inner.of(bytes) {
             b"id" | b"model" | b"provider" => {}
-            b"usage" if member.kind == Kind::Object => usage = Some(member.value),
-            _ => message.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+            b"usage" if field.kind == Kind::Object => usage = Some(field.value),
+            _ => message.copy_raw(field.key.outer().of(bytes), field.value.of(bytes)),
         }
     }
     Ok(usage)
@@ -204,11 +204,11 @@ impl Forwarder {
         data.push(b'{');
         let mut event = Json::new(&mut data);
         let mut theirs = None;
-        for member in members(&last, 0).unwrap_or_default() {
-            if member.key.is(&last, "usage") {
-                theirs = Some(member.value.of(&last));
+        for field in fields(&last, 0).unwrap_or_default() {
+            if field.key.is(&last, "usage") {
+                theirs = Some(field.value.of(&last));
             } else {
-                event.copy_raw(member.key.outer().of(&last), member.value.of(&last));
+                event.copy_raw(field.key.outer().of(&last), field.value.of(&last));
             }
         }
         usage::write_usage(event.key("usage"), end.facts.usage.as_ref(), theirs, end.closing);
@@ -220,8 +220,8 @@ impl Forwarder {
 
 /// The first event, with our identity.
 fn start(data: &[u8], stamp: &Stamp) -> Result<Option<BytesMut>, ScanError> {
-    let event = members(data, 0)?;
-    let Some(message) = event.iter().find(|member| member.kind == Kind::Object && member.key.is(data, "message")) else { return Ok(None) };
+    let event = fields(data, 0)?;
+    let Some(message) = event.iter().find(|field| field.kind == Kind::Object && field.key.is(data, "message")) else { return Ok(None) };
     let mut copy = Vec::with_capacity(data.len() + 256);
     if let Some(usage) = copy_message(data, message.value.start, stamp, &mut copy)? {
         Json::continuing(&mut copy).raw_at("usage", usage.of(data));

@@ -65,13 +65,12 @@ impl<'a> Repair<'a> {
     }
 
     fn message(&mut self, at: usize) -> Result<bool, ScanError> {
-        let members = self.body.members(at)?;
-        let Some((role_span, role)) = self.string(&members, "role") else { return Ok(true) };
-        let blocks =
-            members.iter().find(|member| member.kind == Kind::Array && member.key.is(self.body, "content")).map(|member| member.value);
+        let fields = self.body.fields(at)?;
+        let Some((role_span, role)) = self.string(&fields, "role") else { return Ok(true) };
+        let blocks = fields.iter().find(|field| field.kind == Kind::Array && field.key.is(self.body, "content")).map(|field| field.value);
         match (role.inner(), blocks) {
             ("system", _) if !self.quirks.late_system => {
-                if members.len() > 2 || !blocks.map_or(Ok(true), |blocks| self.is_only_text(blocks))? {
+                if fields.len() > 2 || !blocks.map_or(Ok(true), |blocks| self.is_only_text(blocks))? {
                     self.late_system = LateSystem::NotPlain;
                 } else if self.late_system == LateSystem::Unchanged {
                     self.late_system = LateSystem::AsUser;
@@ -89,7 +88,7 @@ impl<'a> Repair<'a> {
     }
 
     fn assistant_block(&mut self, at: usize) -> Result<bool, ScanError> {
-        let (block, is_strict) = (self.body.members(at)?, self.quirks.strict_history);
+        let (block, is_strict) = (self.body.fields(at)?, self.quirks.strict_history);
         Ok(match self.string(&block, "type").map(|(_, kind)| kind.inner()) {
             Some("thinking" | "redacted_thinking") => match self.string(&block, "signature").or_else(|| self.string(&block, "data")) {
                 Some((_, signature)) if !signature.is_empty() => !seal::is_marked(signature.inner()),
@@ -110,7 +109,7 @@ impl<'a> Repair<'a> {
     }
 
     fn user_block(&mut self, at: usize) -> Result<bool, ScanError> {
-        if let Some((span, id)) = self.string(&self.body.members(at)?, "tool_use_id") {
+        if let Some((span, id)) = self.string(&self.body.fields(at)?, "tool_use_id") {
             let id = id.decode();
             let accepted = self.calls.of_result(&id);
             self.rename(span, &id, &accepted);
@@ -133,8 +132,8 @@ impl<'a> Repair<'a> {
         Ok(true)
     }
 
-    fn string(&self, members: &[JsonField], name: &str) -> Option<(Span, JsonStr<'a>)> {
-        let member = members.iter().find(|member| member.kind == Kind::String && member.key.is(self.body, name))?;
-        Some((member.value, JsonStr::of(member.value.text(self.body))?))
+    fn string(&self, fields: &[JsonField], name: &str) -> Option<(Span, JsonStr<'a>)> {
+        let field = fields.iter().find(|field| field.kind == Kind::String && field.key.is(self.body, name))?;
+        Some((field.value, JsonStr::of(field.value.text(self.body))?))
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn write<'a>(
     };
     writer.json.open_object();
     for (name, _, value) in fields {
-        writer.member(&name, value)?;
+        writer.read_field(&name, value)?;
     }
     writer.write_thinking();
     writer.write_messages()?;
@@ -90,7 +90,7 @@ struct OutputConfig<'a> {
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, checked: Checked<'a>) -> Result<(), RequestError> {
+    fn read_field(&mut self, name: &str, checked: Checked<'a>) -> Result<(), RequestError> {
         let value = checked.get();
         match name {
             "messages" => self.messages = Some(checked),
@@ -181,7 +181,7 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    /// Writes the format that the answer must have.
+    /// Writes the format that the response must have.
     fn format(&mut self, path: &str, value: &str) -> Result<(), RequestError> {
         #[derive(Deserialize)]
         struct Format<'a> {
@@ -203,7 +203,7 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    /// Writes whether and how hard the model thinks. If the request does not mention thinking, the effort is about the length of the answer.
+    /// Writes whether and how hard the model thinks. If the request does not mention thinking, the effort is about the length of the response.
     fn write_thinking(&mut self) {
         let json = &mut self.json;
         let Some(thinking) = &self.thinking else {

@@ -1,4 +1,4 @@
-//! A whole answer.
+//! A whole response.
 
 use bytes::BytesMut;
 use tidegate_json::{Json, JsonStr};
@@ -16,8 +16,8 @@ use crate::{
     protocols::anthropic::provider::REASONING_FORMAT,
 };
 
-/// The answer up to its usage, without its closing brace. This API has only one choice.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
+/// The response up to its usage, without its closing brace. This API has only one choice.
+pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -28,7 +28,7 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, cho
     json.string_at("provider", &stamp.provider);
     json.array_at("content");
     if let Some(choice) = choices.first() {
-        write_thoughts(&choice.details, wanted.thoughts, &mut json);
+        write_reasoning(&choice.details, wanted.reasoning_visibility, &mut json);
         write_text(choice, &mut json);
         for call in &choice.calls {
             json.open_object();
@@ -46,9 +46,9 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, cho
 }
 
 /// Writes the thoughts. A seal that came as a block of its own belongs to the summary before it.
-fn write_thoughts(details: &[Detail<'_>], thoughts: ReasoningVisibility, json: &mut Json<'_>) {
+fn write_reasoning(details: &[Detail<'_>], reasoning_visibility: ReasoningVisibility, json: &mut Json<'_>) {
     let mut text: Vec<JsonStr<'_>> = Vec::new();
-    for detail in details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
+    for detail in details.iter().filter_map(|detail| detail.as_seen(reasoning_visibility)) {
         text.extend(detail.text());
         let mut sealed = BytesMut::new();
         if !seal::write(&detail, REASONING_FORMAT, &mut Json::new(&mut sealed)) {

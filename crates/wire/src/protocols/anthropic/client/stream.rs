@@ -59,7 +59,7 @@ impl StreamWriter {
         match delta {
             Delta::Text(text) => self.text(*text, out),
             Delta::Refusal(text) => self.text(Fragment::Literal(*text), out),
-            Delta::Reasoning(Some(detail)) => self.thought(detail, out),
+            Delta::Reasoning(Some(detail)) => self.write_reasoning(detail, out),
             Delta::CallBegins { index, id, name } => self.call_begins(*index, id, *name, out),
             Delta::CallArguments { index, arguments } => self.call_arguments(*index, *arguments, out),
             Delta::Call { index, call: Call { id, name, arguments } } => {
@@ -73,12 +73,12 @@ impl StreamWriter {
                 }
                 self.end_block(out);
             }
-            // This API has no place for pictures or probabilities, and the caller does not want to read a hidden thought.
+            // This API has no place for images or probabilities, and the caller does not want to read a hidden thought.
             Delta::Reasoning(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
         }
     }
 
-    /// Appends the last events: why the model stopped, and what the answer cost.
+    /// Appends the last events: why the model stopped, and what the response cost.
     pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
         self.begin(end.stamp, out);
         self.end_block(out);
@@ -116,7 +116,7 @@ impl StreamWriter {
         });
     }
 
-    fn begin_block(&mut self, open: Open, out: &mut BytesMut, members: impl FnOnce(&mut Json<'_>)) {
+    fn begin_block(&mut self, open: Open, out: &mut BytesMut, fields: impl FnOnce(&mut Json<'_>)) {
         self.end_block(out);
         let index = self.blocks;
         self.blocks += 1;
@@ -125,18 +125,18 @@ impl StreamWriter {
             json.key("index");
             json.integer(index);
             json.object_at("content_block");
-            members(json);
+            fields(json);
             json.close_object();
         });
     }
 
-    fn delta(&self, out: &mut BytesMut, kind: &str, members: impl FnOnce(&mut Json<'_>)) {
+    fn delta(&self, out: &mut BytesMut, kind: &str, fields: impl FnOnce(&mut Json<'_>)) {
         event(out, "content_block_delta", |json| {
             json.key("index");
             json.integer(self.blocks - 1);
             json.object_at("delta");
             json.string_at("type", kind);
-            members(json);
+            fields(json);
             json.close_object();
         });
     }
@@ -172,7 +172,7 @@ impl StreamWriter {
         });
     }
 
-    fn thought(&mut self, detail: &Detail<'_>, out: &mut BytesMut) {
+    fn write_reasoning(&mut self, detail: &Detail<'_>, out: &mut BytesMut) {
         let is_open = self.open == Open::Reasoning(detail.index);
         // A seal that comes as a block of its own belongs to the summary before it.
         let belongs = matches!(self.open, Open::Reasoning(_)) && detail.text().is_none();
@@ -243,7 +243,7 @@ fn write_call(id: &str, name: &str, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Writes the members of a citation. Clients need all of them.
+/// Writes the fields of a citation. Clients need all of them.
 pub(super) fn write_citation(annotation: &Annotation<'_>, json: &mut Json<'_>) {
     match annotation.source {
         Source::Url(url) => {
@@ -282,14 +282,14 @@ pub(super) fn stop(end: &End<'_>, out: &mut BytesMut) {
     out.extend_from_slice(&data);
 }
 
-fn event(out: &mut BytesMut, name: &'static str, members: impl FnOnce(&mut Json<'_>)) {
-    for piece in ["event: ", name, "\ndata: "] {
-        out.extend_from_slice(piece.as_bytes());
+fn event(out: &mut BytesMut, name: &'static str, fields: impl FnOnce(&mut Json<'_>)) {
+    for chunk in ["event: ", name, "\ndata: "] {
+        out.extend_from_slice(chunk.as_bytes());
     }
     let mut json = Json::new(out);
     json.open_object();
     json.string_at("type", name);
-    members(&mut json);
+    fields(&mut json);
     json.close_object();
     out.extend_from_slice(b"\n\n");
 }

@@ -12,7 +12,7 @@ use crate::model::{
 /// The first message if a conversation begins with the assistant; the API demands that the user speaks first.
 const OPENING: &str = "(continued)";
 
-/// Sent to a model that does not by itself continue an answer that the caller has begun.
+/// Sent to a model that does not by itself continue a response that the caller has begun.
 const GO_ON: &str = "Go on with your last message exactly where it ends. Do not repeat any of it.";
 
 /// Writes the conversation, and remembers what else the request needs because of it.
@@ -173,7 +173,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
 
     /// Thoughts first, then text, then calls: the order in which the API produces them.
     fn assistant(&mut self, index: usize, message: &Message<'_>, is_last: bool) -> Result<(), RequestError> {
-        self.thoughts(message.reasoning_details());
+        self.write_thinking_blocks(message.reasoning_details());
         let calls = message.tool_calls();
         if !calls.is_empty() {
             self.calls.begin();
@@ -200,7 +200,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
         Ok(())
     }
 
-    /// Writes the beginning of an answer. The API refuses it if it ends with white space.
+    /// Writes the beginning of a response. The API refuses it if it ends with white space.
     fn write_prefill(&mut self, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
         let decoded = text.decode();
         let trimmed = decoded.trim_end();
@@ -216,27 +216,27 @@ impl<'j, 'b> Conversation<'j, 'b> {
 
     /// Sends back the blocks of thought that this API has signed. A caller who streams may return a block in the deltas in which it came; deltas
     /// with the same index are joined, up to the signature that ends the block.
-    fn thoughts(&mut self, details: &[ReasoningDetail<'_>]) {
-        let mut pieces: Vec<JsonStr<'_>> = Vec::new();
+    fn write_thinking_blocks(&mut self, details: &[ReasoningDetail<'_>]) {
+        let mut chunks: Vec<JsonStr<'_>> = Vec::new();
         let mut index = None;
         for detail in details.iter().filter(|detail| detail.is_of(REASONING_FORMAT)) {
             match detail.kind.as_deref() {
                 Some("reasoning.text") => {
                     if detail.index != index {
-                        pieces.clear();
+                        chunks.clear();
                         index = detail.index;
                     }
-                    pieces.extend(detail.text);
+                    chunks.extend(detail.text);
                     let Some(signature) = detail.signature.filter(|signature| !signature.is_empty()) else {
                         continue;
                     };
                     self.open_block(Speaker::Assistant);
                     self.json.string_at("type", "thinking");
                     self.json.key("thinking");
-                    self.json.joined(&pieces);
+                    self.json.joined(&chunks);
                     self.json.literal_at("signature", signature);
                     self.json.close_object();
-                    pieces.clear();
+                    chunks.clear();
                 }
                 Some("reasoning.encrypted") => {
                     let Some(data) = detail.data else { continue };
@@ -292,7 +292,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
         Ok(())
     }
 
-    /// Writes the members of a block for `part`, without its cache marker.
+    /// Writes the fields of a block for `part`, without its cache marker.
     fn part(&mut self, part: &Part<'_>, name: Option<JsonStr<'_>>, index: usize, at: usize) -> Result<(), RequestError> {
         let path = |field: &str| format!("messages[{index}].content[{at}].{field}");
         match (&*part.kind, part) {
@@ -351,7 +351,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
     }
 }
 
-/// The texts of the assistant. Pictures and other media that the model itself has made cannot be sent back to this API.
+/// The texts of the assistant. Images and other media that the model itself has made cannot be sent back to this API.
 fn spoken<'m, 'a>(message: &'m Message<'a>) -> Vec<CachedText<'m, 'a>> {
     match &message.content {
         None => Vec::new(),
@@ -369,7 +369,7 @@ fn is_blank_text(part: &Part<'_>) -> bool {
     part.text.is_some_and(JsonStr::is_blank)
 }
 
-/// Writes the members of a text block. A name is put before the text, because this API has no field for it.
+/// Writes the fields of a text block. A name is put before the text, because this API has no field for it.
 pub(super) fn write_text(json: &mut Json<'_>, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
     json.string_at("type", "text");
     json.key("text");

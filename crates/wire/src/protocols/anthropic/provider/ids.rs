@@ -1,6 +1,6 @@
 //! Ids of calls in the form that this API accepts: letters, digits, `_` and `-`, and no id twice in a conversation.
 //!
-//! Ids of other vendors contain other characters, some servers begin to count at zero in every answer, and some leave the id empty. A call and its
+//! Ids of other vendors contain other characters, some servers begin to count at zero in every response, and some leave the id empty. A call and its
 //! result always get the same new id.
 
 use std::{borrow::Cow, collections::HashSet};

@@ -1,4 +1,4 @@
-//! Writes pictures and documents as blocks with a source. All functions here write the members of an open block and leave it open, because a cache
+//! Writes images and documents as blocks with a source. All functions here write the fields of an open block and leave it open, because a cache
 //! mark may follow. The errors say what is wrong with the address.
 
 use base64::Engine as _;

@@ -9,7 +9,7 @@ use super::{
     content::{self, Conversation},
     structured::Output,
     system,
-    thinking::{Mode, Plan, Room, has_signed_thoughts},
+    thinking::{Mode, Plan, Room, has_signed_reasoning},
 };
 use crate::model::{
     api::Api,
@@ -26,7 +26,7 @@ use crate::model::{
 const DEFAULT_VERSION: &str = "2023-06-01";
 
 /// Needed to tell the API what to do with thoughts that do not fit the conversation.
-const THOUGHTS_BETA: HeaderValue = HeaderValue::from_static("thinking-binding-controls-2026-08-01");
+const THINKING_BINDING_BETA: HeaderValue = HeaderValue::from_static("thinking-binding-controls-2026-08-01");
 
 /// Needed to refer to files stored at the upstream.
 const FILES_BETA: HeaderValue = HeaderValue::from_static("files-api-2025-04-14");
@@ -49,10 +49,10 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
         headers.push((BETA_HEADER, FILES_BETA));
     }
     if encoder.binds_thoughts {
-        headers.push((BETA_HEADER, THOUGHTS_BETA));
+        headers.push((BETA_HEADER, THINKING_BINDING_BETA));
     }
     let (dropped, changed) = encoder.parameters.into_notes();
-    Ok(UpstreamRequest { path: path(target), body: smallvec![body.freeze()], headers, dropped, changed, answer_fits: true })
+    Ok(UpstreamRequest { path: path(target), body: smallvec![body.freeze()], headers, dropped, changed, response_fits: true })
 }
 
 /// The path of the request.
@@ -130,11 +130,11 @@ impl<'r, 'a> Encoder<'r, 'a> {
             let Change { field, instead } = Change::output_limit("max_tokens");
             parameters.change(field, instead);
         }
-        // A caller of the same API gets the answer as it comes, and would see the tool that is used for structured output.
+        // A caller of the same API gets the response as it comes, and would see the tool that is used for structured output.
         let is_seen = call.api() == Api::Messages && call.is_as_sent();
         let can_force = tools.is_empty() && !plan.thinks() && can_be_forced && !is_seen;
         let output = Output::choose(request, &mut parameters, quirks, can_force)?;
-        let binds_thoughts = quirks.binds_thoughts && plan.mode != Mode::BetweenTools && has_signed_thoughts(request);
+        let binds_thoughts = quirks.binds_thoughts && plan.mode != Mode::BetweenTools && has_signed_reasoning(request);
         Ok(Encoder { request, target, parameters, plan, binds_thoughts, tools, only_called_before: false, tool_choice, demand, output })
     }
 

@@ -1,4 +1,4 @@
-//! Reads a whole answer.
+//! Reads a whole response.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use tidegate_json::{JsonStr, Text};
 
 use super::{
-    ANSWER_TOOL, REASONING_FORMAT, finish_reason,
+    OUTPUT_TOOL, REASONING_FORMAT, finish_reason,
     usage::{Counts, Reported},
 };
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
     protocols::anthropic::client,
 };
 
-/// Translates the upstream's answer.
+/// Translates the upstream's response.
 pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let mut reduced = Vec::new();
     let message: Message<'_> = unknown::parse(&body, &mut reduced, KNOWN_TYPES)
@@ -121,8 +121,8 @@ impl<'a> Block<'a> {
     }
 
     /// Whether this is the tool that is used for structured output.
-    pub(super) fn is_answer(&self) -> bool {
-        self.name.is_some_and(|name| name.inner() == ANSWER_TOOL)
+    pub(super) fn is_output(&self) -> bool {
+        self.name.is_some_and(|name| name.inner() == OUTPUT_TOOL)
     }
 }
 
@@ -151,7 +151,7 @@ pub(super) struct Citation<'a> {
 }
 
 impl<'a> Citation<'a> {
-    /// The source in the caller's form. `range` is the part of the answer that it supports, in characters.
+    /// The source in the caller's form. `range` is the part of the response that it supports, in characters.
     pub(super) fn annotation(&self, range: (u64, u64)) -> Option<Annotation<'a>> {
         let source = match (self.url.or(self.source), self.document_index) {
             (Some(url), _) => Source::Url(url),
@@ -165,7 +165,7 @@ impl<'a> Citation<'a> {
 impl<'a> Message<'a> {
     fn into_choice(self) -> Choice<'a> {
         let mut choice = Choice::default();
-        let mut answered = false;
+        let mut has_output = false;
         let mut counted = Counted::default();
         for block in &self.content {
             let index = u32::try_from(choice.details.len()).unwrap_or(u32::MAX);
@@ -185,8 +185,8 @@ impl<'a> Message<'a> {
                     let body = DetailBody::Encrypted { data, id: None };
                     choice.details.push(Detail { body, format: REASONING_FORMAT, index });
                 }
-                "tool_use" if block.is_answer() => {
-                    answered = true;
+                "tool_use" if block.is_output() => {
+                    has_output = true;
                     choice.text.extend(block.input.map(|input| Fragment::Json(input.get())));
                 }
                 "tool_use" => {
@@ -201,25 +201,25 @@ impl<'a> Message<'a> {
             }
         }
         choice.native_finish = self.stop_reason;
-        choice.finish = self.stop_reason.map(|native| normal_finish(native, answered, !choice.calls.is_empty()));
+        choice.finish = self.stop_reason.map(|native| normal_finish(native, has_output, !choice.calls.is_empty()));
         choice.refusal = self.stop_details.and_then(|details| details.explanation);
         choice
     }
 }
 
 /// A model that "called" the tool for structured output has simply answered. Some copies of the API end tool calls with `end_turn`.
-pub(super) fn normal_finish(native: JsonStr<'_>, answered: bool, has_calls: bool) -> FinishReason {
+pub(super) fn normal_finish(native: JsonStr<'_>, has_output: bool, has_calls: bool) -> FinishReason {
     match finish_reason(native.inner()) {
-        FinishReason::ToolCalls if answered => FinishReason::Stop,
+        FinishReason::ToolCalls if has_output => FinishReason::Stop,
         FinishReason::Stop if has_calls => FinishReason::ToolCalls,
         reason => reason,
     }
 }
 
-/// The length of the first pieces of a choice's text, so that each piece is measured once.
+/// The length of the first chunks of a choice's text, so that each chunk is measured once.
 #[derive(Default)]
 struct Counted {
-    pieces: usize,
+    chunks: usize,
     characters: u64,
 }
 
@@ -227,14 +227,14 @@ fn annotate<'a>(choice: &mut Choice<'a>, counted: &mut Counted, text: JsonStr<'a
     if citations.is_empty() {
         return;
     }
-    let characters = |piece: &Fragment<'_>| piece.decode().chars().count() as u64;
-    let start = counted.characters + choice.text[counted.pieces..].iter().map(characters).sum::<u64>();
-    *counted = Counted { pieces: choice.text.len(), characters: start };
+    let characters = |chunk: &Fragment<'_>| chunk.decode().chars().count() as u64;
+    let start = counted.characters + choice.text[counted.chunks..].iter().map(characters).sum::<u64>();
+    *counted = Counted { chunks: choice.text.len(), characters: start };
     let end = start + characters(&Fragment::Literal(text));
     choice.annotations.extend(citations.iter().filter_map(|citation| citation.annotation((start, end))));
 }
 
-/// The `error` object that replaces an answer or ends a stream.
+/// The `error` object that replaces a response or ends a stream.
 #[derive(Debug, Deserialize)]
 pub(super) struct ErrorDetail<'a> {
     #[serde(borrow, default, rename = "type")]

@@ -1,4 +1,4 @@
-//! Writes how tokens are sampled and where the answer stops, as far as callers can set that for the model.
+//! Writes how tokens are sampled and where the response stops, as far as callers can set that for the model.
 
 use tidegate_json::Json;
 

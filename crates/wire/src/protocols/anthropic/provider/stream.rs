@@ -31,7 +31,7 @@ pub(crate) struct EventDecoder {
     /// Number of blocks of thought that have begun.
     details: u32,
     /// Whether the tool for structured output was "called".
-    answered: bool,
+    has_output: bool,
     ended: bool,
 }
 
@@ -43,7 +43,7 @@ enum Open {
     Plain,
     /// A thought with this index.
     Reasoning(u32),
-    /// A call, or the structured answer if `index` is `None`. `whole` is written at the end if no delta of the arguments came: a call without
+    /// A call, or the structured response if `index` is `None`. `whole` is written at the end if no delta of the arguments came: a call without
     /// arguments still has `{}`, and some vendors send all arguments at the start.
     Arguments { index: Option<u32>, begun: bool, whole: Box<str> },
 }
@@ -163,14 +163,14 @@ impl EventDecoder {
         let thinking = delta.thinking.filter(|text| !text.is_empty());
         let signature = delta.signature.filter(|signature| !signature.is_empty());
         if thinking.is_some() || signature.is_some() {
-            self.thought(at, thinking, signature);
+            self.write_reasoning(at, thinking, signature);
         }
         if let Some(annotation) = delta.citation.as_ref().and_then(|citation| citation.annotation((0, 0))) {
             at.annotations(&[annotation]);
         }
     }
 
-    fn thought(&mut self, at: &mut Position<'_>, text: Option<JsonStr<'_>>, signature: Option<JsonStr<'_>>) {
+    fn write_reasoning(&mut self, at: &mut Position<'_>, text: Option<JsonStr<'_>>, signature: Option<JsonStr<'_>>) {
         let Open::Reasoning(index) = self.block else {
             return;
         };
@@ -191,7 +191,7 @@ impl EventDecoder {
                 let thinking = block.thinking.filter(|text| !text.is_empty());
                 let signature = block.signature.filter(|signature| !signature.is_empty());
                 if thinking.is_some() || signature.is_some() {
-                    self.thought(at, thinking, signature);
+                    self.write_reasoning(at, thinking, signature);
                 }
             }
             "redacted_thinking" => {
@@ -202,8 +202,8 @@ impl EventDecoder {
             }
             "tool_use" => {
                 let whole = block.input.map_or("{}", RawValue::get).into();
-                if block.is_answer() {
-                    self.answered = true;
+                if block.is_output() {
+                    self.has_output = true;
                     self.block = Open::Arguments { index: None, begun: false, whole };
                     return;
                 }
@@ -232,13 +232,13 @@ impl EventDecoder {
     }
 
     fn message_delta(&mut self, at: &mut Position<'_>, delta: &Delta<'_>) {
-        // Some vendors repeat the reason with the final counts, but the answer ends only once.
+        // Some vendors repeat the reason with the final counts, but the response ends only once.
         let Some(native) = delta.stop_reason.filter(|_| at.facts.finish_reason.is_none()) else {
             return;
         };
         let refusal = delta.stop_details.as_ref().and_then(|details| details.explanation);
         at.facts.stop_sequence = delta.stop_sequence.as_deref().map(Into::into);
-        at.finish(normal_finish(native, self.answered, self.calls > 0), native, refusal);
+        at.finish(normal_finish(native, self.has_output, self.calls > 0), native, refusal);
     }
 
     fn next_detail(&mut self) -> u32 {

@@ -1,4 +1,4 @@
-//! Decides how an answer in a certain format is obtained. The documentation of the parent module gives the reasons.
+//! Decides how a response in a certain format is obtained. The documentation of the parent module gives the reasons.
 
 use std::borrow::Cow;
 
@@ -10,7 +10,7 @@ use crate::model::{
     schema::{Closed, closed},
 };
 
-/// How the answer is obtained in the wanted format.
+/// How the response is obtained in the wanted format.
 pub(super) enum Output<'r, 'a> {
     /// No format was asked for.
     Free,
@@ -76,7 +76,7 @@ impl<'r, 'a> Output<'r, 'a> {
         Ok(Some(Output::Native(Cow::Owned(schema))))
     }
 
-    /// The sentence to add to the system prompt, if the answer is obtained like that.
+    /// The sentence to add to the system prompt, if the response is obtained like that.
     pub(super) fn instruction(&self) -> Option<String> {
         match self {
             Output::Instruction(schema) => Some(in_words(*schema)),

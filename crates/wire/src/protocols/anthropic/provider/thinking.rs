@@ -10,7 +10,7 @@ use crate::model::{
 /// The budgets that the API accepts; the output limit must be larger than the budget.
 const BUDGET: Bounds = Bounds { least: 1024, most: 128_000 };
 
-/// Output limit if neither the caller nor the catalogue gives one; the API demands a number. Every model since 3.5 can write this much.
+/// Output limit if neither the caller nor the catalog gives one; the API demands a number. Every model since 3.5 can write this much.
 pub(crate) const DEFAULT_MAX_TOKENS: u32 = 8192;
 
 /// What to write.
@@ -25,7 +25,7 @@ pub(super) struct Plan {
     pub(super) changed: bool,
 }
 
-/// How many tokens there are for an answer.
+/// How many tokens there are for a response.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Room {
     /// Most tokens that the endpoint writes.
@@ -68,7 +68,7 @@ impl Plan {
             Plan { mode: Mode::Adaptive, max_tokens, effort: Some(nearest), dropped: false, changed: nearest != effort }
         };
         let by_budget = |budget: u32| {
-            if !continues_thought(request) || is_prefilled(request) {
+            if !continues_reasoning(request) || is_prefilled(request) {
                 return plain(Mode::Absent, true);
             }
             with_budget(BUDGET.clamp(budget), stated, cap)
@@ -105,19 +105,19 @@ fn with_budget(budget: u32, stated: Option<u32>, cap: Option<u32>) -> Plan {
     if max_tokens <= BUDGET.least {
         return Plan { mode: Mode::Absent, max_tokens, effort: None, dropped: true, changed: false };
     }
-    // The largest share that an effort can have, so that some room for the answer remains.
+    // The largest share that an effort can have, so that some room for the response remains.
     let most = Effort::Max.budget(max_tokens, BUDGET);
     Plan { mode: Mode::Enabled { budget: budget.min(most) }, max_tokens, effort: None, dropped: false, changed: false }
 }
 
 /// Whether the model may think in the rest of the current turn. With a budget, the API demands that a turn with tool calls begins with the thought
 /// that led to them. If the caller did not send it back, the model must not think until the next turn.
-fn continues_thought(request: &Request<'_>) -> bool {
+fn continues_reasoning(request: &Request<'_>) -> bool {
     let mut calls = false;
     for message in request.messages.iter().rev() {
         match message.role {
             Role::User => break,
-            Role::Assistant if has_thought(message) => return true,
+            Role::Assistant if has_reasoning(message) => return true,
             Role::Assistant => calls |= !message.tool_calls().is_empty(),
             Role::System | Role::Developer | Role::Tool | Role::Function => {}
         }
@@ -126,15 +126,15 @@ fn continues_thought(request: &Request<'_>) -> bool {
 }
 
 /// Whether the caller sends back a signed thought.
-pub(super) fn has_signed_thoughts(request: &Request<'_>) -> bool {
-    request.messages.iter().any(has_thought)
+pub(super) fn has_signed_reasoning(request: &Request<'_>) -> bool {
+    request.messages.iter().any(has_reasoning)
 }
 
-fn has_thought(message: &Message<'_>) -> bool {
+fn has_reasoning(message: &Message<'_>) -> bool {
     message.reasoning_details().iter().any(|detail| detail.is_of(REASONING_FORMAT) && (detail.signature.is_some() || detail.data.is_some()))
 }
 
-/// Whether the caller has already begun the assistant's answer.
+/// Whether the caller has already begun the assistant's response.
 fn is_prefilled(request: &Request<'_>) -> bool {
     request.turns().last().is_some_and(|(_, last)| last.role == Role::Assistant)
 }
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn tool_turn_without_its_thought_pauses_a_budget() {
+    fn tool_turn_without_its_reasoning_pauses_a_budget() {
         let body = r#"{"messages":[{"role":"user","content":"x"},
             {"role":"assistant","tool_calls":[{"id":"a","function":{"name":"f","arguments":"{}"}}]},
             {"role":"tool","tool_call_id":"a","content":"1"}],"max_tokens":9000,"reasoning":{"enabled":true}}"#;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde::de::IgnoredAny;
 use tidegate_json::{Json, JsonStr};
 
-use super::{ANSWER_TOOL, content, request::Encoder, structured::Output};
+use super::{OUTPUT_TOOL, content, request::Encoder, structured::Output};
 use crate::model::{
     canonical::{NamedSchema, ToolChoice},
     error::RequestError,
@@ -17,12 +17,12 @@ impl<'a> Encoder<'_, 'a> {
     /// Writes `tools`: the caller's tools, the web search that the API runs itself, and the tool for structured output.
     pub(super) fn write_tools(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
         let search = self.parameters.take("web_search_options", self.request.web_search_options).is_some();
-        let answer = match &self.output {
+        let response = match &self.output {
             Output::Tool(schema) => Some(*schema),
             Output::Free | Output::Native(_) | Output::Instruction(_) => None,
         };
-        let called = if self.tools.is_empty() && !search && answer.is_none() { self.called_before() } else { Vec::new() };
-        if self.tools.is_empty() && !search && answer.is_none() && called.is_empty() {
+        let called = if self.tools.is_empty() && !search && response.is_none() { self.called_before() } else { Vec::new() };
+        if self.tools.is_empty() && !search && response.is_none() && called.is_empty() {
             return Ok(());
         }
         self.only_called_before = !called.is_empty();
@@ -57,9 +57,9 @@ impl<'a> Encoder<'_, 'a> {
             json.string_at("name", "web_search");
             json.close_object();
         }
-        if let Some(schema) = answer {
+        if let Some(schema) = response {
             json.open_object();
-            json.string_at("name", ANSWER_TOOL);
+            json.string_at("name", OUTPUT_TOOL);
             json.key("description");
             match schema.and_then(|schema| schema.description) {
                 Some(description) => json.literal(description),
@@ -74,7 +74,7 @@ impl<'a> Encoder<'_, 'a> {
     }
 
     /// Names of the tools that were called earlier. The API refuses calls and results of tools that are not defined, but callers often offer no
-    /// tools when they want the final answer.
+    /// tools when they want the final response.
     fn called_before(&self) -> Vec<JsonStr<'a>> {
         let mut seen = HashSet::new();
         let names = self.request.turns().flat_map(|(_, message)| message.tool_calls()).map(|call| call.function.name);
@@ -92,11 +92,11 @@ impl<'a> Encoder<'_, 'a> {
         if let Output::Tool(_) = self.output {
             json.object_at("tool_choice");
             json.string_at("type", "tool");
-            json.string_at("name", ANSWER_TOOL);
+            json.string_at("name", OUTPUT_TOOL);
             json.close_object();
             return;
         }
-        // The API always accepts this, whatever the catalogue says about the endpoint.
+        // The API always accepts this, whatever the catalog says about the endpoint.
         let serial = self.request.parallel_tool_calls == Some(false) && !self.tools.is_empty();
         let kind = match (&self.tool_choice, serial) {
             (None, false) => return,
@@ -167,13 +167,13 @@ impl<'a> Encoder<'_, 'a> {
         if probe.kind.is_some() {
             return json.raw(schema);
         }
-        let members = schema[1..].trim_start();
-        if members.starts_with('}') {
+        let fields = schema[1..].trim_start();
+        if fields.starts_with('}') {
             return json.raw(ANY_OBJECT);
         }
         json.open_object();
         json.string_at("type", "object");
-        json.raw(members);
+        json.raw(fields);
     }
 }
 

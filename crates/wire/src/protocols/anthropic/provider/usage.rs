@@ -10,7 +10,7 @@ use tidegate_ledger::Usage;
 
 use crate::model::facts::{Facts, Step};
 
-/// The `usage` object of an answer or of a stream event. A stream reports twice: the input tokens with the first event, and all counts, as totals,
+/// The `usage` object of a response or of a stream event. A stream reports twice: the input tokens with the first event, and all counts, as totals,
 /// with the last one.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Reported<'a> {

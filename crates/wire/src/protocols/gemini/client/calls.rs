@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use tidegate_json::{Json, JsonStr, scan::Checked};
 
-use super::object::{members, string};
+use super::object::{fields, string};
 use crate::model::{at::At, call::Untranslatable, content::Fragment, error::RequestError, facts::OWN_CALL_ID, keyed_queue::KeyedQueue};
 
 /// A call that the model made.
@@ -13,7 +13,7 @@ pub(super) struct Call<'a> {
     name: JsonStr<'a>,
     /// The arguments as a JSON object.
     arguments: &'a str,
-    answered: bool,
+    has_result: bool,
 }
 
 /// What a function gave back.
@@ -21,15 +21,15 @@ pub(super) struct Response<'a> {
     pub(super) id: Option<Cow<'a, str>>,
     pub(super) name: Option<Cow<'a, str>>,
     pub(super) output: Fragment<'a>,
-    /// Pictures and files, as a JSON list.
+    /// Images and files, as a JSON list.
     pub(super) parts: Option<Checked<'a>>,
 }
 
 /// Reads a call. `place` is the index of its content, and of the part within that content.
 pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, lost: &mut Untranslatable) -> Result<Call<'a>, RequestError> {
     let (mut id, mut name, mut arguments) = (None, None, "{}");
-    for (member, value) in members(raw, at)? {
-        match &*member {
+    for (field, value) in fields(raw, at)? {
+        match &*field {
             "id" => id = Some(string(value, &At::JsonField(at, "id"))?.decode()),
             "name" => name = Some(string(value, &At::JsonField(at, "name"))?),
             "args" if value.starts_with('{') => arguments = value.get(),
@@ -41,14 +41,14 @@ pub(super) fn read<'a>(raw: Checked<'a>, place: (usize, usize), at: &At<'_>, los
     let id = id.filter(|id| !id.is_empty());
     // The id is the same in every turn, so that the beginning of the prompt does not change and the prompt cache can be used.
     let id = id.map_or_else(|| format!("{OWN_CALL_ID}{}_{}", place.0, place.1), Cow::into_owned);
-    Ok(Call { id, name, arguments, answered: false })
+    Ok(Call { id, name, arguments, has_result: false })
 }
 
 /// Reads a result.
 pub(super) fn read_response<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Result<Response<'a>, RequestError> {
     let mut response = Response { id: None, name: None, output: Fragment::Json("{}"), parts: None };
-    for (member, value) in members(raw, at)? {
-        match &*member {
+    for (field, value) in fields(raw, at)? {
+        match &*field {
             "id" => response.id = Some(string(value, &At::JsonField(at, "id"))?.decode()),
             "name" => response.name = Some(string(value, &At::JsonField(at, "name"))?.decode()),
             "response" => response.output = output(value, &At::JsonField(at, "response"))?,
@@ -59,10 +59,10 @@ pub(super) fn read_response<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untran
     Ok(response)
 }
 
-/// The result as the text that other APIs expect. An object whose only member is the text `output` stands for that text.
+/// The result as the text that other APIs expect. An object whose only field is the text `output` stands for that text.
 fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fragment<'a>, RequestError> {
-    let members = members(raw, at)?;
-    let text = match members.as_slice() {
+    let fields = fields(raw, at)?;
+    let text = match fields.as_slice() {
         [(name, text)] if name == "output" => JsonStr::of(text.get()),
         _ => None,
     };
@@ -91,8 +91,8 @@ impl<'a> OpenCalls<'a> {
     }
 
     /// Assigns a result to the first call without a result that has its id, or else to the first that has its name.
-    pub(super) fn answer(&mut self, id: Option<Cow<'a, str>>, name: Option<Cow<'a, str>>) -> Option<&Call<'a>> {
-        while self.calls.get(self.next)?.answered {
+    pub(super) fn match_result(&mut self, id: Option<Cow<'a, str>>, name: Option<Cow<'a, str>>) -> Option<&Call<'a>> {
+        while self.calls.get(self.next)?.has_result {
             self.next += 1;
         }
         let next = &self.calls[self.next];
@@ -101,7 +101,7 @@ impl<'a> OpenCalls<'a> {
             (None, name) => name.as_deref() == Some(next.name.inner()) && !next.name.inner().contains('\\'),
         };
         let at = if is_next { self.next } else { self.look_up(id, name)? };
-        self.calls[at].answered = true;
+        self.calls[at].has_result = true;
         Some(&self.calls[at])
     }
 
@@ -111,7 +111,7 @@ impl<'a> OpenCalls<'a> {
             let by_id = calls.iter().map(|call| call.id.clone().into()).zip(0..).collect();
             Box::new(Index { by_id, by_name: calls.iter().map(|call| call.name.decode()).zip(0..).collect() })
         });
-        let first_open = |queue: &mut KeyedQueue<_, usize>, key| std::iter::from_fn(|| queue.pop(&key)).find(|at| !calls[*at].answered);
+        let first_open = |queue: &mut KeyedQueue<_, usize>, key| std::iter::from_fn(|| queue.pop(&key)).find(|at| !calls[*at].has_result);
         id.and_then(|id| first_open(&mut index.by_id, id)).or_else(|| first_open(&mut index.by_name, name?))
     }
 }

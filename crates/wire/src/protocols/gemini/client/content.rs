@@ -1,6 +1,6 @@
 //! Reads the contents with their parts, and writes them as the messages of a chat completion.
 //!
-//! Clients keep a streamed answer as one content for each chunk, so contents of the model that follow one another are joined into one message.
+//! Clients keep a streamed response as one content for each chunk, so contents of the model that follow one another are joined into one message.
 //! Calls may come without ids; a result then belongs to a call by its name and order.
 
 use smallvec::SmallVec;
@@ -10,7 +10,7 @@ use super::{
     History,
     calls::{self, Call, OpenCalls},
     media,
-    object::{elements, members, string},
+    object::{elements, fields, string},
     signature,
 };
 use crate::{
@@ -51,7 +51,7 @@ enum Data<'a> {
 struct Turn<'a> {
     has_begun: bool,
     text: Vec<JsonStr<'a>>,
-    thoughts: Vec<Reasoning<'a>>,
+    reasoning_blocks: Vec<Reasoning<'a>>,
     /// Thoughts for which a signature may still follow.
     thinking: Vec<JsonStr<'a>>,
     calls: Vec<Call<'a>>,
@@ -94,7 +94,7 @@ pub(super) fn write(
 pub(super) fn write_system(raw: Checked<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let top = At::Top("systemInstruction");
     let mut texts = Vec::new();
-    for (name, parts) in members(raw, &top)?.iter().filter(|(name, _)| name == "parts") {
+    for (name, parts) in fields(raw, &top)?.iter().filter(|(name, _)| name == "parts") {
         let at = At::JsonField(&top, name);
         for (index, part) in elements(*parts, &at)?.enumerate() {
             let part = read_part(part, &At::Element(&at, index), lost)?;
@@ -127,7 +127,7 @@ struct Messages<'w, 'b, 'a> {
 impl<'a> Messages<'_, '_, 'a> {
     fn content(&mut self, raw: Checked<'a>, index: usize, at: &At<'_>) -> Result<(), RequestError> {
         let (mut of_model, mut parts) = (false, SmallVec::<[Part<'a>; 2]>::new());
-        for (name, value) in members(raw, at)? {
+        for (name, value) in fields(raw, at)? {
             let at = At::JsonField(at, &name);
             match &*name {
                 "role" => {
@@ -200,7 +200,7 @@ impl<'a> Messages<'_, '_, 'a> {
         let calls::Response { id, name, output, parts } = calls::read_response(raw, at, self.lost)?;
         let call = self
             .calls
-            .answer(id, name)
+            .match_result(id, name)
             .ok_or_else(|| at.invalid("answers no `functionCall` of the model's turn before it, by `id` or by `name`"))?;
         self.json.open_object();
         self.json.string_at("role", "tool");
@@ -256,12 +256,12 @@ impl<'a> Messages<'_, '_, 'a> {
                         At::JsonField(&At::Element(at, number), "functionResponse").invalid("belongs to a content with the role `user`")
                     );
                 }
-                // Chat completions have no place for pictures that the model itself has made.
+                // Chat completions have no place for images that the model itself has made.
                 Data::Inline(_) | Data::File(_) => self.lost.note("contents"),
             }
             if let Some(signature) = part.signature.filter(|signature| !signature.is_empty() && signature.inner() != FOREIGN_CALL) {
                 let text = std::mem::take(&mut self.turn.thinking);
-                self.turn.thoughts.push(Reasoning { text, signature: Some(signature), call: called });
+                self.turn.reasoning_blocks.push(Reasoning { text, signature: Some(signature), call: called });
             }
         }
         Ok(())
@@ -269,12 +269,12 @@ impl<'a> Messages<'_, '_, 'a> {
 
     /// Writes everything that the model has said in this turn as one message.
     fn end_turn(&mut self) {
-        let Turn { has_begun, text, mut thoughts, thinking, calls } = std::mem::take(&mut self.turn);
+        let Turn { has_begun, text, mut reasoning_blocks, thinking, calls } = std::mem::take(&mut self.turn);
         if !has_begun {
             return;
         }
         if !thinking.is_empty() {
-            thoughts.push(Reasoning { text: thinking, signature: None, call: None });
+            reasoning_blocks.push(Reasoning { text: thinking, signature: None, call: None });
         }
         let json = &mut *self.json;
         json.open_object();
@@ -285,9 +285,9 @@ impl<'a> Messages<'_, '_, 'a> {
         } else {
             json.joined(&text)
         }
-        if !thoughts.is_empty() {
+        if !reasoning_blocks.is_empty() {
             json.array_at("reasoning_details");
-            thoughts.iter().enumerate().for_each(|(index, thought)| thought.write(index, json));
+            reasoning_blocks.iter().enumerate().for_each(|(index, thought)| thought.write(index, json));
             json.close_array();
         }
         if !calls.is_empty() {
@@ -325,7 +325,7 @@ impl Reasoning<'_> {
 
 fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Result<Part<'a>, RequestError> {
     let mut part = Part::default();
-    for (name, value) in members(raw, at)? {
+    for (name, value) in fields(raw, at)? {
         let data = match &*name {
             "text" => {
                 part.text = Some(string(value, &At::JsonField(at, &name))?);
@@ -345,7 +345,7 @@ fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Re
             "functionResponse" => Data::Response(value),
             "inlineData" => Data::Inline(value),
             "fileData" => Data::File(value),
-            // Steps of tools that Google ran itself, and how precisely a picture is to be read.
+            // Steps of tools that Google ran itself, and how precisely an image is to be read.
             _ => {
                 lost.note("contents");
                 continue;

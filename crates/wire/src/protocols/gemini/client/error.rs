@@ -6,7 +6,7 @@ use tidegate_json::Json;
 use super::frames::Frames;
 use crate::model::{api::Framing, error::ErrorBody};
 
-/// The error as a whole answer.
+/// The error as a whole response.
 pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
     let mut out = b"{\"error\":{".to_vec();
     let mut error = Json::new(&mut out);

@@ -1,6 +1,6 @@
 //! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Members for the gateway, and members that the model is known to refuse, are removed from a request. An answer gets our identity, and the cost
+//! Fields for the gateway, and fields that the model is known to refuse, are removed from a request. A response gets our identity, and the cost
 //! at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -23,7 +23,7 @@ use super::{
 use crate::{
     model::{
         api::{Api, Framing},
-        call::{Body, RequestFacts, Source, members, remove},
+        call::{Body, RequestFacts, Source, fields, remove},
         change::Change,
         completion::Completion,
         delta::End,
@@ -40,22 +40,22 @@ use crate::{
 pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     let mut writer =
         Writer { call, target, body: &source.body, edits: Edits::default(), dropped: SmallVec::new(), changed: SmallVec::new() };
-    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.members.len());
-    for member in &source.members {
-        let name = member.key.decode(&source.body);
+    let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(source.fields.len());
+    for field in &source.fields {
+        let name = field.key.decode(&source.body);
         // The path names the model.
-        let is_kept = member.kind != Kind::Null && name != "model" && !is_for_gateway(&name) && !writer.refuses(&name);
+        let is_kept = field.kind != Kind::Null && name != "model" && !is_for_gateway(&name) && !writer.refuses(&name);
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
             "contents" if is_kept && history.may_be_refused(target.quirks) => {
-                history::fit(writer.body, member, target.quirks, &mut writer.edits).map_err(unread)?;
+                history::fit(writer.body, field, target.quirks, &mut writer.edits).map_err(unread)?;
             }
-            "generationConfig" if member.kind == Kind::Object => writer.config(member.value).map_err(unread)??,
+            "generationConfig" if field.kind == Kind::Object => writer.config(field.value).map_err(unread)??,
             _ => {}
         }
     }
-    remove(&source.members, &removed, &mut writer.edits);
+    remove(&source.fields, &removed, &mut writer.edits);
     let Writer { edits, dropped, changed, .. } = writer;
     Ok(UpstreamRequest {
         path: provider::path(target),
@@ -63,7 +63,7 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     })
 }
 
@@ -83,26 +83,26 @@ impl Writer<'_> {
 
     /// Removes the settings that the model does not accept.
     fn config(&mut self, config: Span) -> Result<Result<(), RequestError>, ScanError> {
-        let members = self.body.members(config.start)?;
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
-        for member in &members {
-            let name = camel(member.key.decode(self.body));
+        let fields = self.body.fields(config.start)?;
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
+        for field in &fields {
+            let name = camel(field.key.decode(self.body));
             let is_kept = match &*name {
-                _ if member.kind == Kind::Null => false,
-                "thinkingConfig" => match self.thinking(member.value) {
+                _ if field.kind == Kind::Null => false,
+                "thinkingConfig" => match self.thinking(field.value) {
                     Ok(is_kept) => is_kept,
                     Err(error) => return Ok(Err(error)),
                 },
                 "maxOutputTokens" if let Some(limit) = self.target.lowered(self.call.max_output()) => {
-                    self.edits.replace(member.value, limit.to_string());
-                    self.changed.push(Change::output_limit(Api::Gemini.member("max_tokens")));
+                    self.edits.replace(field.value, limit.to_string());
+                    self.changed.push(Change::output_limit(Api::Gemini.field_name("max_tokens")));
                     true
                 }
-                _ => self.takes(&name, member.value.text(self.body)),
+                _ => self.takes(&name, field.value.text(self.body)),
             };
             removed.push(!is_kept);
         }
-        remove(&members, &removed, &mut self.edits);
+        remove(&fields, &removed, &mut self.edits);
         Ok(Ok(()))
     }
 
@@ -115,14 +115,14 @@ impl Writer<'_> {
         }
         // A value of zero changes nothing, so the caller need not be told that it was removed.
         if value.parse::<f64>() != Ok(0.0) {
-            self.dropped.push(Api::Gemini.member(chat));
+            self.dropped.push(Api::Gemini.field_name(chat));
         }
         false
     }
 
     /// Changes the setting for thinking into the form that this model understands. Returns whether it is kept.
     fn thinking(&mut self, config: Span) -> Result<bool, RequestError> {
-        let name = Api::Gemini.member("reasoning");
+        let name = Api::Gemini.field_name("reasoning");
         match provider::fitted(config.text(self.body), self.call, self.target)? {
             provider::Fitted::AsSent => Ok(true),
             provider::Fitted::Changed(nearest) => {
@@ -138,30 +138,30 @@ impl Writer<'_> {
     }
 }
 
-/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+/// The whole response of an upstream that speaks this API. `facts` are already known from it.
 pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
     let mut head = Vec::with_capacity(body.len() + 512);
-    // The body was already read as JSON; some hosts put the answer into a list.
+    // The body was already read as JSON; some hosts put the response into a list.
     let start = memchr::memchr(b'{', body).unwrap_or_default();
-    let usage = copy_answer(body, start, stamp, &mut head).ok().flatten();
+    let usage = copy_response(body, start, stamp, &mut head).ok().flatten();
     Completion::new(Api::Gemini, facts, head, usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end))))
 }
 
-/// Copies the answer at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
-fn copy_answer(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Result<Option<Span>, ScanError> {
+/// Copies the response at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
+fn copy_response(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> Result<Option<Span>, ScanError> {
     out.push(b'{');
-    let mut answer = Json::new(out);
+    let mut response = Json::new(out);
     let mut usage = None;
-    for member in members(bytes, at)? {
-        match member.key.inner.of(bytes) {
+    for field in fields(bytes, at)? {
+        match field.key.inner.of(bytes) {
             b"responseId" | b"modelVersion" | b"provider" => {}
-            b"usageMetadata" if member.kind == Kind::Object => usage = Some(member.value),
-            _ => answer.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+            b"usageMetadata" if field.kind == Kind::Object => usage = Some(field.value),
+            _ => response.copy_raw(field.key.outer().of(bytes), field.value.of(bytes)),
         }
     }
-    answer.string_at("modelVersion", &stamp.model);
-    answer.string_at("responseId", &stamp.generation_id);
-    answer.string_at("provider", &stamp.provider);
+    response.string_at("modelVersion", &stamp.model);
+    response.string_at("responseId", &stamp.generation_id);
+    response.string_at("provider", &stamp.provider);
     Ok(usage)
 }
 
@@ -176,7 +176,7 @@ pub(crate) struct Forwarder {
 #[derive(Debug)]
 struct Last {
     /// The chunk without its usage and its closing brace.
-    answer: Vec<u8>,
+    response: Vec<u8>,
     usage: Option<Vec<u8>>,
 }
 
@@ -190,30 +190,30 @@ impl Forwarder {
         if event.data == b"[DONE]" {
             return;
         }
-        let mut answer = Vec::with_capacity(event.data.len() + 256);
+        let mut response = Vec::with_capacity(event.data.len() + 256);
         // The chunk was already read as JSON.
-        let Ok(usage) = copy_answer(event.data, 0, stamp, &mut answer) else { return };
-        let piece = Last { answer, usage: usage.map(|usage| usage.of(event.data).to_vec()) };
+        let Ok(usage) = copy_response(event.data, 0, stamp, &mut response) else { return };
+        let chunk = Last { response, usage: usage.map(|usage| usage.of(event.data).to_vec()) };
         if let Some(before) = self.last.take() {
             self.write(before, out);
         }
         let ends = |word: &[u8]| memmem::find(event.data, word).is_some();
         if ends(b"\"finishReason\"") || ends(b"\"blockReason\"") {
-            self.last = Some(piece);
+            self.last = Some(chunk);
         } else {
-            self.write(piece, out);
+            self.write(chunk, out);
         }
     }
 
     /// Appends the last chunk, with the cost.
     pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
-        let Last { mut answer, usage } = self.last.take().unwrap_or_else(|| {
+        let Last { mut response, usage } = self.last.take().unwrap_or_else(|| {
             let last = br#"{"candidates":[{"content":{"parts":[{"text":""}],"role":"model"},"finishReason":"STOP","index":0}]"#;
-            Last { answer: last.to_vec(), usage: None }
+            Last { response: last.to_vec(), usage: None }
         });
-        usage::write_closing(&mut answer, end.facts.usage.as_ref(), usage.as_deref(), end.closing);
-        answer.push(b'}');
-        self.frames.write(&answer, out);
+        usage::write_closing(&mut response, end.facts.usage.as_ref(), usage.as_deref(), end.closing);
+        response.push(b'}');
+        self.frames.write(&response, out);
         self.frames.finish(out);
     }
 
@@ -222,12 +222,12 @@ impl Forwarder {
         self.frames.fail(&super::error(body), out);
     }
 
-    fn write(&mut self, piece: Last, out: &mut BytesMut) {
-        let Last { mut answer, usage } = piece;
+    fn write(&mut self, chunk: Last, out: &mut BytesMut) {
+        let Last { mut response, usage } = chunk;
         if let Some(usage) = usage {
-            Json::continuing(&mut answer).raw_at("usageMetadata", &usage);
+            Json::continuing(&mut response).raw_at("usageMetadata", &usage);
         }
-        answer.push(b'}');
-        self.frames.write(&answer, out);
+        response.push(b'}');
+        self.frames.write(&response, out);
     }
 }

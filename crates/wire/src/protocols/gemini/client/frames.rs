@@ -71,9 +71,9 @@ impl Frames {
     }
 }
 
-/// Writes a note about the answer before the answer begins.
+/// Writes a note about the response before the response begins.
 pub(crate) fn write_note(framing: Framing, name: &str, value: &str, out: &mut BytesMut) {
-    // Not in an array: the code that writes the answer later could not continue an array that was begun here.
+    // Not in an array: the code that writes the response later could not continue an array that was begun here.
     if framing == Framing::Events {
         let mut frames = Frames::new(framing);
         frames.begin(out);

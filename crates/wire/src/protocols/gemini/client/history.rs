@@ -28,7 +28,7 @@ impl History {
     }
 }
 
-/// Changes `contents`, a member of `body`, so that Google accepts it.
+/// Changes `contents`, a field of `body`, so that Google accepts it.
 pub(super) fn fit(body: &Body, contents: &JsonField, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
     let found = starts(body, contents)?.into_iter().map(|at| Content::read(body, at)).collect::<Result<Vec<_>, _>>()?;
 
@@ -50,11 +50,11 @@ fn starts(body: &Body, list: &JsonField) -> Result<SmallVec<[usize; 8]>, ScanErr
     if list.kind == Kind::Object { Ok(smallvec![list.value.start]) } else { body.objects(list.value.start) }
 }
 
-/// The members of the object at `at` that are not null. To Google, a member that is null is one that is not there.
+/// The fields of the object at `at` that are not null. To Google, a field that is null is one that is not there.
 fn given(body: &Body, at: usize) -> Result<SmallVec<[JsonField; 8]>, ScanError> {
-    let mut members = body.members(at)?;
-    members.retain(|member| member.kind != Kind::Null);
-    Ok(members)
+    let mut fields = body.fields(at)?;
+    fields.retain(|field| field.kind != Kind::Null);
+    Ok(fields)
 }
 
 /// One of the contents.
@@ -68,11 +68,11 @@ struct Content {
 impl Content {
     fn read(body: &Body, at: usize) -> Result<Self, ScanError> {
         let mut content = Self { at, of_model: false, parts: SmallVec::new() };
-        for member in given(body, at)? {
-            if member.key.is(body, "role") {
-                content.of_model = member.value.of(body) == b"\"model\"";
-            } else if member.key.is(body, "parts") {
-                content.parts = starts(body, &member)?;
+        for field in given(body, at)? {
+            if field.key.is(body, "role") {
+                content.of_model = field.value.of(body) == b"\"model\"";
+            } else if field.key.is(body, "parts") {
+                content.parts = starts(body, &field)?;
             }
         }
 
@@ -99,9 +99,9 @@ impl Content {
         }
         let mut content = b"{".to_vec();
         let mut out = Json::new(&mut content);
-        for member in body.members(self.at)? {
-            if !member.key.is(body, "parts") {
-                out.copy_raw(member.key.outer().of(body), member.value.of(body));
+        for field in body.fields(self.at)? {
+            if !field.key.is(body, "parts") {
+                out.copy_raw(field.key.outer().of(body), field.value.of(body));
             }
         }
         out.raw_at("parts", &[b"[".as_slice(), &parts.join(&b','), b"]"].concat());
@@ -114,10 +114,10 @@ impl Content {
 fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
     let mut kept = SmallVec::<[_; 4]>::new();
     let (mut is_changed, mut says, mut is_call, mut is_signed) = (false, false, false, false);
-    for member in given(body, at)? {
-        let (key, value) = (member.key.outer().of(body), member.value.of(body));
-        match &*camel(member.key.decode(body)) {
-            "thoughtSignature" if signature::is_marked(member.value.text(body)) => {
+    for field in given(body, at)? {
+        let (key, value) = (field.key.outer().of(body), field.value.of(body));
+        match &*camel(field.key.decode(body)) {
+            "thoughtSignature" if signature::is_marked(field.value.text(body)) => {
                 is_changed = true;
                 continue;
             }
@@ -127,13 +127,13 @@ fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool)
             name @ ("functionCall" | "functionResponse") => {
                 says = true;
                 is_call = name == "functionCall";
-                let ids = body.members(member.value.start)?;
-                if quirks.call_ids == CallIds::None && ids.iter().any(|member| member.key.is(body, "id")) {
+                let ids = body.fields(field.value.start)?;
+                if quirks.call_ids == CallIds::None && ids.iter().any(|field| field.key.is(body, "id")) {
                     is_changed = true;
                     let mut without = b"{".to_vec();
                     let mut inner = Json::new(&mut without);
-                    for member in ids.iter().filter(|member| !member.key.is(body, "id")) {
-                        inner.copy_raw(member.key.outer().of(body), member.value.of(body));
+                    for field in ids.iter().filter(|field| !field.key.is(body, "id")) {
+                        inner.copy_raw(field.key.outer().of(body), field.value.of(body));
                     }
                     without.push(b'}');
                     kept.push((key, Cow::Owned(without)));

@@ -1,11 +1,11 @@
-//! Pictures, sounds, videos and documents, by their media type.
+//! Images, sounds, videos and documents, by their media type.
 
 use std::borrow::Cow;
 
 use tidegate_json::{Json, JsonStr, scan::Checked};
 
 use super::{
-    object::{members, string},
+    object::{fields, string},
     signature::decode,
 };
 use crate::{
@@ -24,9 +24,9 @@ pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
 /// Writes a medium that is sent with its data.
 pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
     let (mut media_type, mut data, mut name) = (None, None, None);
-    for (member, value) in members(raw, at)? {
-        let at = At::JsonField(at, &member);
-        match &*member {
+    for (field, value) in fields(raw, at)? {
+        let at = At::JsonField(at, &field);
+        match &*field {
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "data" => data = Some(string(value, &at)?),
             "displayName" => name = Some(string(value, &at)?),
@@ -55,8 +55,8 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
     } else {
         let address = |json: &mut Json<'_>| {
             json.open_string();
-            for piece in ["data:", &media_type.replace(['"', '\\'], ""), ";base64,", &data] {
-                json.buffer().extend_from_slice(piece.as_bytes());
+            for chunk in ["data:", &media_type.replace(['"', '\\'], ""), ";base64,", &data] {
+                json.buffer().extend_from_slice(chunk.as_bytes());
             }
             json.close_string();
         };
@@ -69,9 +69,9 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
 /// Writes a medium that is sent as an address.
 pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let (mut media_type, mut address, mut name) = (None, None, None);
-    for (member, value) in members(raw, at)? {
-        let at = At::JsonField(at, &member);
-        match &*member {
+    for (field, value) in fields(raw, at)? {
+        let at = At::JsonField(at, &field);
+        match &*field {
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "fileUri" => address = Some(string(value, &at)?),
             "displayName" => name = Some(string(value, &at)?),
@@ -102,9 +102,9 @@ pub(super) fn kind_of_file<'t>(uri: &str, media_type: Option<&'t str>) -> Result
     }
 }
 
-/// Writes the members of a part with an address. The address may also be a data URL.
+/// Writes the fields of a part with an address. The address may also be a data URL.
 fn write_addressed(kind: &str, name: Option<JsonStr<'_>>, address: impl FnOnce(&mut Json<'_>), json: &mut Json<'_>) {
-    let (part, member) = match kind {
+    let (part, field) = match kind {
         "image" => ("image_url", "url"),
         "video" => ("video_url", "url"),
         _ => ("file", "file_data"),
@@ -117,7 +117,7 @@ fn write_addressed(kind: &str, name: Option<JsonStr<'_>>, address: impl FnOnce(&
             None => json.string_at("filename", "document.pdf"),
         }
     }
-    json.key(member);
+    json.key(field);
     address(json);
     json.close_object();
 }

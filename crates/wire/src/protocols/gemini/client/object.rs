@@ -1,4 +1,4 @@
-//! Objects as Google reads them: names of members in `camelCase` or in `snake_case`, and a single object where a list is expected.
+//! Objects as Google reads them: names of fields in `camelCase` or in `snake_case`, and a single object where a list is expected.
 
 use std::borrow::Cow;
 
@@ -7,26 +7,26 @@ use tidegate_json::{JsonStr, scan::Checked};
 
 use crate::model::{at::At, error::RequestError};
 
-/// Members with their names in `camelCase`, and their values as JSON.
+/// Fields with their names in `camelCase`, and their values as JSON.
 pub(super) type Fields<'a> = SmallVec<[(Cow<'a, str>, Checked<'a>); 4]>;
 
-/// The members of the object `raw` that are not null.
-pub(super) fn members<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fields<'a>, RequestError> {
-    let mut members = Fields::new();
+/// The fields of the object `raw` that are not null.
+pub(super) fn fields<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fields<'a>, RequestError> {
+    let mut fields = Fields::new();
     let given = raw.each_field(|name, value| {
         if value != "null" {
-            members.push((camel(name), value));
+            fields.push((camel(name), value));
         }
     });
     given.map_err(|_| at.invalid("must be an object"))?;
-    // Sorted, and not each compared with each: the result of a function may have any number of members.
-    let mut names: SmallVec<[&str; 4]> = members.iter().map(|(name, _)| &**name).collect();
+    // Sorted, and not each compared with each: the result of a function may have any number of fields.
+    let mut names: SmallVec<[&str; 4]> = fields.iter().map(|(name, _)| &**name).collect();
     names.sort_unstable();
     if let Some([name, _]) = names.array_windows().find(|[one, next]| one == next) {
         return Err(At::JsonField(at, name).invalid("is given twice"));
     }
     drop(names);
-    Ok(members)
+    Ok(fields)
 }
 
 /// The elements of the list `raw`. A single object counts as a list of one, as in many of Google's own examples.
@@ -80,7 +80,7 @@ mod tests {
         ] {
             assert_eq!(camel(given.into()), name);
         }
-        let twice = members(Checked::alone(r#"{"top_p":1,"topP":2}"#), &At::Top("generationConfig")).unwrap_err();
+        let twice = fields(Checked::alone(r#"{"top_p":1,"topP":2}"#), &At::Top("generationConfig")).unwrap_err();
         assert_eq!(twice.param.as_deref(), Some("generationConfig.topP"));
     }
 

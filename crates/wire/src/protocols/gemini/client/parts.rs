@@ -1,4 +1,4 @@
-//! The parts that whole answers and streams have in common.
+//! The parts that whole responses and streams have in common.
 
 use bytes::BytesMut;
 use tidegate_json::{Json, JsonStr, scan::Checked};
@@ -9,15 +9,15 @@ use crate::model::{
 };
 
 /// Writes texts as one part.
-pub(super) fn text(pieces: &[Fragment<'_>], json: &mut Json<'_>) {
+pub(super) fn text(chunks: &[Fragment<'_>], json: &mut Json<'_>) {
     json.open_object();
     json.key("text");
-    Fragment::write_all(pieces, json);
+    Fragment::write_all(chunks, json);
     json.close_object();
 }
 
-/// A piece of thought.
-pub(super) fn thought(text: JsonStr<'_>, json: &mut Json<'_>) {
+/// A chunk of thought.
+pub(super) fn write_reasoning(text: JsonStr<'_>, json: &mut Json<'_>) {
     json.open_object();
     json.literal_at("text", text);
     json.key("thought");
@@ -25,11 +25,11 @@ pub(super) fn thought(text: JsonStr<'_>, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Writes a part without text, to carry a seal, a reason or sources. It has an empty `text`, because SDKs ignore a part without any member.
-pub(super) fn empty(of_thought: bool, signature: Option<&[u8]>, json: &mut Json<'_>) {
+/// Writes a part without text, to carry a seal, a reason or sources. It has an empty `text`, because SDKs ignore a part without any field.
+pub(super) fn empty(of_reasoning: bool, signature: Option<&[u8]>, json: &mut Json<'_>) {
     json.open_object();
     json.string_at("text", "");
-    if of_thought {
+    if of_reasoning {
         json.key("thought");
         json.boolean(true);
     }
@@ -58,7 +58,7 @@ pub(super) fn call(id: &str, name: &str, arguments: Fragment<'_>, signature: Opt
     json.close_object();
 }
 
-/// A picture or sound.
+/// An image or sound.
 pub(super) fn media(media: &Media<'_>, json: &mut Json<'_>) {
     json.open_object();
     json.object_at("inlineData");
@@ -144,7 +144,7 @@ pub(super) fn logprobs(chat: &BytesMut, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Ends the `candidates`, and writes the members that say who answers.
+/// Ends the `candidates`, and writes the fields that say who answers.
 pub(super) fn identity(stamp: &Stamp, json: &mut Json<'_>) {
     json.string_at("modelVersion", &stamp.model);
     json.string_at("responseId", &stamp.generation_id);

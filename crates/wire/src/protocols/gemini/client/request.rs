@@ -10,7 +10,7 @@ use tidegate_json::{
 
 use super::{
     FIELD_NAMES, History, content,
-    object::{camel, elements, members, number, string},
+    object::{camel, elements, fields, number, string},
     schema, tools,
 };
 use crate::model::{
@@ -39,17 +39,18 @@ pub(super) fn write<'a>(
     mut chat: BytesMut,
     limits: &ReadLimits,
 ) -> Result<(Translation, History), RequestError> {
-    let mut writer = Writer { json: Json::new(&mut chat), lost: Untranslatable::default(), given: Given::default(), shows_thoughts: false };
+    let mut writer =
+        Writer { json: Json::new(&mut chat), lost: Untranslatable::default(), given: Given::default(), shows_reasoning: false };
     writer.json.open_object();
     for (name, _, value) in fields {
-        writer.member(&name, value)?;
+        writer.read_field(&name, value)?;
     }
     let history = writer.write(path, limits)?;
     writer.json.close_object();
-    let Writer { lost, shows_thoughts, .. } = writer;
+    let Writer { lost, shows_reasoning, .. } = writer;
     let mut translation = Translation::read(Api::Gemini, chat.freeze(), lost, Context::default(), limits).map_err(in_own_words)?;
     // This API shows reasoning only on request.
-    if !shows_thoughts {
+    if !shows_reasoning {
         translation.hide_reasoning();
     }
     Ok((translation, history))
@@ -58,8 +59,8 @@ pub(super) fn write<'a>(
 /// The request whose tokens are to be counted: the value of `generateContentRequest`, if the body has it.
 pub(crate) fn prompt(body: Bytes, limits: &ReadLimits) -> Result<Bytes, RequestError> {
     let source = Source::read(body, limits)?;
-    let inner = source.members.iter().find(|member| camel(member.key.decode(&source.body)) == "generateContentRequest");
-    Ok(match inner.filter(|member| member.kind == Kind::Object) {
+    let inner = source.fields.iter().find(|field| camel(field.key.decode(&source.body)) == "generateContentRequest");
+    Ok(match inner.filter(|field| field.kind == Kind::Object) {
         Some(inner) => source.body.slice(inner.value.start..inner.value.end),
         None => Bytes::clone(&source.body),
     })
@@ -69,10 +70,10 @@ struct Writer<'w, 'a> {
     json: Json<'w>,
     lost: Untranslatable,
     given: Given<'a>,
-    shows_thoughts: bool,
+    shows_reasoning: bool,
 }
 
-/// Members that must be written in a certain order, whatever order they came in.
+/// Fields that must be written in a certain order, whatever order they came in.
 #[derive(Default)]
 struct Given<'a> {
     model: Option<Checked<'a>>,
@@ -84,7 +85,7 @@ struct Given<'a> {
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, value: Checked<'a>) -> Result<(), RequestError> {
+    fn read_field(&mut self, name: &str, value: Checked<'a>) -> Result<(), RequestError> {
         let own = camel(name.into());
         let place = match &*own {
             "model" => &mut self.given.model,
@@ -124,7 +125,7 @@ impl<'a> Writer<'_, 'a> {
                     let message = format!("`{name}` belongs to POST /v1/chat/completions; in this API it is `{instead}`");
                     return Err(RequestError::invalid(name, message));
                 }
-                // A member for the gateway, or one that is newer than this code.
+                // A field for the gateway, or one that is newer than this code.
                 self.json.copy(name, &value);
             }
         }
@@ -160,8 +161,8 @@ impl<'a> Writer<'_, 'a> {
     /// `generationConfig`.
     fn config(&mut self, raw: Checked<'_>) -> Result<(), RequestError> {
         let top = At::Top("generationConfig");
-        let (mut media_type, mut answer_schema) = (None, None);
-        for (name, value) in members(raw, &top)? {
+        let (mut media_type, mut response_schema) = (None, None);
+        for (name, value) in fields(raw, &top)? {
             let at = At::JsonField(&top, &name);
             if let Some((_, chat)) = NUMBERS.iter().find(|(own, _)| *own == name) {
                 self.json.key(chat);
@@ -178,10 +179,10 @@ impl<'a> Writer<'_, 'a> {
                 }
                 "responseLogprobs" => self.json.copy("logprobs", &value),
                 "responseMimeType" => media_type = Some(string(value, &at)?.decode()),
-                "responseSchema" => answer_schema = Some(schema::closed(&value, &at)?),
+                "responseSchema" => response_schema = Some(schema::closed(&value, &at)?),
                 "responseJsonSchema" | "_responseJsonSchema" => {
                     let parsed = crate::model::schema::parse(&value).map_err(|error| at.invalid(error))?;
-                    answer_schema = Some(parsed.ok_or_else(|| at.invalid("must be a JSON Schema"))?);
+                    response_schema = Some(parsed.ok_or_else(|| at.invalid("must be a JSON Schema"))?);
                 }
                 "responseModalities" => self.modalities(value, &at)?,
                 "thinkingConfig" => self.thinking(value, &at)?,
@@ -192,11 +193,11 @@ impl<'a> Writer<'_, 'a> {
                 _ => self.lost.note("generationConfig"),
             }
         }
-        self.format(media_type.as_deref(), answer_schema.as_ref());
+        self.format(media_type.as_deref(), response_schema.as_ref());
         Ok(())
     }
 
-    /// Writes the format that the answer must have.
+    /// Writes the format that the response must have.
     fn format(&mut self, media_type: Option<&str>, schema: Option<&serde_json::Value>) {
         match media_type {
             Some("text/x.enum") => {
@@ -242,10 +243,10 @@ impl<'a> Writer<'_, 'a> {
     /// Writes whether and how hard the model thinks, and whether its thoughts are shown.
     fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         let (mut budget, mut level) = (None, None);
-        for (name, value) in members(raw, at)? {
+        for (name, value) in fields(raw, at)? {
             let at = At::JsonField(at, &name);
             match &*name {
-                "includeThoughts" => self.shows_thoughts = value == "true",
+                "includeThoughts" => self.shows_reasoning = value == "true",
                 "thinkingBudget" => {
                     budget = Some(number(&value).parse::<i64>().map_err(|_| at.invalid("must be a whole number"))?);
                 }
@@ -261,7 +262,7 @@ impl<'a> Writer<'_, 'a> {
         }
         let json = &mut self.json;
         if budget.is_none() && level.is_none() {
-            if self.shows_thoughts {
+            if self.shows_reasoning {
                 json.key("include_reasoning");
                 json.boolean(true);
             }
@@ -280,7 +281,7 @@ impl<'a> Writer<'_, 'a> {
                 json.boolean(budget != Some(0));
             }
         }
-        if !self.shows_thoughts {
+        if !self.shows_reasoning {
             json.key("exclude");
             json.boolean(true);
         }
@@ -290,7 +291,7 @@ impl<'a> Writer<'_, 'a> {
 
     fn image(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         self.json.object_at("image_config");
-        for (name, value) in members(raw, at)? {
+        for (name, value) in fields(raw, at)? {
             match &*name {
                 "aspectRatio" => self.json.copy("aspect_ratio", &value),
                 "imageSize" => self.json.copy("image_size", &value),
@@ -302,7 +303,7 @@ impl<'a> Writer<'_, 'a> {
     }
 }
 
-/// Names the members in an error as the caller wrote them, and not as chat completions name them.
+/// Names the fields in an error as the caller wrote them, and not as chat completions name them.
 pub(super) fn in_own_words(mut error: RequestError) -> RequestError {
     let param = error.param.clone().unwrap_or_default();
     if let Some((chat, own)) = FIELD_NAMES.iter().find(|(chat, _)| *chat == param) {
@@ -312,13 +313,13 @@ pub(super) fn in_own_words(mut error: RequestError) -> RequestError {
     error
 }
 
-/// Whether a name is a member for the gateway. Members of this API are read too, but only they are sent to Google.
+/// Whether a name is a field for the gateway. Fields of this API are read too, but only they are sent to Google.
 pub(super) fn is_for_gateway(name: &str) -> bool {
     let own = ["model", "tools", "store", "cache_control", "service_tier"];
     !own.contains(&name) && Field::from_name(name.as_bytes()).is_some()
 }
 
-/// Members of `generationConfig` that chat completions have under another name.
+/// Fields of `generationConfig` that chat completions have under another name.
 pub(super) const NUMBERS: [(&str, &str); 9] = [
     ("maxOutputTokens", "max_tokens"),
     ("temperature", "temperature"),

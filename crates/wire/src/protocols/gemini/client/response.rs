@@ -1,4 +1,4 @@
-//! A whole answer.
+//! A whole response.
 
 use bytes::BytesMut;
 use tidegate_json::Json;
@@ -14,15 +14,15 @@ use crate::model::{
     reasoning::ReasoningVisibility,
 };
 
-/// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: ReasoningVisibility, choices: &[Choice<'_>]) -> Vec<u8> {
+/// The response up to its usage, without its closing brace.
+pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, reasoning_visibility: ReasoningVisibility, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
     json.array_at("candidates");
     for (index, choice) in (0..).zip(choices) {
         begin_candidate(&mut json);
-        write_parts(choice, thoughts, &mut json);
+        write_parts(choice, reasoning_visibility, &mut json);
         end_parts(&mut json);
         let native = choice.native_finish.map(|native| native.decode()).unwrap_or_default();
         json.string_at("finishReason", finish_reason(choice.finish, &native));
@@ -42,11 +42,11 @@ pub(crate) fn answer(stamp: &Stamp, facts: &Facts, thoughts: ReasoningVisibility
     out.into()
 }
 
-fn write_parts(choice: &Choice<'_>, thoughts: ReasoningVisibility, json: &mut Json<'_>) {
+fn write_parts(choice: &Choice<'_>, reasoning_visibility: ReasoningVisibility, json: &mut Json<'_>) {
     let mut seals = Vec::new();
-    for detail in choice.details.iter().filter_map(|detail| detail.as_seen(thoughts)) {
+    for detail in choice.details.iter().filter_map(|detail| detail.as_seen(reasoning_visibility)) {
         if let Some(text) = detail.text().filter(|text| !text.is_empty()) {
-            parts::thought(text, json);
+            parts::write_reasoning(text, json);
         }
         let Some(signature) = signature::write(&detail) else { continue };
         match &detail.body {
@@ -72,7 +72,7 @@ fn write_parts(choice: &Choice<'_>, thoughts: ReasoningVisibility, json: &mut Js
     }
 }
 
-/// Whether a content filter stopped the answer. The text of a filter is about the answer; the text of a model that refuses is the answer itself.
+/// Whether a content filter stopped the response. The text of a filter is about the response; the text of a model that refuses is the response itself.
 fn is_filtered(choice: &Choice<'_>) -> bool {
     choice.finish == Some(FinishReason::ContentFilter)
 }

@@ -12,7 +12,7 @@ pub(super) fn translated(raw: &str, at: &At<'_>) -> Result<String, RequestError>
     read(raw, at).map(|schema| schema.to_string())
 }
 
-/// The schema of an answer as JSON Schema. It allows no other properties: a model that must follow a schema writes only what the schema names.
+/// The schema of a response as JSON Schema. It allows no other properties: a model that must follow a schema writes only what the schema names.
 pub(super) fn closed(raw: &str, at: &At<'_>) -> Result<Value, RequestError> {
     let mut schema = read(raw, at)?;
     close(&mut schema);
@@ -41,15 +41,15 @@ fn read(raw: &str, at: &At<'_>) -> Result<Value, RequestError> {
 }
 
 fn close(schema: &mut Value) {
-    let Value::Object(members) = schema else { return };
-    if members.contains_key("properties") {
-        members.entry("additionalProperties").or_insert(false.into());
+    let Value::Object(fields) = schema else { return };
+    if fields.contains_key("properties") {
+        fields.entry("additionalProperties").or_insert(false.into());
     }
     for name in ["properties", "$defs"] {
-        members.get_mut(name).and_then(Value::as_object_mut).into_iter().flat_map(|all| all.values_mut()).for_each(close);
+        fields.get_mut(name).and_then(Value::as_object_mut).into_iter().flat_map(|all| all.values_mut()).for_each(close);
     }
-    members.get_mut("anyOf").and_then(Value::as_array_mut).into_iter().flatten().for_each(close);
-    members.get_mut("items").into_iter().for_each(close);
+    fields.get_mut("anyOf").and_then(Value::as_array_mut).into_iter().flatten().for_each(close);
+    fields.get_mut("items").into_iter().for_each(close);
 }
 
 fn translate(schema: Map<String, Value>) -> Map<String, Value> {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_of_an_answer_is_closed_and_strict_only_if_nothing_is_optional() {
+    fn a_schema_of_a_response_is_closed_and_strict_only_if_nothing_is_optional() {
         let schema = |required: Value| {
             let item = json!({ "type": "OBJECT", "properties": { "b": { "type": "STRING" } }, "required": required });
             let google = json!({ "type": "ARRAY", "items": item });

@@ -1,4 +1,4 @@
-//! Writes a stream of chunks, each of which has the form of a whole answer.
+//! Writes a stream of chunks, each of which has the form of a whole response.
 //!
 //! SDKs keep a conversation only if every chunk has a candidate with a part, so a chunk without its own part gets one without text. A call is
 //! written when all of it is known. A seal without readable text is put on the call that follows it, or, if no call follows, on the last part:
@@ -65,7 +65,7 @@ impl StreamWriter {
         match delta {
             Delta::Text(text) => self.part(stamp, choice, out, |json| parts::text(&[*text], json)),
             Delta::Refusal(text) => self.part(stamp, choice, out, |json| parts::text(&[Fragment::Literal(*text)], json)),
-            Delta::Reasoning(Some(detail)) => self.thought(stamp, choice, detail, out),
+            Delta::Reasoning(Some(detail)) => self.write_reasoning(stamp, choice, detail, out),
             Delta::Media { media, .. } => self.part(stamp, choice, out, |json| parts::media(media, json)),
             Delta::CallBegins { index, id, name } => self.call_begins(choice, *index, id, *name),
             Delta::CallArguments { index, arguments } => self.call_arguments(choice, *index, *arguments),
@@ -74,10 +74,10 @@ impl StreamWriter {
                 self.call_arguments(choice, *index, *arguments);
             }
             Delta::Annotations(annotations) => {
-                self.piece(stamp, choice, out, |json| parts::empty(false, None, json), |json| parts::grounding(annotations, "", json));
+                self.chunk(stamp, choice, out, |json| parts::empty(false, None, json), |json| parts::grounding(annotations, "", json));
             }
             Delta::Logprobs(logprobs) => {
-                self.piece(stamp, choice, out, |json| parts::empty(false, None, json), |json| parts::logprobs(logprobs, json));
+                self.chunk(stamp, choice, out, |json| parts::empty(false, None, json), |json| parts::logprobs(logprobs, json));
             }
             Delta::Finish { reason, native, refusal } => {
                 self.calls(stamp, choice, out);
@@ -90,7 +90,7 @@ impl StreamWriter {
         }
     }
 
-    /// Appends the last chunk: why the model stopped, and what the answer cost.
+    /// Appends the last chunk: why the model stopped, and what the response cost.
     pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
         let choices = u32::try_from(self.candidates.len()).unwrap_or(u32::MAX).max(1);
         (0..choices).for_each(|choice| self.calls(end.stamp, choice, out));
@@ -136,17 +136,17 @@ impl StreamWriter {
     }
 
     fn part(&mut self, stamp: &Stamp, choice: u32, out: &mut BytesMut, part: impl FnOnce(&mut Json<'_>)) {
-        self.piece(stamp, choice, out, part, |_| {});
+        self.chunk(stamp, choice, out, part, |_| {});
     }
 
-    /// Writes a chunk with one candidate: its parts, and the members after them.
-    fn piece(
+    /// Writes a chunk with one candidate: its parts, and the fields after them.
+    fn chunk(
         &mut self,
         stamp: &Stamp,
         choice: u32,
         out: &mut BytesMut,
         parts: impl FnOnce(&mut Json<'_>),
-        members: impl FnOnce(&mut Json<'_>),
+        fields: impl FnOnce(&mut Json<'_>),
     ) {
         self.candidate(choice);
         self.frames.begin(out);
@@ -156,7 +156,7 @@ impl StreamWriter {
         begin_candidate(&mut json);
         parts(&mut json);
         end_parts(&mut json);
-        members(&mut json);
+        fields(&mut json);
         end_candidate(choice, &mut json);
         json.close_array();
         if self.identity.is_empty() {
@@ -169,9 +169,9 @@ impl StreamWriter {
     }
 
     /// Writes a thought. If its text can be read, its seal comes with it; a seal without text is kept for a call.
-    fn thought(&mut self, stamp: &Stamp, choice: u32, detail: &Detail<'_>, out: &mut BytesMut) {
+    fn write_reasoning(&mut self, stamp: &Stamp, choice: u32, detail: &Detail<'_>, out: &mut BytesMut) {
         if let Some(text) = detail.text().filter(|text| !text.is_empty()) {
-            self.part(stamp, choice, out, |json| parts::thought(text, json));
+            self.part(stamp, choice, out, |json| parts::write_reasoning(text, json));
         }
         let Some(signature) = signature::write(detail) else { return };
         if let DetailBody::Encrypted { id, .. } = &detail.body {

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::HashSet};
 use tidegate_json::{Json, scan::Checked};
 
 use super::{
-    object::{elements, members, string},
+    object::{elements, fields, string},
     schema,
 };
 use crate::model::{at::At, call::Untranslatable, error::RequestError};
@@ -30,13 +30,13 @@ impl Choice<'_> {
 pub(super) fn read_config<'a>(raw: Checked<'a>, lost: &mut Untranslatable) -> Result<Choice<'a>, RequestError> {
     let top = At::Top("toolConfig");
     let mut choice = Choice::default();
-    for (name, value) in members(raw, &top)? {
+    for (name, value) in fields(raw, &top)? {
         if name != "functionCallingConfig" {
             lost.note("toolConfig");
             continue;
         }
         let config = At::JsonField(&top, &name);
-        for (name, value) in members(value, &config)? {
+        for (name, value) in fields(value, &config)? {
             let at = At::JsonField(&config, &name);
             match &*name {
                 "mode" => {
@@ -73,7 +73,7 @@ pub(super) fn write(
         json.array_at("tools");
         for (index, tool) in elements(raw, &top)?.enumerate() {
             let at = At::Element(&top, index);
-            for (name, value) in members(tool, &at)? {
+            for (name, value) in fields(tool, &at)? {
                 let at = At::JsonField(&at, &name);
                 match &*name {
                     "functionDeclarations" => {
@@ -83,7 +83,7 @@ pub(super) fn write(
                     }
                     "googleSearch" | "googleSearchRetrieval" => {
                         searches = true;
-                        if !members(value, &at)?.is_empty() {
+                        if !fields(value, &at)?.is_empty() {
                             lost.note("tools");
                         }
                     }
@@ -125,9 +125,9 @@ fn write_function(
     lost: &mut Untranslatable,
 ) -> Result<(), RequestError> {
     let (mut name, mut description, mut parameters) = (None, None, None);
-    for (member, value) in members(raw, at)? {
-        let at = At::JsonField(at, &member);
-        match &*member {
+    for (field, value) in fields(raw, at)? {
+        let at = At::JsonField(at, &field);
+        match &*field {
             "name" => name = Some(string(value, &at)?),
             "description" => description = Some(string(value, &at)?),
             "parameters" => parameters = Some(schema::translated(&value, &at)?.into()),

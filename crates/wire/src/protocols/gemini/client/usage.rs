@@ -1,16 +1,16 @@
-//! `usageMetadata`, and what else is known only at the end of an answer.
+//! `usageMetadata`, and what else is known only at the end of a response.
 
 use tidegate_json::Json;
 use tidegate_ledger::Usage;
 
 use crate::model::facts::Closing;
 
-/// Appends `usageMetadata` and the router metadata, after at least one other member. `theirs` is the upstream's own object, which knows more.
+/// Appends `usageMetadata` and the router metadata, after at least one other field. `theirs` is the upstream's own object, which knows more.
 pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Option<&[u8]>, closing: &Closing<'_>) {
-    let mut members = Json::continuing(out);
+    let mut fields = Json::continuing(out);
     let theirs = theirs.and_then(|theirs| theirs.strip_suffix(b"}")).filter(|theirs| theirs.len() > 1);
     if theirs.is_some() || usage.is_some() || closing.cost.is_some() {
-        let object = members.key("usageMetadata");
+        let object = fields.key("usageMetadata");
         match theirs {
             Some(theirs) => object.extend_from_slice(theirs),
             None => write_counts(object, &usage.copied().unwrap_or_default()),
@@ -21,20 +21,20 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Op
         object.push(b'}');
     }
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
-        members.copy(closing.metadata_field, metadata);
+        fields.copy(closing.metadata_field, metadata);
     }
 }
 
 /// Writes the object without its closing brace. This API counts thoughts separately from the candidates.
 fn write_counts(out: &mut Vec<u8>, usage: &Usage) {
     out.push(b'{');
-    let mut members = Json::new(out);
-    members.integer_at("promptTokenCount", usage.prompt_tokens);
-    members.integer_at("candidatesTokenCount", usage.completion_tokens.saturating_sub(usage.reasoning_tokens));
-    members.integer_at("totalTokenCount", usage.total_tokens());
+    let mut fields = Json::new(out);
+    fields.integer_at("promptTokenCount", usage.prompt_tokens);
+    fields.integer_at("candidatesTokenCount", usage.completion_tokens.saturating_sub(usage.reasoning_tokens));
+    fields.integer_at("totalTokenCount", usage.total_tokens());
     for (name, tokens) in [("cachedContentTokenCount", usage.cached_tokens), ("thoughtsTokenCount", usage.reasoning_tokens)] {
         if tokens > 0 {
-            members.integer_at(name, tokens);
+            fields.integer_at(name, tokens);
         }
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Conversation<'j, 'b, 'r, 'a> {
     /// Results that wait until all have come: the index of their call, the index of their message, and the message.
     results: SmallVec<[(usize, usize, &'r Message<'a>); 4]>,
     quirks: &'j Quirks,
-    /// Pictures and files that the API does not accept inside a result and that follow it instead: the index of their message, and of the part in
+    /// Images and files that the API does not accept inside a result and that follow it instead: the index of their message, and of the part in
     /// it.
     media: Vec<(usize, usize, &'r Part<'a>)>,
     /// Whether there were any.
@@ -190,7 +190,7 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
         for (at, text) in texts.iter().enumerate() {
             self.turn_to(Speaker::Model);
             self.json.open_object();
-            write_text_member(self.json, name.take(), *text);
+            write_text_field(self.json, name.take(), *text);
             if let Some(signature) = signature.filter(|_| at + 1 == texts.len()) {
                 self.json.literal_at("thoughtSignature", signature);
             }
@@ -249,7 +249,7 @@ impl<'j, 'b, 'r, 'a> Conversation<'j, 'b, 'r, 'a> {
         }
     }
 
-    /// Writes `response`, which must be an object: the tool's own object if it returned one, otherwise its text as `output`. Pictures and audio
+    /// Writes `response`, which must be an object: the tool's own object if it returned one, otherwise its text as `output`. Images and audio
     /// are written next to it, or after all results if the API does not accept them there.
     fn write_result(&mut self, index: usize, message: &'r Message<'a>) -> Result<(), RequestError> {
         self.json.key("response");
@@ -321,11 +321,11 @@ fn write_output(json: &mut Json<'_>, texts: &[JsonStr<'_>]) {
 
 fn write_text(json: &mut Json<'_>, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
     json.open_object();
-    write_text_member(json, name, text);
+    write_text_field(json, name, text);
     json.close_object();
 }
 
-fn write_text_member(json: &mut Json<'_>, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
+fn write_text_field(json: &mut Json<'_>, name: Option<JsonStr<'_>>, text: JsonStr<'_>) {
     json.key("text");
     match name {
         None => json.literal(text),

@@ -1,4 +1,4 @@
-//! Sources of an answer that used a web search.
+//! Sources of a response that used a web search.
 
 use serde::Deserialize;
 use tidegate_json::JsonStr;
@@ -8,7 +8,7 @@ use crate::model::{
     limits::MAX_CITATION_EXPANSION,
 };
 
-/// `groundingMetadata`: pages, and which part of the answer each of them supports.
+/// `groundingMetadata`: pages, and which part of the response each of them supports.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Grounding<'a> {
@@ -63,7 +63,7 @@ struct GroundingSupport<'a> {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Segment<'a> {
-    /// Offset in bytes in the answer's text.
+    /// Offset in bytes in the response's text.
     #[serde(default)]
     start_index: usize,
     #[serde(default)]

@@ -41,11 +41,11 @@ impl Logprobs<'_> {
         json.array_at("content");
         for (at, chosen) in self.chosen_candidates.iter().enumerate() {
             json.open_object();
-            chosen.write_members(&mut json);
+            chosen.write_fields(&mut json);
             json.array_at("top_logprobs");
             for other in self.top_candidates.get(at).map_or(&[][..], |top| &top.candidates) {
                 json.open_object();
-                other.write_members(&mut json);
+                other.write_fields(&mut json);
                 json.close_object();
             }
             json.close_array();
@@ -60,7 +60,7 @@ impl Logprobs<'_> {
 }
 
 impl TokenProbability<'_> {
-    fn write_members(&self, json: &mut Json<'_>) {
+    fn write_fields(&self, json: &mut Json<'_>) {
         json.key("token");
         match self.token {
             Some(token) => json.literal(token),

@@ -1,4 +1,4 @@
-//! Writes pictures, audio, videos and documents as inline data or as references.
+//! Writes images, audio, videos and documents as inline data or as references.
 
 use tidegate_json::Json;
 

@@ -30,7 +30,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     })
 }
 
@@ -184,7 +184,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         }
         if let Some(seed) = self.parameters.take("seed", request.seed) {
             json.key("seed");
-            // The API's seeds have 32 bits. A longer seed is shortened, and still gives the same answer each time.
+            // The API's seeds have 32 bits. A longer seed is shortened, and still gives the same response each time.
             json.integer(i32::try_from(seed).map_or(seed & i64::from(i32::MAX), i64::from));
         }
         let stop = request.stop()?;
@@ -215,7 +215,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
             return Ok(());
         }
         let structured = self.parameters.supports("structured_outputs");
-        // Older models accept either functions or a fixed format of the answer, but not both.
+        // Older models accept either functions or a fixed format of the response, but not both.
         let crowded = !self.tools.is_empty() && self.target.quirks.functions_alone;
         let able = structured || self.parameters.supports("response_format");
         if crowded || !able || matches!(shape, OutputShape::Other) {

@@ -1,4 +1,4 @@
-//! Reads a whole answer, and defines the shape that it shares with stream chunks.
+//! Reads a whole response, and defines the shape that it shares with stream chunks.
 
 use std::borrow::Cow;
 
@@ -22,16 +22,16 @@ use crate::{
     protocols::gemini::client,
 };
 
-/// Translates the upstream's answer.
+/// Translates the upstream's response.
 pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
-    let answer = GenerateContentResponse::parse(&body)?;
-    let mut facts = Facts { upstream_id: answer.response_id.as_deref().map(str::to_owned), ..Facts::default() };
-    let mut choices: Vec<Choice<'_>> = Vec::with_capacity(answer.candidates.len());
-    for (index, candidate) in answer.candidates.iter().enumerate() {
+    let response = GenerateContentResponse::parse(&body)?;
+    let mut facts = Facts { upstream_id: response.response_id.as_deref().map(str::to_owned), ..Facts::default() };
+    let mut choices: Vec<Choice<'_>> = Vec::with_capacity(response.candidates.len());
+    for (index, candidate) in response.candidates.iter().enumerate() {
         choices.push(candidate.choice(stamp, u32::try_from(index).unwrap_or(u32::MAX)));
     }
     if choices.is_empty() {
-        let blocked = answer.block().ok_or_else(|| Failure::seen(FailureKind::Empty, "the upstream's answer had nothing in it"))?;
+        let blocked = response.block().ok_or_else(|| Failure::seen(FailureKind::Empty, "the upstream's answer had nothing in it"))?;
         choices.push(Choice {
             finish: Some(FinishReason::ContentFilter),
             native_finish: Some(blocked.reason),
@@ -40,7 +40,7 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptio
         });
     }
     let images = choices.iter().flat_map(|choice| &choice.media).filter(|media| !media.is_audio()).count();
-    answer.note_usage(images as u64, &mut facts);
+    response.note_usage(images as u64, &mut facts);
     if wanted.api == Api::Gemini && wanted.forwards {
         choices.iter().for_each(|choice| choice.note(&mut facts));
         return Ok(client::read_completion(&body, stamp, facts));
@@ -48,7 +48,7 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptio
     Ok(complete(stamp, facts, wanted, &choices, write))
 }
 
-/// `GenerateContentResponse`: an answer, or one chunk of it.
+/// `GenerateContentResponse`: a response, or one chunk of it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct GenerateContentResponse<'a> {
@@ -85,7 +85,7 @@ pub(super) struct Blocked<'a> {
     pub(super) message: Option<JsonStr<'a>>,
 }
 
-/// One alternative answer.
+/// One alternative response.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Candidate<'a> {
@@ -145,20 +145,20 @@ struct InlineData<'a> {
 }
 
 impl<'a> GenerateContentResponse<'a> {
-    /// Parses an answer. An error may come inside an array, and may come with status 200.
+    /// Parses a response. An error may come inside an array, and may come with status 200.
     pub(super) fn parse(body: &'a [u8]) -> Result<GenerateContentResponse<'a>, Failure> {
         let malformed = |_| Failure::seen(FailureKind::Malformed, "the upstream's answer is not of the Gemini dialect");
-        let answer: GenerateContentResponse<'a> = if body.trim_ascii_start().starts_with(b"[") {
-            let mut answers: Vec<GenerateContentResponse<'a>> = tidegate_json::from_slice(body).map_err(malformed)?;
-            if answers.is_empty() {
+        let response: GenerateContentResponse<'a> = if body.trim_ascii_start().starts_with(b"[") {
+            let mut responses: Vec<GenerateContentResponse<'a>> = tidegate_json::from_slice(body).map_err(malformed)?;
+            if responses.is_empty() {
                 return Err(Failure::seen(FailureKind::Empty, "the upstream's answer had nothing in it"));
             }
-            answers.swap_remove(0)
+            responses.swap_remove(0)
         } else {
             tidegate_json::from_slice(body).map_err(malformed)?
         };
-        match &answer.error {
-            None => Ok(answer),
+        match &response.error {
+            None => Ok(response),
             Some(error) => Err(classify(error.code.unwrap_or(500), &HeaderMap::new(), body, 0)),
         }
     }

@@ -1,4 +1,4 @@
-//! Reads a stream: every event is a partial answer, whose parts become deltas.
+//! Reads a stream: every event is a partial response, whose parts become deltas.
 
 use smallvec::SmallVec;
 use tidegate_json::sse;
@@ -34,7 +34,7 @@ struct ChoiceState {
     images: usize,
     details: u32,
     /// Whether the last part was a readable thought, which the next one continues.
-    in_thought: bool,
+    in_reasoning: bool,
     finished: bool,
 }
 
@@ -45,22 +45,22 @@ impl DecodeEvents for EventDecoder {
             self.ended = true;
             return Ok(());
         }
-        let answer = GenerateContentResponse::parse(event.data)?;
+        let response = GenerateContentResponse::parse(event.data)?;
         if at.facts.upstream_id.is_none() {
-            at.facts.upstream_id = answer.response_id.as_deref().map(str::to_owned);
+            at.facts.upstream_id = response.response_id.as_deref().map(str::to_owned);
         }
-        for candidate in &answer.candidates {
+        for candidate in &response.candidates {
             // No model offers more choices than this. A wrong number must not make us store that many states.
             at.choice = candidate.index.unwrap_or(0).min(MAX_CHOICE);
             self.candidate(candidate, at);
         }
-        if let Some(blocked) = answer.block()
-            && answer.candidates.is_empty()
+        if let Some(blocked) = response.block()
+            && response.candidates.is_empty()
         {
             at.finish(FinishReason::ContentFilter, blocked.reason, blocked.message);
             self.ended = true;
         }
-        answer.note_usage(self.images, at.facts);
+        response.note_usage(self.images, at.facts);
         Ok(())
     }
 
@@ -105,14 +105,14 @@ impl EventDecoder {
         }
         if let Some(text) = part.text.filter(|text| !text.is_empty()) {
             if part.thought == Some(true) {
-                if !state.in_thought {
-                    state.in_thought = true;
+                if !state.in_reasoning {
+                    state.in_reasoning = true;
                     state.details += 1;
                 }
                 let body = DetailBody::Text { text: Some(text), signature: None };
                 at.detail(&Detail { body, format: REASONING_FORMAT, index: state.details - 1 });
             } else {
-                state.in_thought = false;
+                state.in_reasoning = false;
                 at.text(Fragment::Literal(text));
             }
         }
@@ -122,7 +122,7 @@ impl EventDecoder {
         }
         // The signature comes before the call, so that a caller who stops reading at the call has it.
         if let Some(data) = part.thought_signature {
-            state.in_thought = false;
+            state.in_reasoning = false;
             let body = DetailBody::Encrypted { data, id: signed };
             at.detail(&Detail { body, format: REASONING_FORMAT, index: state.details });
             state.details += 1;
@@ -130,7 +130,7 @@ impl EventDecoder {
         if let Some(call) = call {
             at.call(state.calls, &call);
             state.calls += 1;
-            state.in_thought = false;
+            state.in_reasoning = false;
         }
         if let Some(media) = part.media() {
             at.media(state.images, &media);

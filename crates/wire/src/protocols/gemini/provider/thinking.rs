@@ -13,7 +13,7 @@ use crate::model::{
     target::Target,
 };
 
-/// Output limit from which a budget is calculated if neither the caller nor the catalogue gives one; it is that of the 2.5 models.
+/// Output limit from which a budget is calculated if neither the caller nor the catalog gives one; it is that of the 2.5 models.
 const DEFAULT_MAX_TOKENS: u32 = 65_536;
 
 /// The budgets that a model accepts if nothing else is known about it.

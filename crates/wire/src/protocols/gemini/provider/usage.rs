@@ -63,13 +63,13 @@ impl Reported<'_> {
     fn usage(&self, images: u64) -> Usage {
         let [audio, cached_audio] =
             [&self.prompt_tokens_details, &self.cache_tokens_details].map(|details| tokens(details.as_deref(), "AUDIO"));
-        let thoughts = self.thoughts_token_count.unwrap_or(0);
+        let reasoning = self.thoughts_token_count.unwrap_or(0);
         let prompt = self.prompt_token_count.unwrap_or(0);
         Usage {
             prompt_tokens: prompt.saturating_add(self.tool_use_prompt_token_count.unwrap_or(0)),
             cached_tokens: self.cached_content_token_count.unwrap_or(0).min(prompt),
-            completion_tokens: self.candidates_token_count.unwrap_or(0).saturating_add(thoughts),
-            reasoning_tokens: thoughts,
+            completion_tokens: self.candidates_token_count.unwrap_or(0).saturating_add(reasoning),
+            reasoning_tokens: reasoning,
             image_count: images,
             audio_tokens: audio.saturating_sub(cached_audio),
             ..Usage::default()

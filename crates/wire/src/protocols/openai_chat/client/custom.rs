@@ -32,7 +32,7 @@ impl CustomCalls {
     }
 }
 
-/// Writes the members of a whole call into an open object.
+/// Writes the fields of a whole call into an open object.
 pub(super) fn call(call: &Call<'_>, json: &mut Json<'_>) {
     json.string_at("id", &call.id);
     json.string_at("type", "custom");

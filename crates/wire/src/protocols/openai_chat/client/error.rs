@@ -1,4 +1,4 @@
-//! An error: as the whole answer, or as the end of a stream.
+//! An error: as the whole response, or as the end of a stream.
 
 use bytes::{BufMut, BytesMut};
 use tidegate_json::Json;
@@ -6,16 +6,16 @@ use tidegate_json::Json;
 use super::CHUNK;
 use crate::model::{error::ErrorBody, facts::Stamp};
 
-/// The whole answer.
+/// The whole response.
 pub(crate) fn error(error: &ErrorBody<'_>) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);
     out.push(b'{');
-    write_members(error, &mut out);
+    write_fields(error, &mut out);
     out.push(b'}');
     out
 }
 
-fn write_members(body: &ErrorBody<'_>, out: &mut Vec<u8>) {
+fn write_fields(body: &ErrorBody<'_>, out: &mut Vec<u8>) {
     out.extend_from_slice(b"\"error\":{\"code\":");
     Json::new(out).integer(u64::from(body.code));
     let mut error = Json::continuing(out);
@@ -31,14 +31,14 @@ fn write_members(body: &ErrorBody<'_>, out: &mut Vec<u8>) {
 pub(crate) fn write_stream_error(stamp: &Stamp, error: &ErrorBody<'_>, out: &mut BytesMut) {
     let mut chunk = Vec::with_capacity(384);
     chunk.push(b'{');
-    let mut members = Json::new(&mut chunk);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("object", CHUNK);
-    members.integer_at("created", stamp.created);
-    members.string_at("model", &stamp.model);
-    members.string_at("provider", &stamp.provider);
+    let mut fields = Json::new(&mut chunk);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("object", CHUNK);
+    fields.integer_at("created", stamp.created);
+    fields.string_at("model", &stamp.model);
+    fields.string_at("provider", &stamp.provider);
     chunk.push(b',');
-    write_members(error, &mut chunk);
+    write_fields(error, &mut chunk);
     chunk.extend_from_slice(b",\"choices\":[{\"index\":0,\"delta\":{\"role\":\"assistant\",\"content\":\"\"},\"finish_reason\":\"error\",\"native_finish_reason\":\"error\"}]}");
     out.reserve(chunk.len() + 24);
     out.put_slice(b"data: ");

@@ -1,4 +1,4 @@
-//! The pieces that whole answers and chunks have in common.
+//! The chunks that whole responses and chunks have in common.
 
 use tidegate_json::Json;
 
@@ -35,7 +35,7 @@ pub(super) fn detail(detail: &Detail<'_>, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Writes the members of a whole call into an open object.
+/// Writes the fields of a whole call into an open object.
 pub(super) fn call(call: &Call<'_>, json: &mut Json<'_>) {
     json.string_at("id", &call.id);
     json.string_at("type", "function");
@@ -53,8 +53,8 @@ pub(super) fn image(image: &Media<'_>, index: usize, json: &mut Json<'_>) {
     json.object_at("image_url");
     json.key("url");
     let out = json.buffer();
-    for piece in ["\"data:", image.media_type, ";base64,", image.data, "\""] {
-        out.extend_from_slice(piece.as_bytes());
+    for chunk in ["\"data:", image.media_type, ";base64,", image.data, "\""] {
+        out.extend_from_slice(chunk.as_bytes());
     }
     json.close_object();
     json.key("index");

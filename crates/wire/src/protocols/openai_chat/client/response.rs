@@ -1,4 +1,4 @@
-//! A whole answer.
+//! A whole response.
 
 use bytes::BytesMut;
 use tidegate_json::Json;
@@ -12,17 +12,17 @@ use crate::model::{
     response_options::ResponseOptions,
 };
 
-/// The members that say who answers, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
+/// The fields that say who answers, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
 pub(crate) fn preamble(stamp: &Stamp, object: &str, out: &mut Vec<u8>) {
-    let mut members = Json::new(out);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("provider", &stamp.provider);
-    members.string_at("model", &stamp.model);
-    members.string_at("object", object);
+    let mut fields = Json::new(out);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("provider", &stamp.provider);
+    fields.string_at("model", &stamp.model);
+    fields.string_at("object", object);
 }
 
-/// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
+/// The response up to its usage, without its closing brace.
+pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(512 + usize::try_from(facts.output_bytes).unwrap_or(0));
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -81,7 +81,7 @@ fn write_message(choice: &Choice<'_>, wanted: &ResponseOptions, json: &mut Json<
         Some(refusal) => json.literal(refusal),
         None => json.null(),
     }
-    let details: Vec<_> = choice.details.iter().filter_map(|detail| detail.as_seen(wanted.thoughts)).collect();
+    let details: Vec<_> = choice.details.iter().filter_map(|detail| detail.as_seen(wanted.reasoning_visibility)).collect();
     if !details.is_empty() {
         let texts: Vec<_> = details.iter().filter_map(|detail| detail.text()).collect();
         json.key("reasoning");

@@ -1,4 +1,4 @@
-//! A streamed answer: chunks, written without intermediate values.
+//! A streamed response: chunks, written without intermediate values.
 
 use bytes::{BufMut, BytesMut};
 use tidegate_json::Json;
@@ -55,7 +55,7 @@ impl StreamWriter {
                 out.extend_from_slice(b"}]}\n\n");
             }
             _ => {
-                write_members(delta, &mut Json::new(out));
+                write_fields(delta, &mut Json::new(out));
                 out.put_u8(b'}');
                 out.extend_from_slice(UNFINISHED);
             }
@@ -67,16 +67,16 @@ impl StreamWriter {
         let mut chunk = Vec::with_capacity(640);
         chunk.extend_from_slice(b"data: {");
         preamble(end.stamp, CHUNK, &mut chunk);
-        let mut members = Json::continuing(&mut chunk);
-        members.integer_at("created", end.created);
-        members.optional_string_at("service_tier", end.facts.service_tier.as_deref());
-        members.raw_at("choices", if self.usage_apart { b"[]" } else { NO_CHOICE });
+        let mut fields = Json::continuing(&mut chunk);
+        fields.integer_at("created", end.created);
+        fields.optional_string_at("service_tier", end.facts.service_tier.as_deref());
+        fields.raw_at("choices", if self.usage_apart { b"[]" } else { NO_CHOICE });
         write_closing(&mut chunk, end.facts.usage.as_ref(), end.upstream_usage, end.closing);
         chunk.extend_from_slice(b"}\n\ndata: [DONE]\n\n");
         out.put_slice(&chunk);
     }
 
-    /// Writes the beginning of a chunk, up to the first member of `delta`.
+    /// Writes the beginning of a chunk, up to the first field of `delta`.
     pub(super) fn open(&mut self, stamp: &Stamp, choice: u32, out: &mut BytesMut) {
         if self.head.is_empty() {
             self.head = head(stamp);
@@ -93,8 +93,8 @@ impl StreamWriter {
     }
 }
 
-/// The members of `delta`.
-fn write_members(delta: &Delta<'_>, json: &mut Json<'_>) {
+/// The fields of `delta`.
+fn write_fields(delta: &Delta<'_>, json: &mut Json<'_>) {
     match delta {
         Delta::Text(text) => {
             json.key("content");
@@ -166,14 +166,14 @@ pub(super) fn close_call(json: &mut Json<'_>) {
 pub fn write_echo(stamp: &Stamp, body: &[u8], out: &mut BytesMut) {
     let mut chunk = Vec::with_capacity(body.len() + 256);
     chunk.push(b'{');
-    let mut members = Json::new(&mut chunk);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("object", CHUNK);
-    members.integer_at("created", stamp.created);
-    members.string_at("model", &stamp.model);
-    members.string_at("provider", &stamp.provider);
-    members.raw_at("choices", NO_CHOICE);
-    let debug = members.key("debug");
+    let mut fields = Json::new(&mut chunk);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("object", CHUNK);
+    fields.integer_at("created", stamp.created);
+    fields.string_at("model", &stamp.model);
+    fields.string_at("provider", &stamp.provider);
+    fields.raw_at("choices", NO_CHOICE);
+    let debug = fields.key("debug");
     debug.extend_from_slice(b"{\"echo_upstream_body\":");
     // A line break inside a `data:` line would end the line; in JSON it can only be white space.
     debug.extend(body.iter().map(|byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte }));

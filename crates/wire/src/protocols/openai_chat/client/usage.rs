@@ -1,4 +1,4 @@
-//! The `usage` object, and what else is known only at the end of an answer.
+//! The `usage` object, and what else is known only at the end of a response.
 
 use tidegate_json::Json;
 use tidegate_ledger::Usage;
@@ -8,16 +8,16 @@ use crate::model::{
     usage::{Part, RawUsage},
 };
 
-/// Writes `,"usage":{…}` and the member with the router metadata, after at least one other member. `upstream` is the upstream's own usage object,
-/// whose unknown members are kept. If nothing is known about usage, nothing is written about it.
+/// Writes `,"usage":{…}` and the field with the router metadata, after at least one other field. `upstream` is the upstream's own usage object,
+/// whose unknown fields are kept. If nothing is known about usage, nothing is written about it.
 pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, upstream: Option<&RawUsage>, closing: &Closing<'_>) {
-    let mut members = Json::continuing(out);
+    let mut fields = Json::continuing(out);
     if usage.is_some() || closing.cost.is_some() {
         let usage = usage.copied().unwrap_or_default();
-        write_usage(members.key("usage"), &usage, upstream, closing.cost.as_ref());
+        write_usage(fields.key("usage"), &usage, upstream, closing.cost.as_ref());
     }
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
-        members.copy(closing.metadata_field, metadata);
+        fields.copy(closing.metadata_field, metadata);
     }
 }
 
@@ -27,7 +27,7 @@ fn write_usage(out: &mut Vec<u8>, usage: &Usage, upstream: Option<&RawUsage>, co
             upstream.copy(place, out);
         }
     };
-    // Every answer runs this code, so the fixed text is written in large pieces.
+    // Every response runs this code, so the fixed text is written in large chunks.
     out.extend_from_slice(b"{\"prompt_tokens\":");
     Json::new(out).integer(usage.prompt_tokens);
     out.extend_from_slice(b",\"completion_tokens\":");

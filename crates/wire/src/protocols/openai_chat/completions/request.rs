@@ -18,7 +18,7 @@ const ECHO: &str = "echo";
 /// Most alternatives for each token that this API has ever returned.
 const MOST_LOGPROBS: u32 = 5;
 
-/// Members of chat completions whose results have no place in an answer of this API.
+/// Fields of chat completions whose results have no place in a response of this API.
 const OF_CONVERSATIONS: [&str; 8] =
     ["messages", "tools", "tool_choice", "functions", "function_call", "parallel_tool_calls", "modalities", "audio"];
 

@@ -1,4 +1,4 @@
-//! A whole answer.
+//! A whole response.
 
 use bytes::BytesMut;
 use tidegate_json::Json;
@@ -6,8 +6,8 @@ use tidegate_json::Json;
 use super::{OBJECT, logprobs};
 use crate::model::{choice::Choice, facts::Stamp, response_options::ResponseOptions};
 
-/// The answer up to its usage, without its closing brace.
-pub(crate) fn answer(stamp: &Stamp, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
+/// The response up to its usage, without its closing brace.
+pub(crate) fn write_response(stamp: &Stamp, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut out = BytesMut::with_capacity(1024);
     let mut json = Json::new(&mut out);
     json.open_object();
@@ -21,7 +21,7 @@ pub(crate) fn answer(stamp: &Stamp, wanted: &ResponseOptions, choices: &[Choice<
         if let Some(echo) = echo {
             json.buffer().extend_from_slice(echo.text.as_bytes());
         }
-        choice.text.iter().for_each(|piece| piece.write_inner(&mut json));
+        choice.text.iter().for_each(|chunk| chunk.write_inner(&mut json));
         if let Some(refusal) = choice.refusal {
             json.buffer().extend_from_slice(refusal.inner().as_bytes());
         }
@@ -45,7 +45,7 @@ pub(crate) fn answer(stamp: &Stamp, wanted: &ResponseOptions, choices: &[Choice<
     out.into()
 }
 
-/// The members that say who answers.
+/// The fields that say who answers.
 pub(super) fn begin(stamp: &Stamp, json: &mut Json<'_>) {
     json.string_at("id", &stamp.generation_id);
     json.string_at("object", OBJECT);

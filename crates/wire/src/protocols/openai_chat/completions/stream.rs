@@ -1,4 +1,4 @@
-//! A streamed answer: chunks with pieces of text.
+//! A streamed response: chunks with chunks of text.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -89,7 +89,7 @@ pub(crate) fn write_stream_error(stamp: &Stamp, error: &ErrorBody<'_>, out: &mut
     json.array_at("choices");
     choice(0, &mut json, |_| {}, None, Some("error"));
     json.close_array();
-    // An object whose only members are the error and what belongs to the error.
+    // An object whose only fields are the error and what belongs to the error.
     let error = client::error(error);
     out.put_u8(b',');
     out.put_slice(&error[1..]);

@@ -1,6 +1,6 @@
 //! Calls of tools in the form that OpenAI's client libraries need: each has a number of its own, an id, a type, and arguments as text.
 //!
-//! Hosts leave out one of these members, give every call the number 0, write arguments as an object, or repeat id and name in each delta of a
+//! Hosts leave out one of these fields, give every call the number 0, write arguments as an object, or repeat id and name in each delta of a
 //! call, which the libraries would join.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use tidegate_json::{
 
 use super::choices::{Edits, replace};
 use crate::model::{
-    call::{fold, members},
+    call::{fields, fold},
     facts::{Facts, Stamp, own_call_id},
 };
 
@@ -41,7 +41,7 @@ struct Call {
     theirs: Option<u64>,
     /// The id that the host gave the call, as written in JSON.
     id: Vec<u8>,
-    /// Whether the caller already has these members. Client libraries would join a value that comes twice.
+    /// Whether the caller already has these fields. Client libraries would join a value that comes twice.
     has_id: bool,
     has_type: bool,
     has_name: bool,
@@ -59,12 +59,12 @@ pub(super) enum Delivery {
 struct CallDelta {
     /// Offset after its opening brace.
     start: usize,
-    /// Whether it has no member.
+    /// Whether it has no field.
     is_empty: bool,
     index: Option<Span>,
     id: Option<Span>,
     kind: Option<Span>,
-    /// Whether it has a member `custom`, with the text for a custom tool.
+    /// Whether it has a field `custom`, with the text for a custom tool.
     is_custom: bool,
     /// Offset after the opening brace of `function`.
     function: Option<usize>,
@@ -84,7 +84,7 @@ impl StartedCalls {
         &mut self,
         cursor: &mut Cursor<'_>,
         choice: u32,
-        pieces: Delivery,
+        chunks: Delivery,
         stamp: &Stamp,
         facts: &mut Facts,
         edits: &mut Edits,
@@ -98,28 +98,28 @@ impl StartedCalls {
                 cursor.skip()?;
                 continue;
             }
-            let piece = CallDelta::read(cursor, facts)?;
-            if piece.is_empty {
+            let chunk = CallDelta::read(cursor, facts)?;
+            if chunk.is_empty {
                 continue;
             }
             facts.content_seen = true;
-            let at = match pieces {
+            let at = match chunks {
                 Delivery::Whole => None,
-                Delivery::Streamed => self.known(&piece, choice, bytes, before),
+                Delivery::Streamed => self.known(&chunk, choice, bytes, before),
             };
-            let at = at.unwrap_or_else(|| self.begin(choice, piece.index.and_then(|index| index.text(bytes).parse().ok())));
+            let at = at.unwrap_or_else(|| self.begin(choice, chunk.index.and_then(|index| index.text(bytes).parse().ok())));
             let number = self.calls[at].number;
             let own_id = || quoted(&own_call_id(stamp, choice, u32::try_from(number).unwrap_or(u32::MAX)));
-            let (id, name) = (string_in(piece.id, bytes), string_in(piece.name, bytes));
+            let (id, name) = (string_in(chunk.id, bytes), string_in(chunk.name, bytes));
             let is_taken = !id.is_empty() && !self.calls[at].has_id && self.register_id(at, choice, id);
             let mut missing = Vec::new();
             let call = &mut self.calls[at];
-            if pieces == Delivery::Streamed && call.theirs != u64::try_from(number).ok() {
-                put(piece.index, "index", number.to_string().into_bytes(), &mut missing, edits);
+            if chunks == Delivery::Streamed && call.theirs != u64::try_from(number).ok() {
+                put(chunk.index, "index", number.to_string().into_bytes(), &mut missing, edits);
             }
             let was_known = call.has_id || call.has_name;
             if !id.is_empty() {
-                match piece.id.filter(|_| call.has_id || is_taken) {
+                match chunk.id.filter(|_| call.has_id || is_taken) {
                     Some(again) if call.has_id => edits.push(replace(again, *b"\"\"")),
                     Some(taken) => edits.push(replace(taken, own_id())),
                     None => {}
@@ -129,16 +129,16 @@ impl StartedCalls {
                 }
                 call.has_id = true;
             }
-            call.has_type |= !string_in(piece.kind, bytes).is_empty();
+            call.has_type |= !string_in(chunk.kind, bytes).is_empty();
             if !name.is_empty() {
-                match piece.name.filter(|_| call.has_name) {
+                match chunk.name.filter(|_| call.has_name) {
                     Some(again) => edits.push(replace(again, *b"\"\"")),
                     None => {
                         if !call.has_id {
-                            put(piece.id, "id", own_id(), &mut missing, edits);
+                            put(chunk.id, "id", own_id(), &mut missing, edits);
                         }
                         if !call.has_type {
-                            put(piece.kind, "type", quoted(if piece.is_custom { "custom" } else { "function" }), &mut missing, edits);
+                            put(chunk.kind, "type", quoted(if chunk.is_custom { "custom" } else { "function" }), &mut missing, edits);
                         }
                         (call.has_id, call.has_type) = (true, true);
                     }
@@ -147,11 +147,11 @@ impl StartedCalls {
             }
             facts.tool_calls += u32::from(!was_known && (call.has_id || call.has_name));
             if !missing.is_empty() {
-                edits.push(replace(Span { start: piece.start, end: piece.start }, missing));
+                edits.push(replace(Span { start: chunk.start, end: chunk.start }, missing));
             }
-            piece.correct_arguments(pieces, bytes, edits);
+            chunk.correct_arguments(chunks, bytes, edits);
             count += 1;
-            continued = piece.arguments.filter(|(_, kind)| *kind == Kind::String && id.is_empty() && name.is_empty());
+            continued = chunk.arguments.filter(|(_, kind)| *kind == Kind::String && id.is_empty() && name.is_empty());
         }
         Ok(continued.filter(|_| count == 1).map(|(arguments, _)| arguments.unquoted()))
     }
@@ -176,9 +176,9 @@ impl StartedCalls {
     }
 
     /// The call that the delta continues, if any. Calls from index `before` on began in the same array.
-    fn known(&self, piece: &CallDelta, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
-        let theirs: Option<u64> = piece.index.and_then(|index| index.text(bytes).parse().ok());
-        let (id, is_named) = (string_in(piece.id, bytes), !string_in(piece.name, bytes).is_empty());
+    fn known(&self, chunk: &CallDelta, choice: u32, bytes: &[u8], before: usize) -> Option<usize> {
+        let theirs: Option<u64> = chunk.index.and_then(|index| index.text(bytes).parse().ok());
+        let (id, is_named) = (string_in(chunk.id, bytes), !string_in(chunk.name, bytes).is_empty());
         let key = match theirs {
             Some(theirs) => Key::LastWithNumber { choice, theirs },
             None if id.is_empty() => Key::LastOfChoice(choice),
@@ -194,26 +194,26 @@ impl StartedCalls {
 impl CallDelta {
     fn read(cursor: &mut Cursor<'_>, facts: &mut Facts) -> Result<Self, ScanError> {
         let bytes = cursor.bytes();
-        let mut piece = Self { is_empty: true, ..Self::default() };
+        let mut chunk = Self { is_empty: true, ..Self::default() };
         let mut object = cursor.enter_object()?;
-        piece.start = cursor.position();
+        chunk.start = cursor.position();
         while let Some(key) = cursor.next_key(&mut object)? {
-            piece.is_empty = false;
+            chunk.is_empty = false;
             let kind = cursor.kind()?;
             match (key.inner.of(bytes), kind) {
-                (b"index", _) => piece.index = Some(cursor.skip()?),
-                (b"id", _) => piece.id = Some(cursor.skip()?),
-                (b"type", _) => piece.kind = Some(cursor.skip()?),
+                (b"index", _) => chunk.index = Some(cursor.skip()?),
+                (b"id", _) => chunk.id = Some(cursor.skip()?),
+                (b"type", _) => chunk.kind = Some(cursor.skip()?),
                 (b"function", Kind::Object) => {
                     let start = cursor.position();
-                    piece.read_function(cursor)?;
+                    chunk.read_function(cursor)?;
                     facts.output_bytes += (cursor.position() - start) as u64;
                 }
                 // Some hosts write an empty `custom` next to every function.
                 (b"custom", Kind::Object) => {
                     let custom = cursor.skip()?;
-                    if let Some(name) = members(bytes, custom.start)?.iter().find(|member| member.key.is(bytes, "name")) {
-                        (piece.is_custom, piece.name) = (true, Some(name.value));
+                    if let Some(name) = fields(bytes, custom.start)?.iter().find(|field| field.key.is(bytes, "name")) {
+                        (chunk.is_custom, chunk.name) = (true, Some(name.value));
                     }
                     facts.output_bytes += custom.len() as u64;
                 }
@@ -222,7 +222,7 @@ impl CallDelta {
                 }
             }
         }
-        Ok(piece)
+        Ok(chunk)
     }
 
     fn read_function(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ScanError> {
@@ -241,15 +241,15 @@ impl CallDelta {
         Ok(())
     }
 
-    fn correct_arguments(&self, pieces: Delivery, bytes: &[u8], edits: &mut Edits) {
+    fn correct_arguments(&self, chunks: Delivery, bytes: &[u8], edits: &mut Edits) {
         match self.arguments {
             Some((span, Kind::Object | Kind::Array)) => {
                 let mut text = Vec::new();
                 Json::new(&mut text).string(span.text(bytes));
                 edits.push(replace(span, text));
             }
-            Some((span, Kind::Null)) if pieces == Delivery::Whole => edits.push(replace(span, NO_ARGUMENTS.to_vec())),
-            None if pieces == Delivery::Whole && self.name.is_some() => {
+            Some((span, Kind::Null)) if chunks == Delivery::Whole => edits.push(replace(span, NO_ARGUMENTS.to_vec())),
+            None if chunks == Delivery::Whole && self.name.is_some() => {
                 if let Some(at) = self.function {
                     let text = [b"\"arguments\":", NO_ARGUMENTS, b","].concat();
                     edits.push(replace(Span { start: at, end: at }, text));
@@ -260,7 +260,7 @@ impl CallDelta {
     }
 }
 
-/// Replaces the value of a member that exists, or adds the whole member, with its comma, to `missing`.
+/// Replaces the value of a field that exists, or adds the whole field, with its comma, to `missing`.
 fn put(there: Option<Span>, name: &str, value: Vec<u8>, missing: &mut Vec<u8>, edits: &mut Edits) {
     match there {
         Some(span) => edits.push(replace(span, value)),

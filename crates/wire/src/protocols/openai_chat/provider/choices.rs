@@ -1,4 +1,4 @@
-//! The `choices` array of an answer or a chunk: the facts in it, and the few edits that it needs.
+//! The `choices` array of a response or a chunk: the facts in it, and the few edits that it needs.
 
 use smallvec::SmallVec;
 use tidegate_json::{
@@ -22,11 +22,11 @@ use crate::{
 /// The edits. They are sorted into the order of the document before they are applied.
 pub(super) type Edits = SmallVec<[Edit; 2]>;
 
-/// What is needed to read an answer.
+/// What is needed to read a response.
 pub(super) struct Reading<'r> {
-    pub(super) pieces: Delivery,
+    pub(super) delivery: Delivery,
     pub(super) stamp: &'r Stamp,
-    pub(super) thoughts: ReasoningVisibility,
+    pub(super) reasoning_visibility: ReasoningVisibility,
     pub(super) facts: &'r mut Facts,
     /// The calls of earlier chunks.
     pub(super) begun: &'r mut StartedCalls,
@@ -61,10 +61,10 @@ struct Native {
 /// What was found in the array.
 #[derive(Debug, Default)]
 pub(super) struct Choices {
-    thoughts: ReasoningVisibility,
+    reasoning_visibility: ReasoningVisibility,
     pub(super) count: usize,
     pub(super) edits: Edits,
-    /// The generated text without its quotes, if there is exactly one piece of it and nothing else was generated.
+    /// The generated text without its quotes, if there is exactly one chunk of it and nothing else was generated.
     pub(super) text: Option<Span>,
     /// Whether there is something that the next chunk will not repeat: an end, the beginning of a tool call, usage.
     pub(super) special: bool,
@@ -76,7 +76,7 @@ pub(super) struct Choices {
 
 /// Consumes the array at the cursor.
 pub(super) fn read(cursor: &mut Cursor<'_>, reading: &mut Reading<'_>) -> Result<Choices, ScanError> {
-    let mut choices = Choices { thoughts: reading.thoughts, ..Choices::default() };
+    let mut choices = Choices { reasoning_visibility: reading.reasoning_visibility, ..Choices::default() };
     if cursor.kind()? != Kind::Array {
         let nothing = cursor.skip()?;
         choices.edits.push(replace(nothing, NO_CHOICE));
@@ -152,7 +152,7 @@ impl Choices {
             let number = format!("\"index\":{},", self.count - 1);
             self.edits.push(replace(Span { start: first, end: first }, number));
         }
-        if reading.pieces == Delivery::Streamed && !has_message && !is_empty {
+        if reading.delivery == Delivery::Streamed && !has_message && !is_empty {
             self.edits.push(replace(Span { start: first, end: first }, *b"\"delta\":{},"));
             self.special = true;
         }
@@ -198,7 +198,7 @@ impl Choices {
 
     fn read_message(&mut self, cursor: &mut Cursor<'_>, choice: u32, reading: &mut Reading<'_>) -> Result<(), ScanError> {
         let bytes = cursor.bytes();
-        let Reading { pieces, stamp, facts, begun, .. } = reading;
+        let Reading { delivery, stamp, facts, begun, .. } = reading;
         let mut vendor_reasoning = None;
         let mut reasoning = None;
         let mut details = false;
@@ -231,7 +231,7 @@ impl Choices {
                 }
                 // Clients take any `tool_calls` in a delta for the end of the text.
                 (b"tool_calls", Kind::Array)
-                    if *pieces == Delivery::Streamed && bytes[cursor.position() + 1..].trim_ascii_start().starts_with(b"]") =>
+                    if *delivery == Delivery::Streamed && bytes[cursor.position() + 1..].trim_ascii_start().starts_with(b"]") =>
                 {
                     let end = cursor.skip()?.end;
                     if previous_end == first {
@@ -242,7 +242,7 @@ impl Choices {
                 }
                 (b"tool_calls", Kind::Array) => {
                     let start = cursor.position();
-                    match begun.read(cursor, choice, *pieces, stamp, facts, &mut self.edits)? {
+                    match begun.read(cursor, choice, *delivery, stamp, facts, &mut self.edits)? {
                         Some(arguments) => self.note_text(arguments),
                         None => self.special = true,
                     }
@@ -260,7 +260,7 @@ impl Choices {
                     let (amount, is_something) = parts.amount();
                     facts.content_seen |= is_something;
                     facts.output_bytes += amount as u64;
-                    self.edits.push(replace(Span { start, end: cursor.position() }, parts.write(bytes, self.thoughts)));
+                    self.edits.push(replace(Span { start, end: cursor.position() }, parts.write(bytes, self.reasoning_visibility)));
                     self.special = true;
                 }
                 (b"images", Kind::Array) => {
@@ -288,7 +288,7 @@ impl Choices {
         {
             self.generated(token, facts);
             let name = reasoning.is_none();
-            if self.thoughts == ReasoningVisibility::Shown && (name || !details) {
+            if self.reasoning_visibility == ReasoningVisibility::Shown && (name || !details) {
                 let end = token.outer().end;
                 let text = Replacement::Reasoning { text: token, name, details: !details };
                 self.edits.push(Edit { span: Span { start: end, end }, text });
@@ -300,7 +300,7 @@ impl Choices {
     /// If details are hidden, their readable text is removed. What only the vendor can read is kept, because it must be sent back to the vendor in
     /// the next turn.
     fn read_details(&mut self, cursor: &mut Cursor<'_>) -> Result<Span, ScanError> {
-        if self.thoughts == ReasoningVisibility::Shown {
+        if self.reasoning_visibility == ReasoningVisibility::Shown {
             return cursor.skip();
         }
         let bytes = cursor.bytes();
@@ -334,7 +334,7 @@ impl Choices {
     }
 
     fn hide(&mut self, span: Span) {
-        if self.thoughts == ReasoningVisibility::Hidden {
+        if self.reasoning_visibility == ReasoningVisibility::Hidden {
             self.edits.push(Edit { span, text: Replacement::Own(b"null".to_vec()) });
         }
     }

@@ -1,4 +1,4 @@
-//! Splits an answer or a chunk into deltas, for callers of other APIs.
+//! Splits a response or a chunk into deltas, for callers of other APIs.
 //!
 //! It is read after it was corrected for callers of chat completions: hosts differ in the names for thoughts, in how they number calls and in what
 //! they leave out, and it is enough if one place knows that.
@@ -123,9 +123,9 @@ struct Page<'a> {
 /// Sends the deltas of finished chunks (`data: {…}` and an empty line each) to the writer of another API. Their facts were already noted.
 pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelta, out: &mut BytesMut) -> Result<(), Failure> {
     for chunk in chunks.split(|byte| *byte == b'\n').filter_map(|line| line.strip_prefix(b"data: ")) {
-        // A chunk that still cannot be read has unknown members that were not corrected; it is skipped.
-        let Ok(answer) = tidegate_json::from_slice::<ChatResponse<'_>>(chunk) else { continue };
-        for choice in &answer.choices {
+        // A chunk that still cannot be read has unknown fields that were not corrected; it is skipped.
+        let Ok(response) = tidegate_json::from_slice::<ChatResponse<'_>>(chunk) else { continue };
+        for choice in &response.choices {
             // Writers keep state for every choice up to the highest index.
             if choice.index >= MAX_CHOICES {
                 return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's stream has more than {MAX_CHOICES} choices")));
@@ -136,11 +136,11 @@ pub(super) fn hand_over(chunks: &[u8], stamp: &Stamp, writer: &mut dyn WriteDelt
     Ok(())
 }
 
-/// Writes a whole answer for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.
-pub(super) fn rewrite(answer: &[u8], facts: Facts, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Completion {
-    let whole = [answer, b"}"].concat();
-    let answer: ChatResponse<'_> = tidegate_json::from_slice(&whole).unwrap_or(ChatResponse { choices: Vec::new() });
-    let choices = answer.choices.iter().map(UpstreamChoice::choice).collect::<Vec<_>>();
+/// Writes a whole response for a caller of another API. `answer` was already read as for a caller of chat completions, and lacks its closing brace.
+pub(super) fn rewrite(response: &[u8], facts: Facts, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Completion {
+    let whole = [response, b"}"].concat();
+    let response: ChatResponse<'_> = tidegate_json::from_slice(&whole).unwrap_or(ChatResponse { choices: Vec::new() });
+    let choices = response.choices.iter().map(UpstreamChoice::choice).collect::<Vec<_>>();
     let head = write(wanted, stamp, &facts, &choices);
     Completion::new(wanted.api, facts, head, None)
 }

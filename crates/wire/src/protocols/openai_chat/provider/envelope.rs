@@ -1,4 +1,4 @@
-//! What a whole answer and a chunk have in common: the members at their top level, and how they are written with our identity.
+//! What a whole response and a chunk have in common: the fields at their top level, and how they are written with our identity.
 
 use bytes::BufMut;
 use smallvec::SmallVec;
@@ -14,12 +14,12 @@ use crate::model::{
 #[derive(Debug)]
 pub(super) struct Envelope<'a> {
     bytes: &'a [u8],
-    /// Members that are copied as they came, `choices` among them.
+    /// Fields that are copied as they came, `choices` among them.
     kept: SmallVec<[Span; 8]>,
     /// The upstream's `created`.
     pub(super) created: Option<u64>,
     pub(super) choices: Choices,
-    /// The top-level usage object, and those of its members that we copy.
+    /// The top-level usage object, and those of its fields that we copy.
     pub(super) usage: Option<(Span, VendorFields)>,
     /// A top-level `error` that is not null, or a body that is an error as a whole.
     pub(super) error: Option<Span>,
@@ -27,7 +27,7 @@ pub(super) struct Envelope<'a> {
     pub(super) fingerprint: bool,
     /// What stands between the quotes of `obfuscation`.
     pub(super) padding: Option<Span>,
-    /// Number of unknown members.
+    /// Number of unknown fields.
     pub(super) unknown: usize,
     /// Whether there is a `choices`.
     pub(super) has_choices: bool,
@@ -36,7 +36,7 @@ pub(super) struct Envelope<'a> {
 impl<'a> Envelope<'a> {
     /// Reads one JSON object, and stores its facts in `facts`.
     pub(super) fn read(bytes: &'a [u8], reading: &mut Reading<'_>) -> Result<Self, ScanError> {
-        let mut answer = Self {
+        let mut response = Self {
             bytes,
             kept: SmallVec::new(),
             created: None,
@@ -55,15 +55,15 @@ impl<'a> Envelope<'a> {
             let kind = cursor.kind()?;
             let start = key.outer().start;
             let name = key.inner.of(bytes);
-            if name == b"choices" && !answer.has_choices {
-                answer.has_choices = true;
-                answer.choices = choices::read(&mut cursor, reading)?;
-                answer.kept.push(Span { start, end: cursor.position() });
+            if name == b"choices" && !response.has_choices {
+                response.has_choices = true;
+                response.choices = choices::read(&mut cursor, reading)?;
+                response.kept.push(Span { start, end: cursor.position() });
                 continue;
             }
             let facts = &mut *reading.facts;
             if name == b"usage" && kind == Kind::Object {
-                answer.usage = Some(usage::read_openai(&mut cursor, facts)?);
+                response.usage = Some(usage::read_openai(&mut cursor, facts)?);
                 continue;
             }
             let value = cursor.skip()?;
@@ -74,7 +74,7 @@ impl<'a> Envelope<'a> {
                     }
                     continue;
                 }
-                // These members are written again.
+                // These fields are written again.
                 b"provider" | b"model" | b"choices" | b"usage" => continue,
                 b"object" => {
                     says_error |= value.of(bytes) == b"\"error\"";
@@ -82,31 +82,31 @@ impl<'a> Envelope<'a> {
                 }
                 b"error" => {
                     if kind != Kind::Null {
-                        answer.error = Some(value);
+                        response.error = Some(value);
                     }
                     continue;
                 }
-                b"created" => answer.created = value.text(bytes).parse().ok(),
+                b"created" => response.created = value.text(bytes).parse().ok(),
                 b"service_tier" => {
                     if kind == Kind::String && facts.service_tier.is_none() {
                         facts.service_tier = Some(text(bytes, value));
                     }
                 }
                 b"x_groq" if kind == Kind::Object && facts.usage.is_none() => read_groq_usage(value.of(bytes), facts)?,
-                b"system_fingerprint" => answer.fingerprint = true,
-                b"obfuscation" => answer.padding = (kind == Kind::String).then(|| value.unquoted()),
-                _ => answer.unknown += 1,
+                b"system_fingerprint" => response.fingerprint = true,
+                b"obfuscation" => response.padding = (kind == Kind::String).then(|| value.unquoted()),
+                _ => response.unknown += 1,
             }
-            answer.kept.push(Span { start, end: value.end });
+            response.kept.push(Span { start, end: value.end });
         }
         cursor.finish()?;
-        if says_error && answer.error.is_none() {
-            answer.error = Some(Span { start: 0, end: bytes.len() });
+        if says_error && response.error.is_none() {
+            response.error = Some(Span { start: 0, end: bytes.len() });
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Whether the next answer of the same form can differ only in the text of its one choice, and in its padding.
+    /// Whether the next response of the same form can differ only in the text of its one choice, and in its padding.
     pub(super) fn is_plain(&self) -> bool {
         !self.choices.special && self.choices.text.is_some() && self.usage.is_none() && self.error.is_none()
     }
@@ -117,15 +117,15 @@ impl<'a> Envelope<'a> {
         Some((span.of(self.bytes), theirs))
     }
 
-    /// Appends everything but the generated text. `out` already has the opening brace and our own members; the closing brace is not written.
+    /// Appends everything but the generated text. `out` already has the opening brace and our own fields; the closing brace is not written.
     pub(super) fn write(mut self, out: &mut Template) {
         self.choices.edits.sort_by_key(|edit| (edit.span.start, edit.span.end));
         let mut edits = self.choices.edits.into_iter().peekable();
         let text = self.choices.text;
-        for member in self.kept {
+        for field in self.kept {
             out.own(b",");
-            let mut at = member.start;
-            while let Some(edit) = edits.next_if(|edit| edit.span.end <= member.end) {
+            let mut at = field.start;
+            while let Some(edit) = edits.next_if(|edit| edit.span.end <= field.end) {
                 out.copy(self.bytes, Span { start: at, end: edit.span.start }, text);
                 match edit.text {
                     Replacement::Own(bytes) => out.own(&bytes),
@@ -143,7 +143,7 @@ impl<'a> Envelope<'a> {
                 }
                 at = edit.span.end;
             }
-            out.copy(self.bytes, Span { start: at, end: member.end }, text);
+            out.copy(self.bytes, Span { start: at, end: field.end }, text);
         }
     }
 }
@@ -190,7 +190,7 @@ fn text(bytes: &[u8], value: Span) -> String {
     token.map(|token| token.decode(bytes).into_owned()).unwrap_or_default()
 }
 
-/// Older Groq models report usage in a separate member.
+/// Older Groq models report usage in a separate field.
 fn read_groq_usage(x_groq: &[u8], facts: &mut Facts) -> Result<(), ScanError> {
     let mut cursor = Cursor::resume(x_groq, 0);
     let mut object = cursor.enter_object()?;

@@ -1,8 +1,8 @@
-//! The parts of earlier answers that callers send back, in the form that this vendor accepts.
+//! The parts of earlier responses that callers send back, in the form that this vendor accepts.
 //!
-//! Clients append the message of an answer to the conversation as it came, with members that only its vendor or a gateway knows. The next turn may
-//! go to another vendor, and several of them answer an unknown member with 400. So members that a vendor is known to refuse are removed, and
-//! thoughts are put into the member where the vendor reads them. Everything else in a message is forwarded as it came.
+//! Clients append the message of a response to the conversation as it came, with fields that only its vendor or a gateway knows. The next turn may
+//! go to another vendor, and several of them answer an unknown field with 400. So fields that a vendor is known to refuse are removed, and
+//! thoughts are put into the field where the vendor reads them. Everything else in a message is forwarded as it came.
 
 use serde::{Deserialize, de::IgnoredAny};
 use smallvec::SmallVec;
@@ -27,7 +27,7 @@ const REASONING_CONTENT: &str = "reasoning_content";
 const REASONING_DETAILS: &str = "reasoning_details";
 
 /// The thoughts for a message that has none, for vendors that demand some: they refuse an empty text as well.
-const NO_THOUGHTS: &str = " ";
+const NO_REASONING: &str = " ";
 
 /// Edits the messages and tools of `call` for a vendor with these `quirks`. It can only fail for a body that was never checked.
 pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
@@ -51,12 +51,12 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
             history.message(message)?;
         }
     }
-    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    let tools = call.json_fields().iter().find(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array);
     if let Some(tools) = tools.filter(|_| call.has_cache_marked_tool() && history.refuses(CACHE_MARK)) {
         for tool in call.outlined().objects(tools.value.start)? {
-            let members = call.outlined().members(tool)?;
-            let removed: Removed = members.iter().map(|member| member.key.is(call.outlined(), CACHE_MARK)).collect();
-            remove(&members, &removed, history.edits);
+            let fields = call.outlined().fields(tool)?;
+            let removed: Removed = fields.iter().map(|field| field.key.is(call.outlined(), CACHE_MARK)).collect();
+            remove(&fields, &removed, history.edits);
         }
     }
     Ok(())
@@ -66,11 +66,11 @@ pub(super) fn adapt(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Resu
 pub(super) fn spell_out_choices(call: &ChatCall, edits: &mut Edits) -> Result<bool, RequestError> {
     let unread = |error: ScanError| RequestError::invalid(Field::Tools.name(), error.to_string());
     let body = call.outlined();
-    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    let tools = call.json_fields().iter().find(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array);
     // `anyOf`, `oneOf` and `allOf` are rare, so this search is usually all that is done.
     let Some(tools) = tools.filter(|tools| memchr::memmem::find(tools.value.of(body), b"Of\"").is_some()) else { return Ok(false) };
     let object = |at: usize, name: &str| -> Result<Option<Span>, ScanError> {
-        Ok(body.members(at)?.iter().find(|member| member.kind == Kind::Object && member.key.is(body, name)).map(|member| member.value))
+        Ok(body.fields(at)?.iter().find(|field| field.kind == Kind::Object && field.key.is(body, name)).map(|field| field.value))
     };
     let mut found = false;
     for (index, tool) in body.objects(tools.value.start).map_err(unread)?.into_iter().enumerate() {
@@ -140,8 +140,12 @@ fn texts_of(body: &Body, at: usize) -> Result<Vec<JsonStr<'_>>, ScanError> {
 /// For a vendor that ignores a named `tool_choice`: offers only that tool, and requires a call.
 pub(super) fn require_named_tool(call: &ChatCall, edits: &mut Edits) -> Result<(), ScanError> {
     let body = call.outlined();
-    let value =
-        |field, kind| call.members().iter().find(|member| member.field == Some(field) && member.kind == kind).map(|member| member.value);
+    let value = |field, kind| {
+        call.json_fields()
+            .iter()
+            .find(|json_field| json_field.field == Some(field) && json_field.kind == kind)
+            .map(|json_field| json_field.value)
+    };
     let (Some(choice), Some(tools)) = (value(Field::ToolChoice, Kind::Object), value(Field::Tools, Kind::Array)) else { return Ok(()) };
     let Some(name) = body.tool_name(choice.start)? else { return Ok(()) };
     for tool in body.objects(tools.start)? {
@@ -157,20 +161,20 @@ pub(super) fn require_named_tool(call: &ChatCall, edits: &mut Edits) -> Result<(
 /// Gives tools without `parameters` the schema of an empty object.
 pub(super) fn give_parameters(call: &ChatCall, edits: &mut Edits) -> Result<(), ScanError> {
     let body = call.outlined();
-    let tools = call.members().iter().find(|member| member.field == Some(Field::Tools) && member.kind == Kind::Array);
+    let tools = call.json_fields().iter().find(|field| field.field == Some(Field::Tools) && field.kind == Kind::Array);
     let Some(tools) = tools else { return Ok(()) };
     for tool in body.objects(tools.value.start)? {
-        let function = body.members(tool)?.into_iter().find(|member| member.kind == Kind::Object && member.key.is(body, "function"));
+        let function = body.fields(tool)?.into_iter().find(|field| field.kind == Kind::Object && field.key.is(body, "function"));
         let Some(function) = function else { continue };
-        let members = body.members(function.value.start)?;
-        if let (Some(last), false) = (members.last(), members.iter().any(|member| member.key.is(body, "parameters"))) {
+        let fields = body.fields(function.value.start)?;
+        if let (Some(last), false) = (fields.last(), fields.iter().any(|field| field.key.is(body, "parameters"))) {
             edits.insert(last.value.end, *br#","parameters":{"type":"object","properties":{}}"#);
         }
     }
     Ok(())
 }
 
-/// For a vendor that accepts only text from tools: moves the pictures and files in results into a message of the user after the results. Returns
+/// For a vendor that accepts only text from tools: moves the images and files in results into a message of the user after the results. Returns
 /// whether there were any.
 pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) -> Result<bool, ScanError> {
     if quirks.result_media != ResultMedia::None || !call.prompt().media_in_results {
@@ -179,14 +183,14 @@ pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) ->
     let (body, messages) = (call.outlined(), call.messages().span);
     let mut moved = Vec::new();
     for message in body.objects(messages.start)? {
-        let members = body.members(message)?;
-        if !members.iter().any(|member| member.key.is(body, "role") && member.value.of(body) == b"\"tool\"") {
+        let fields = body.fields(message)?;
+        if !fields.iter().any(|field| field.key.is(body, "role") && field.value.of(body) == b"\"tool\"") {
             if !moved.is_empty() {
                 edits.insert(message, [&shown(&std::mem::take(&mut moved)), b",".as_slice()].concat());
             }
             continue;
         }
-        let Some(content) = members.iter().find(|member| member.kind == Kind::Array && member.key.is(body, "content")) else { continue };
+        let Some(content) = fields.iter().find(|field| field.kind == Kind::Array && field.key.is(body, "content")) else { continue };
         let (texts, media) = parts(body, content.value.start, quirks)?;
         if !media.is_empty() {
             // This edit begins before all edits of single parts, so it replaces them too.
@@ -201,7 +205,7 @@ pub(super) fn move_media(call: &ChatCall, quirks: &Quirks, edits: &mut Edits) ->
     Ok(true)
 }
 
-/// The message with the pictures and files from the results.
+/// The message with the images and files from the results.
 fn shown(media: &[Vec<u8>]) -> Vec<u8> {
     [br#"{"role":"user","content":"#.as_slice(), &list(media), b"}"].concat()
 }
@@ -213,21 +217,21 @@ fn list(items: &[Vec<u8>]) -> Vec<u8> {
 /// Parts of a message, in the form that is sent.
 type Written = Vec<Vec<u8>>;
 
-/// The texts among the parts at `at`, and the other parts. Members that the vendor refuses are removed.
+/// The texts among the parts at `at`, and the other parts. Fields that the vendor refuses are removed.
 fn parts(body: &Body, at: usize, quirks: &Quirks) -> Result<(Written, Written), ScanError> {
     let (mut texts, mut media) = (Written::new(), Written::new());
     for part in body.objects(at)? {
-        let members = body.members(part)?;
-        let taken = members.iter().filter(|member| !quirks.message_rejects.iter().any(|refused| member.key.is(body, refused)));
-        let taken: Vec<&[u8]> = taken.map(|member| &body[member.key.outer().start..member.value.end]).collect();
-        let is_text = members.iter().any(|member| member.key.is(body, "type") && member.value.of(body) == b"\"text\"");
+        let fields = body.fields(part)?;
+        let taken = fields.iter().filter(|field| !quirks.message_rejects.iter().any(|refused| field.key.is(body, refused)));
+        let taken: Vec<&[u8]> = taken.map(|field| &body[field.key.outer().start..field.value.end]).collect();
+        let is_text = fields.iter().any(|field| field.key.is(body, "type") && field.value.of(body) == b"\"text\"");
         let part = [b"{".as_slice(), &taken.join(&b','), b"}"].concat();
         if is_text { &mut texts } else { &mut media }.push(part);
     }
     Ok((texts, media))
 }
 
-/// Which members of an object are removed.
+/// Which fields of an object are removed.
 type Removed = SmallVec<[bool; 8]>;
 
 struct History<'a> {
@@ -239,76 +243,76 @@ struct History<'a> {
 impl History<'_> {
     fn message(&mut self, at: usize) -> Result<(), ScanError> {
         let body = self.body;
-        let members = body.members(at)?;
-        let mut removed = self.refused(&members);
-        for (at, member) in members.iter().enumerate() {
-            removed[at] |= member.kind == Kind::Array && member.key.is(body, "tool_calls") && is_empty(member.value.of(body));
-            if member.kind == Kind::Array && (member.key.is(body, "content") || member.key.is(body, "tool_calls")) {
-                for part in body.objects(member.value.start)? {
+        let fields = body.fields(at)?;
+        let mut removed = self.refused(&fields);
+        for (at, field) in fields.iter().enumerate() {
+            removed[at] |= field.kind == Kind::Array && field.key.is(body, "tool_calls") && is_empty(field.value.of(body));
+            if field.kind == Kind::Array && (field.key.is(body, "content") || field.key.is(body, "tool_calls")) {
+                for part in body.objects(field.value.start)? {
                     self.part(part)?;
                 }
-            } else if member.key.is(body, "tool_call_id") {
-                self.change_id(member)?;
+            } else if field.key.is(body, "tool_call_id") {
+                self.change_id(field)?;
             }
         }
-        let is_assistant = |member: &JsonField| member.key.is(body, "role") && member.value.of(body) == b"\"assistant\"";
-        if self.quirks.thoughts != ReasoningField::AsSent && members.iter().any(is_assistant) {
-            self.move_thoughts(&members, &mut removed);
+        let is_assistant = |field: &JsonField| field.key.is(body, "role") && field.value.of(body) == b"\"assistant\"";
+        if self.quirks.thoughts != ReasoningField::AsSent && fields.iter().any(is_assistant) {
+            self.move_reasoning(&fields, &mut removed);
         }
-        remove(&members, &removed, self.edits);
+        remove(&fields, &removed, self.edits);
         Ok(())
     }
 
     /// Puts the thoughts under the one name that the vendor reads, wherever the caller had them.
-    fn move_thoughts(&mut self, members: &[JsonField], removed: &mut Removed) {
+    fn move_reasoning(&mut self, fields: &[JsonField], removed: &mut Removed) {
         let (wanted, other) = match self.quirks.thoughts {
             ReasoningField::AsSent => return,
             ReasoningField::Reasoning => (REASONING, REASONING_CONTENT),
             ReasoningField::ReasoningContent | ReasoningField::ReasoningContentAlways => (REASONING_CONTENT, REASONING),
         };
         let body = self.body;
-        let place = |name: &str| members.iter().position(|member| member.key.is(body, name));
-        let text = |name: &str| place(name).filter(|at| members[*at].kind == Kind::String && members[*at].value.of(body) != b"\"\"");
+        let place = |name: &str| fields.iter().position(|field| field.key.is(body, name));
+        let text = |name: &str| place(name).filter(|at| fields[*at].kind == Kind::String && fields[*at].value.of(body) != b"\"\"");
         let source = text(wanted).or_else(|| text(other));
         for at in [REASONING, REASONING_CONTENT, REASONING_DETAILS].into_iter().filter_map(place) {
             removed[at] = source != Some(at);
         }
         if let Some(at) = source {
-            if !members[at].key.is(body, wanted) {
-                self.edits.replace(members[at].key.inner, wanted);
+            if !fields[at].key.is(body, wanted) {
+                self.edits.replace(fields[at].key.inner, wanted);
             }
             return;
         }
-        let details = place(REASONING_DETAILS).and_then(|at| thoughts_of(members[at].value.of(body)));
+        let details = place(REASONING_DETAILS).and_then(|at| reasoning_of(fields[at].value.of(body)));
         let always = self.quirks.thoughts == ReasoningField::ReasoningContentAlways;
-        let thoughts = details.or_else(|| always.then(|| NO_THOUGHTS.to_owned()));
-        if let (Some(thoughts), Some(last)) = (thoughts, members.last()) {
-            // The member `role` is always kept, so the new member can follow another one.
-            let mut member = Vec::with_capacity(thoughts.len() + 32);
-            Json::continuing(&mut member).string_at(wanted, &thoughts);
-            self.edits.insert(last.value.end, member);
+        let thoughts = details.or_else(|| always.then(|| NO_REASONING.to_owned()));
+        if let (Some(thoughts), Some(last)) = (thoughts, fields.last()) {
+            // The field `role` is always kept, so the new field can follow another one.
+            let mut field = Vec::with_capacity(thoughts.len() + 32);
+            Json::continuing(&mut field).string_at(wanted, &thoughts);
+            self.edits.insert(last.value.end, field);
         }
     }
 
-    /// Removes refused members from a part of the content or from a call.
+    /// Removes refused fields from a part of the content or from a call.
     fn part(&mut self, at: usize) -> Result<(), ScanError> {
-        let members = self.body.members(at)?;
-        if let Some(id) = members.iter().find(|member| member.key.is(self.body, "id")) {
+        let fields = self.body.fields(at)?;
+        if let Some(id) = fields.iter().find(|field| field.key.is(self.body, "id")) {
             self.change_id(id)?;
         }
         if self.quirks.reads_arguments
-            && let Some(function) = members.iter().find(|member| member.kind == Kind::Object && member.key.is(self.body, "function"))
+            && let Some(function) = fields.iter().find(|field| field.kind == Kind::Object && field.key.is(self.body, "function"))
         {
             self.mend_arguments(function.value)?;
         }
-        remove(&members, &self.refused(&members), self.edits);
+        remove(&fields, &self.refused(&fields), self.edits);
         Ok(())
     }
 
     /// Replaces arguments that are not valid JSON.
     fn mend_arguments(&mut self, function: Span) -> Result<(), ScanError> {
-        let members = self.body.members(function.start)?;
-        let Some(arguments) = members.iter().find(|member| member.key.is(self.body, "arguments")) else { return Ok(()) };
+        let fields = self.body.fields(function.start)?;
+        let Some(arguments) = fields.iter().find(|field| field.key.is(self.body, "arguments")) else { return Ok(()) };
         let text: Option<String> = tidegate_json::from_str(arguments.value.text(self.body)).ok();
         if text.is_none_or(|text| tidegate_json::from_str::<IgnoredAny>(&text).is_err())
             && let Ok(function) = tidegate_json::from_str::<Function<'_>>(function.text(self.body))
@@ -320,12 +324,12 @@ impl History<'_> {
 
     /// Gives a call another id if the vendor does not accept this one. The new id is calculated from the old one, so that a call and its result
     /// get the same.
-    fn change_id(&mut self, member: &JsonField) -> Result<(), ScanError> {
-        let is_short = member.kind == Kind::String && member.value.unquoted().len() <= SHORT_CALL_ID;
-        if member.kind != Kind::String || (is_short && self.quirks.call_ids != CallIds::ExactlyNine) {
+    fn change_id(&mut self, field: &JsonField) -> Result<(), ScanError> {
+        let is_short = field.kind == Kind::String && field.value.unquoted().len() <= SHORT_CALL_ID;
+        if field.kind != Kind::String || (is_short && self.quirks.call_ids != CallIds::ExactlyNine) {
             return Ok(());
         }
-        let id = Cursor::resume(self.body, member.value.start).string()?.decode(self.body);
+        let id = Cursor::resume(self.body, field.value.start).string()?.decode(self.body);
         let is_taken = match self.quirks.call_ids {
             CallIds::Any => true,
             CallIds::AtMostForty => id.chars().count() <= SHORT_CALL_ID,
@@ -334,14 +338,14 @@ impl History<'_> {
             CallIds::ExactlyNine => id.len() == 9 && id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
         };
         if !is_taken {
-            self.edits.replace(member.value, format!("\"{}\"", nine_digits(fold(id.as_bytes()))));
+            self.edits.replace(field.value, format!("\"{}\"", nine_digits(fold(id.as_bytes()))));
         }
         Ok(())
     }
 
-    fn refused(&self, members: &[JsonField]) -> Removed {
+    fn refused(&self, fields: &[JsonField]) -> Removed {
         let refused = &self.quirks.message_rejects;
-        members.iter().map(|member| refused.iter().any(|name| member.key.is(self.body, name))).collect()
+        fields.iter().map(|field| refused.iter().any(|name| field.key.is(self.body, name))).collect()
     }
 
     fn refuses(&self, name: &str) -> bool {
@@ -361,7 +365,7 @@ fn nine_digits(mut hash: u64) -> String {
 }
 
 /// The readable thoughts of `reasoning_details`.
-fn thoughts_of(details: &[u8]) -> Option<String> {
+fn reasoning_of(details: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Detail {
         #[serde(default)]

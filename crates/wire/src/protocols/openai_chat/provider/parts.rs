@@ -8,7 +8,7 @@ use crate::model::reasoning::ReasoningVisibility;
 #[derive(Debug, Default)]
 pub(super) struct Parts {
     text: Vec<u8>,
-    thoughts: Vec<u8>,
+    reasoning: Vec<u8>,
     images: Vec<Span>,
 }
 
@@ -38,10 +38,10 @@ impl Parts {
         while let Some(key) = cursor.next_key(&mut object)? {
             match (key.inner.of(bytes), cursor.kind()?) {
                 (b"text", Kind::String) => self.text.extend_from_slice(cursor.string()?.inner.of(bytes)),
-                (b"thinking", Kind::String) => self.thoughts.extend_from_slice(cursor.string()?.inner.of(bytes)),
+                (b"thinking", Kind::String) => self.reasoning.extend_from_slice(cursor.string()?.inner.of(bytes)),
                 (b"thinking", Kind::Array) => {
                     let inner = Self::read(cursor)?;
-                    self.thoughts.extend_from_slice(&inner.text);
+                    self.reasoning.extend_from_slice(&inner.text);
                 }
                 (name, _) => {
                     is_image |= name == b"image_url";
@@ -57,23 +57,23 @@ impl Parts {
 
     /// Number of bytes of text and thoughts, and whether there is anything at all.
     pub(super) fn amount(&self) -> (usize, bool) {
-        let bytes = self.text.len() + self.thoughts.len();
+        let bytes = self.text.len() + self.reasoning.len();
         (bytes, bytes > 0 || !self.images.is_empty())
     }
 
-    /// The value of `content`, followed by the members for everything else.
-    pub(super) fn write(&self, bytes: &[u8], thoughts: ReasoningVisibility) -> Vec<u8> {
+    /// The value of `content`, followed by the fields for everything else.
+    pub(super) fn write(&self, bytes: &[u8], reasoning: ReasoningVisibility) -> Vec<u8> {
         let mut out = quoted(&self.text);
-        if !self.thoughts.is_empty() && thoughts == ReasoningVisibility::Shown {
-            let text = quoted(&self.thoughts);
-            for piece in [
+        if !self.reasoning.is_empty() && reasoning == ReasoningVisibility::Shown {
+            let text = quoted(&self.reasoning);
+            for chunk in [
                 &b",\"reasoning\":"[..],
                 &text,
                 b",\"reasoning_details\":[{\"type\":\"reasoning.text\",\"text\":",
                 &text,
                 b",\"format\":\"unknown\",\"index\":0}]",
             ] {
-                out.extend_from_slice(piece);
+                out.extend_from_slice(chunk);
             }
         }
         for (at, image) in self.images.iter().enumerate() {

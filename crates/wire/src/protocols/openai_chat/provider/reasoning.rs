@@ -16,7 +16,7 @@ const ASSUMED_OUTPUT: u32 = 32_768;
 pub(super) enum Keep {
     /// The vendor reads it as it is.
     AsSent,
-    /// [`translate`] writes all spellings as one member.
+    /// [`translate`] writes all spellings as one field.
     Replaced,
     /// The vendor has no setting for it.
     Unknown,
@@ -43,12 +43,12 @@ pub(super) fn keep(call: &ChatCall, field: Field, quirks: &Quirks) -> Keep {
 #[derive(Default)]
 pub(super) struct Translated {
     /// Empty if the caller asked for nothing that the vendor can be told.
-    pub(super) members: SmallVec<[(&'static str, String); 2]>,
+    pub(super) fields: SmallVec<[(&'static str, String); 2]>,
     /// Whether this differs from what the caller asked for.
     pub(super) changed: bool,
 }
 
-/// The members that make this vendor think as `thinking` says.
+/// The fields that make this vendor think as `thinking` says.
 pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) -> Translated {
     let mut translated = Translated::default();
     let asked = match thinking {
@@ -58,32 +58,32 @@ pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) ->
         Thinking::Budget(tokens) => Effort::covering(tokens, call.max_output().unwrap_or(ASSUMED_OUTPUT)),
     };
     let on = asked != Effort::None;
-    let members = &mut translated.members;
+    let fields = &mut translated.fields;
     let effort = |translated: &mut bool| {
         let nearest = asked.nearest(&quirks.efforts).unwrap_or(asked);
         *translated |= nearest != asked;
         ("reasoning_effort", format!("\"{}\"", nearest.as_str()))
     };
     match quirks.reasoning {
-        ReasoningStyle::Effort => members.push(effort(&mut translated.changed)),
-        ReasoningStyle::NoneOrDefault => members.push(("reasoning_effort", if on { "\"default\"" } else { "\"none\"" }.to_owned())),
+        ReasoningStyle::Effort => fields.push(effort(&mut translated.changed)),
+        ReasoningStyle::NoneOrDefault => fields.push(("reasoning_effort", if on { "\"default\"" } else { "\"none\"" }.to_owned())),
         ReasoningStyle::Thinking => {
             let word = if on { "enabled" } else { "disabled" };
-            members.push(("thinking", format!("{{\"type\":\"{word}\"}}")));
+            fields.push(("thinking", format!("{{\"type\":\"{word}\"}}")));
             if on && !quirks.efforts.is_empty() {
-                members.push(effort(&mut translated.changed));
+                fields.push(effort(&mut translated.changed));
             }
         }
         ReasoningStyle::EnableThinking => {
-            members.push(("enable_thinking", on.to_string()));
+            fields.push(("enable_thinking", on.to_string()));
             if let Thinking::Budget(tokens) = thinking {
-                members.push(("thinking_budget", tokens.to_string()));
+                fields.push(("thinking_budget", tokens.to_string()));
             }
         }
-        ReasoningStyle::TemplateKwargs => members.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
+        ReasoningStyle::TemplateKwargs => fields.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
         ReasoningStyle::Object | ReasoningStyle::None => {}
     }
-    // If the caller already uses the vendor's own spelling, that one stays: the caller knows better, and no member may come twice.
-    members.retain(|member| member.0 == "reasoning_effort" || call.field(member.0).is_none());
+    // If the caller already uses the vendor's own spelling, that one stays: the caller knows better, and no field may come twice.
+    fields.retain(|field| field.0 == "reasoning_effort" || call.field(field.0).is_none());
     translated
 }

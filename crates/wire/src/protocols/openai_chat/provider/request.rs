@@ -1,4 +1,4 @@
-//! The request: the caller's bytes with a few members replaced, renamed, removed or added.
+//! The request: the caller's bytes with a few fields replaced, renamed, removed or added.
 
 use smallvec::SmallVec;
 use tidegate_json::{
@@ -74,7 +74,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     })
 }
 
@@ -87,7 +87,7 @@ struct Writer<'a> {
     unthinking: Option<&'static str>,
     /// Our own system message, for what the vendor has no field for.
     instruction: Option<String>,
-    /// New members, each with a leading comma.
+    /// New fields, each with a leading comma.
     appended: Vec<u8>,
     dropped: SmallVec<[&'static str; 4]>,
     changed: SmallVec<[Change; 2]>,
@@ -105,42 +105,42 @@ enum FieldAction {
 
 impl Writer<'_> {
     fn write(&mut self) {
-        let members = self.call.members();
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
-        for member in members {
-            let fate = if member.kind == Kind::Null { FieldAction::Remove } else { self.fate(member) };
-            removed.push(matches!(fate, FieldAction::Remove));
-            match fate {
+        let fields = self.call.json_fields();
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
+        for field in fields {
+            let action = if field.kind == Kind::Null { FieldAction::Remove } else { self.action_for(field) };
+            removed.push(matches!(action, FieldAction::Remove));
+            match action {
                 FieldAction::Keep | FieldAction::Remove => {}
-                FieldAction::Value(value) => self.edits.replace(member.value, value),
-                FieldAction::Key(name) => self.edits.replace(member.key.inner, name),
+                FieldAction::Value(value) => self.edits.replace(field.value, value),
+                FieldAction::Key(name) => self.edits.replace(field.key.inner, name),
             }
         }
-        remove(members, &removed, &mut self.edits);
+        remove(fields, &removed, &mut self.edits);
         self.append_missing();
-        // `messages` is always kept, so the new members follow another one.
-        if let (Some(last), false) = (members.last(), self.appended.is_empty()) {
+        // `messages` is always kept, so the new fields follow another one.
+        if let (Some(last), false) = (fields.last(), self.appended.is_empty()) {
             self.edits.insert(last.value.end, std::mem::take(&mut self.appended));
         }
     }
 
-    fn fate(&mut self, member: &JsonField) -> FieldAction {
-        let Some(field) = member.field else {
+    fn action_for(&mut self, json_field: &JsonField) -> FieldAction {
+        let Some(field) = json_field.field else {
             // Unknown fields pass, unless this vendor is known to refuse them.
-            let refused = !self.quirks.rejects.is_empty() && self.rejects(&member.key.decode(self.call.body()));
+            let refused = !self.quirks.rejects.is_empty() && self.rejects(&json_field.key.decode(self.call.body()));
             return if refused { FieldAction::Remove } else { FieldAction::Keep };
         };
         match field.treatment() {
-            Treatment::Core => self.core(field, member),
+            Treatment::Core => self.core(field, json_field),
             Treatment::Gateway => self.gateway(field),
             Treatment::Reasoning => self.reasoning(field),
-            Treatment::Parameter => self.parameter(field, member),
+            Treatment::Parameter => self.parameter(field, json_field),
             Treatment::Extra if self.rejects(field.name()) => self.drop(field),
             Treatment::Extra => FieldAction::Keep,
         }
     }
 
-    fn core(&mut self, field: Field, member: &JsonField) -> FieldAction {
+    fn core(&mut self, field: Field, json_field: &JsonField) -> FieldAction {
         match field {
             Field::Model => FieldAction::Value(quoted(self.target.model)),
             Field::Messages => {
@@ -154,7 +154,7 @@ impl Writer<'_> {
             }
             Field::Stream if self.call.stream() == self.target.stream => FieldAction::Keep,
             Field::Stream => FieldAction::Value(self.target.stream.to_string().into_bytes()),
-            Field::StreamOptions => self.stream_options(member),
+            Field::StreamOptions => self.stream_options(json_field),
             Field::User => match self.target.user {
                 Some(user) if self.quirks.user && !self.rejects("user") => FieldAction::Value(quoted(user)),
                 _ => FieldAction::Remove,
@@ -189,11 +189,11 @@ impl Writer<'_> {
         }
     }
 
-    fn stream_options(&mut self, member: &JsonField) -> FieldAction {
+    fn stream_options(&mut self, field: &JsonField) -> FieldAction {
         if !self.target.stream || !self.quirks.stream_options {
             return FieldAction::Remove;
         }
-        let raw = member.value.of(self.call.body());
+        let raw = field.value.of(self.call.body());
         let mut options = crate::model::limits::options_tree(raw);
         if options.get("include_usage") == Some(&serde_json::Value::Bool(true)) {
             return FieldAction::Keep;
@@ -242,7 +242,7 @@ impl Writer<'_> {
         self.drop(field)
     }
 
-    fn parameter(&mut self, field: Field, member: &JsonField) -> FieldAction {
+    fn parameter(&mut self, field: Field, json_field: &JsonField) -> FieldAction {
         let name = field.name();
         // Without tools, an empty list of tools and settings for their use have no meaning, and several vendors refuse them.
         let of_tools = matches!(field, Field::Tools | Field::ToolChoice | Field::ParallelToolCalls);
@@ -255,17 +255,17 @@ impl Writer<'_> {
         }
         if field == Field::Verbosity && !self.quirks.aggregator {
             // The scale of OpenAI and its copies ends at `high`.
-            let beyond = matches!(member.value.of(self.call.body()), b"\"xhigh\"" | b"\"max\"");
+            let beyond = matches!(json_field.value.of(self.call.body()), b"\"xhigh\"" | b"\"max\"");
             if beyond {
                 self.change(name, "the answer is as long as the model can be told");
                 return FieldAction::Value(quoted("high"));
             }
         }
-        if field == Field::Stop && self.quirks.stop_as_list && member.kind == Kind::String {
-            return FieldAction::Value([b"[", member.value.of(self.call.body()), b"]"].concat());
+        if field == Field::Stop && self.quirks.stop_as_list && json_field.kind == Kind::String {
+            return FieldAction::Value([b"[", json_field.value.of(self.call.body()), b"]"].concat());
         }
         if field == Field::Temperature && self.quirks.temperature_to_one {
-            let temperature = member.value.text(self.call.body()).parse::<f64>();
+            let temperature = json_field.value.text(self.call.body()).parse::<f64>();
             if temperature.is_ok_and(|temperature| temperature > 1.0) {
                 self.change(name, "the highest that the model takes is 1");
                 return FieldAction::Value(b"1".to_vec());
@@ -276,7 +276,7 @@ impl Writer<'_> {
             return FieldAction::Value(quoted("auto"));
         }
         if field == Field::ResponseFormat && self.call.response_format() == Some(ResponseFormat::JsonSchema) && !self.takes_schemas() {
-            return self.schema_in_words(member);
+            return self.schema_in_words(json_field);
         }
         FieldAction::Keep
     }
@@ -287,8 +287,8 @@ impl Writer<'_> {
     }
 
     /// Asks for any JSON by the vendor's own setting, and puts the schema into a system message before the conversation.
-    fn schema_in_words(&mut self, member: &JsonField) -> FieldAction {
-        let raw = member.value.text(self.call.body());
+    fn schema_in_words(&mut self, field: &JsonField) -> FieldAction {
+        let raw = field.value.text(self.call.body());
         let format: Option<OutputFormat<'_>> = tidegate_json::from_str(raw).ok();
         if let Some(OutputShape::Schema(schema)) = format.as_ref().and_then(|format| format.shape().ok()) {
             self.instruction = Some(in_words(Some(schema)));
@@ -300,7 +300,7 @@ impl Writer<'_> {
     /// Tells the vendor how hard to think.
     fn tell(&mut self, thinking: Thinking) {
         let translated = reasoning::translate(self.call, thinking, self.quirks);
-        for (name, value) in translated.members {
+        for (name, value) in translated.fields {
             self.append(name, value.as_bytes());
         }
         if translated.changed {

@@ -1,4 +1,4 @@
-//! A whole answer: the upstream's bytes with our identity and normalised finish reasons.
+//! A whole response: the upstream's bytes with our identity and normalised finish reasons.
 
 use bytes::Bytes;
 use tidegate_json::{Json, scan::Span};
@@ -23,52 +23,57 @@ use crate::{
     protocols::openai_chat::client,
 };
 
-/// The `tool_calls` of a whole answer, if it has any.
-pub(crate) fn calls_of(answer: &[u8]) -> Option<Span> {
+/// The `tool_calls` of a whole response, if it has any.
+pub(crate) fn calls_of(response: &[u8]) -> Option<Span> {
     let stamp = Stamp { generation_id: "".into(), model: "".into(), provider: "".into(), created: 0 };
     let mut reading = Reading {
-        pieces: Delivery::Whole,
+        delivery: Delivery::Whole,
         stamp: &stamp,
-        thoughts: ReasoningVisibility::Shown,
+        reasoning_visibility: ReasoningVisibility::Shown,
         facts: &mut Facts::default(),
         begun: &mut StartedCalls::default(),
     };
-    Envelope::read(answer, &mut reading).ok()?.choices.calls
+    Envelope::read(response, &mut reading).ok()?.choices.calls
 }
 
-/// Reads an answer that came with a success status. Some vendors send their errors that way too.
+/// Reads a response that came with a success status. Some vendors send their errors that way too.
 pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let mut facts = Facts::default();
-    let mut reading =
-        Reading { pieces: Delivery::Whole, stamp, thoughts: wanted.thoughts, facts: &mut facts, begun: &mut StartedCalls::default() };
-    let mut answer = match Envelope::read(&body, &mut reading) {
-        Ok(answer) => answer,
+    let mut reading = Reading {
+        delivery: Delivery::Whole,
+        stamp,
+        reasoning_visibility: wanted.reasoning_visibility,
+        facts: &mut facts,
+        begun: &mut StartedCalls::default(),
+    };
+    let mut response = match Envelope::read(&body, &mut reading) {
+        Ok(response) => response,
         Err(error) => {
             return Err(Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {error}")));
         }
     };
-    if let Some(error) = answer.error {
+    if let Some(error) = response.error {
         return Err(failure::reported_in_body(error.of(&body)));
     }
-    if answer.choices.count == 0 {
+    if response.choices.count == 0 {
         return Err(failure::without_choices(&body));
     }
-    let usage = answer.take_usage().map(|(raw, theirs)| RawUsage::new(body.slice_ref(raw), theirs));
+    let usage = response.take_usage().map(|(raw, theirs)| RawUsage::new(body.slice_ref(raw), theirs));
     // Leaves room for what is added here and at the end.
     let mut head = Vec::with_capacity(body.len() + 1024);
     head.push(b'{');
     client::preamble(stamp, client::COMPLETION, &mut head);
-    if answer.created.is_none() {
+    if response.created.is_none() {
         Json::continuing(&mut head).integer_at("created", stamp.created);
     }
-    if !answer.fingerprint {
-        // Clients that check a schema need the member, and hosts other than OpenAI often leave it out.
+    if !response.fingerprint {
+        // Clients that check a schema need the field, and hosts other than OpenAI often leave it out.
         Json::continuing(&mut head).raw_at("system_fingerprint", b"null");
     }
     // The template is used only once, so the text is copied with everything around it.
-    answer.choices.text = None;
+    response.choices.text = None;
     let mut template = Template { bytes: head, ..Template::default() };
-    answer.write(&mut template);
+    response.write(&mut template);
     if wanted.api != Api::Chat || !wanted.custom.is_empty() || wanted.restores() {
         return Ok(deltas::rewrite(&template.bytes, facts, stamp, wanted, write));
     }

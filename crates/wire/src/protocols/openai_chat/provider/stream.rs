@@ -1,4 +1,4 @@
-//! A streamed answer, chunk by chunk.
+//! A streamed response, chunk by chunk.
 //!
 //! A chunk that has the [`Form`] of the one before is not parsed. Any other is read in full.
 
@@ -32,7 +32,7 @@ pub(crate) struct EventDecoder {
     done: bool,
     begun: StartedCalls,
     created: Option<u64>,
-    /// `data: {` and the members that say who answers.
+    /// `data: {` and the fields that say who answers.
     preamble: Vec<u8>,
     form: Form,
     usage: Option<RawUsage>,
@@ -45,7 +45,7 @@ impl StreamDecoder {
         self.events.form.prefetch();
     }
 
-    /// The upstream's usage object, for its unknown members.
+    /// The upstream's usage object, for its unknown fields.
     pub(crate) fn raw_usage(&self) -> Option<&RawUsage> {
         self.events.usage.as_ref()
     }
@@ -98,7 +98,13 @@ impl EventDecoder {
         }
         let Position { stamp, facts, writer, out, .. } = at;
         let (was_finished, counted_before) = (facts.finish_reason.is_some(), facts.output_bytes);
-        let mut reading = Reading { pieces: Delivery::Streamed, stamp, thoughts: writer.thoughts, facts, begun: &mut self.begun };
+        let mut reading = Reading {
+            delivery: Delivery::Streamed,
+            stamp,
+            reasoning_visibility: writer.reasoning_visibility,
+            facts,
+            begun: &mut self.begun,
+        };
         let mut chunk = Envelope::read(data, &mut reading).map_err(|error| {
             Failure::seen(FailureKind::Malformed, format!("the upstream's stream holds a chunk that is not valid: {error}"))
         })?;
@@ -107,15 +113,15 @@ impl EventDecoder {
         }
         self.created = self.created.or(chunk.created.filter(|created| *created > 0));
         let mut plain = chunk.is_plain();
-        if let (Some(calls), Some(pieces)) = (&mut writer.calls, chunk.choices.calls) {
-            calls.read(pieces.of(data));
+        if let (Some(calls), Some(delivery)) = (&mut writer.calls, chunk.choices.calls) {
+            calls.read(delivery.of(data));
             plain = false;
         }
         let reports_usage = chunk.usage.is_some();
         if let Some((raw, theirs)) = chunk.take_usage() {
             self.usage = Some(RawUsage::new(Bytes::copy_from_slice(raw), theirs));
         }
-        // Usage is held back until the price is known, and a chunk that says nothing else is not sent. If it has other members of the vendor, it
+        // Usage is held back until the price is known, and a chunk that says nothing else is not sent. If it has other fields of the vendor, it
         // is sent.
         if chunk.choices.count == 0 && (chunk.unknown == 0 || reports_usage) {
             return Ok(());

@@ -14,8 +14,8 @@ pub(super) fn take_turns(call: &ChatCall, edits: &mut Edits) -> Result<bool, Sca
     let mut turns: Vec<Turn<'_>> = Vec::new();
     let mut late_system = false;
     for start in body.objects(call.messages().span.start)? {
-        let message = body.members(start)?;
-        let value = |name: &str| message.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
+        let message = body.fields(start)?;
+        let value = |name: &str| message.iter().find(|field| field.key.is(body, name)).map(|field| field.value.text(body));
         let begins = turns.last().is_none_or(|turn| turn.speaker == Speaker::System);
         let role = value("role").unwrap_or_default();
         let speaker = match role {

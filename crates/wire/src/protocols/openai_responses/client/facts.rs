@@ -397,14 +397,14 @@ impl<'a> Part<'a> {
     }
 }
 
-/// The pieces of an object with the fields that are given.
+/// The chunks of an object with the fields that are given.
 fn object<'a>(fields: &[(&'static str, Slot<'a>)]) -> Vec<&'a [u8]> {
-    let mut pieces: Vec<&[u8]> = vec![b"{"];
+    let mut chunks: Vec<&[u8]> = vec![b"{"];
     for (name, value) in fields.iter().filter_map(|(name, value)| Some((name, value.json()?))) {
-        pieces.extend([if pieces.len() == 1 { b"\"".as_slice() } else { b",\"" }, name.as_bytes(), b"\":", value]);
+        chunks.extend([if chunks.len() == 1 { b"\"".as_slice() } else { b",\"" }, name.as_bytes(), b"\":", value]);
     }
-    pieces.push(b"}");
-    pieces
+    chunks.push(b"}");
+    chunks
 }
 
 impl<'a> Tool<'a> {

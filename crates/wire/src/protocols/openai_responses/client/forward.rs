@@ -1,6 +1,6 @@
 //! For callers and upstreams that both speak this API: the bytes of each are forwarded with few edits.
 //!
-//! Members for the gateway, and members that the vendor is known to refuse, are removed from a request. An answer gets our identity, and usage and
+//! Fields for the gateway, and fields that the vendor is known to refuse, are removed from a request. A response gets our identity, and usage and
 //! cost at its end.
 
 use bytes::{Bytes, BytesMut};
@@ -15,7 +15,7 @@ use super::History;
 use crate::{
     model::{
         api::Api,
-        call::{RequestFacts, Source, members, remove},
+        call::{RequestFacts, Source, fields, remove},
         change::Change,
         completion::Completion,
         delta::End,
@@ -58,7 +58,7 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: true,
+        response_fits: true,
     })
 }
 
@@ -70,7 +70,7 @@ struct Writer<'a> {
     /// Whether the model has settings for reasoning.
     able: bool,
     edits: Edits,
-    /// New members, each with a leading comma.
+    /// New fields, each with a leading comma.
     appended: Vec<u8>,
     dropped: SmallVec<[&'static str; 4]>,
     changed: SmallVec<[Change; 2]>,
@@ -78,13 +78,13 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     fn write(&mut self) -> Result<(), RequestError> {
-        let members = &self.source.members;
-        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(members.len());
+        let fields = &self.source.fields;
+        let mut removed: SmallVec<[bool; 32]> = SmallVec::with_capacity(fields.len());
         let (mut names_model, mut stores, mut names_user, mut includes) = (false, false, false, false);
-        for member in members {
-            let name = member.key.decode(&self.source.body);
-            let raw = || member.value.text(&self.source.body);
-            let is_kept = member.kind != Kind::Null && self.keeps(&name, member.field);
+        for field in fields {
+            let name = field.key.decode(&self.source.body);
+            let raw = || field.value.text(&self.source.body);
+            let is_kept = field.kind != Kind::Null && self.keeps(&name, field.field);
             removed.push(!is_kept);
             if !is_kept {
                 continue;
@@ -92,34 +92,34 @@ impl Writer<'_> {
             match &*name {
                 "model" => {
                     names_model = true;
-                    self.edits.replace(member.value, quoted(self.target.model));
+                    self.edits.replace(field.value, quoted(self.target.model));
                 }
                 "store" => stores = true,
                 "user" => {
                     names_user = true;
-                    self.edits.replace(member.value, quoted(self.target.user.unwrap_or_default()));
+                    self.edits.replace(field.value, quoted(self.target.user.unwrap_or_default()));
                 }
                 "include" => {
                     includes = true;
-                    self.include(member.value, raw());
+                    self.include(field.value, raw());
                 }
-                "reasoning" => self.reasoning(member.value, raw()),
+                "reasoning" => self.reasoning(field.value, raw()),
                 "max_output_tokens" if raw().parse::<u32>().is_ok_and(|limit| limit < LEAST_OUTPUT) => {
                     self.change("max_output_tokens", "the model may write 16 tokens, the least that can be asked for");
-                    self.edits.replace(member.value, LEAST_OUTPUT.to_string());
+                    self.edits.replace(field.value, LEAST_OUTPUT.to_string());
                 }
                 "max_output_tokens" if let Some(limit) = self.target.lowered(self.call.max_output()) => {
                     self.changed.push(Change::output_limit("max_output_tokens"));
-                    self.edits.replace(member.value, limit.max(LEAST_OUTPUT).to_string());
+                    self.edits.replace(field.value, limit.max(LEAST_OUTPUT).to_string());
                 }
-                "input" if member.kind == Kind::Array => {
-                    self.input(member.value).map_err(|error| RequestError::invalid("input", error.to_string()))?
+                "input" if field.kind == Kind::Array => {
+                    self.input(field.value).map_err(|error| RequestError::invalid("input", error.to_string()))?
                 }
-                "tools" if member.kind == Kind::Array && !self.target.quirks.schema_choices => self.tools(member.value)?,
+                "tools" if field.kind == Kind::Array && !self.target.quirks.schema_choices => self.tools(field.value)?,
                 _ => {}
             }
         }
-        remove(members, &removed, &mut self.edits);
+        remove(fields, &removed, &mut self.edits);
         let mut appended = Json::continuing(&mut self.appended);
         if !names_model {
             appended.string_at("model", self.target.model);
@@ -134,7 +134,7 @@ impl Writer<'_> {
             // The vendor stores nothing, so a thought without a seal could not be sent back to it.
             appended.raw_at("include", format!("[\"{SEALED}\"]").as_bytes());
         }
-        if let (Some(last), false) = (members.last(), self.appended.is_empty()) {
+        if let (Some(last), false) = (fields.last(), self.appended.is_empty()) {
             self.edits.insert(last.value.end, std::mem::take(&mut self.appended));
         }
         Ok(())
@@ -148,7 +148,7 @@ impl Writer<'_> {
             ("user", _) => quirks.user && self.target.user.is_some() && !refused,
             // Codex writes this for its own use. OpenAI's own API refuses it.
             ("client_metadata", _) => false,
-            // In this API, these members are for the vendor, and not for the gateway.
+            // In this API, these fields are for the vendor, and not for the gateway.
             ("prompt_cache_options", _) if refused => self.drop("prompt_cache_options"),
             ("max_tool_calls" | "prompt_cache_options" | "stream_options", _) => !refused,
             ("reasoning", _) if !self.able => self.drop("reasoning"),
@@ -166,7 +166,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Notes that a member is not sent to the vendor. Always returns false.
+    /// Notes that a field is not sent to the vendor. Always returns false.
     fn drop(&mut self, name: &'static str) -> bool {
         self.dropped.push(name);
         false
@@ -217,13 +217,13 @@ impl Writer<'_> {
         let starts = body.objects(span.start)?;
         let mut kept = None;
         for (at, &start) in starts.iter().enumerate() {
-            let item = body.members(start)?;
-            let value = |name: &str| item.iter().find(|member| member.key.is(body, name)).map(|member| member.value.text(body));
-            let is_thought = value("type") == Some("\"reasoning\"");
+            let item = body.fields(start)?;
+            let value = |name: &str| item.iter().find(|field| field.key.is(body, name)).map(|field| field.value.text(body));
+            let is_reasoning = value("type") == Some("\"reasoning\"");
             let seal = value("encrypted_content").filter(|seal| seal.len() > 2 && *seal != "null" && !seal::is_marked(seal));
-            let end = item.last().map_or(start + 1, |member| member.value.end);
+            let end = item.last().map_or(start + 1, |field| field.value.end);
             let end = end + body[end..].iter().position(|byte| *byte == b'}').map_or(0, |at| at + 1);
-            if !is_thought || (reads && seal.is_some()) {
+            if !is_reasoning || (reads && seal.is_some()) {
                 kept = Some(end);
                 continue;
             }
@@ -248,8 +248,8 @@ impl Writer<'_> {
             return Ok(());
         }
         for (index, tool) in body.objects(span.start).map_err(unread)?.into_iter().enumerate() {
-            let tool = body.members(tool).map_err(unread)?;
-            let schema = tool.iter().find(|member| member.kind == Kind::Object && member.key.is(body, "parameters"));
+            let tool = body.fields(tool).map_err(unread)?;
+            let schema = tool.iter().find(|field| field.kind == Kind::Object && field.key.is(body, "parameters"));
             if let Some(schema) = schema
                 && let Some(plain) = without_choice(schema.value.text(body)).map_err(|error| error.in_tool(index))?
             {
@@ -261,7 +261,7 @@ impl Writer<'_> {
     }
 }
 
-/// The whole answer of an upstream that speaks this API. `facts` are already known from it.
+/// The whole response of an upstream that speaks this API. `facts` are already known from it.
 pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Completion {
     let mut head = Vec::with_capacity(body.len() + 512);
     // The body was already read as JSON.
@@ -277,11 +277,11 @@ fn copy_response(bytes: &[u8], at: usize, stamp: &Stamp, out: &mut Vec<u8>) -> R
     response.string_at("model", &stamp.model);
     response.string_at("provider", &stamp.provider);
     let mut usage = None;
-    for member in members(bytes, at)? {
-        match member.key.inner.of(bytes) {
+    for field in fields(bytes, at)? {
+        match field.key.inner.of(bytes) {
             b"id" | b"model" | b"provider" => {}
-            b"usage" => usage = Some(member.value).filter(|_| member.kind == Kind::Object),
-            _ => response.copy_raw(member.key.outer().of(bytes), member.value.of(bytes)),
+            b"usage" => usage = Some(field.value).filter(|_| field.kind == Kind::Object),
+            _ => response.copy_raw(field.key.outer().of(bytes), field.value.of(bytes)),
         }
     }
     Ok(usage)
@@ -320,9 +320,8 @@ impl Forwarder {
             return event::write(out, name, event.data);
         }
         let mut response = Vec::with_capacity(event.data.len() + 512);
-        let at =
-            members(event.data, 0).ok().and_then(|members| members.iter().find(|member| member.key.is(event.data, "response")).copied());
-        let Some(Ok(usage)) = at.map(|member| copy_response(event.data, member.value.start, stamp, &mut response)) else {
+        let at = fields(event.data, 0).ok().and_then(|fields| fields.iter().find(|field| field.key.is(event.data, "response")).copied());
+        let Some(Ok(usage)) = at.map(|field| copy_response(event.data, field.value.start, stamp, &mut response)) else {
             return event::write(out, name, event.data);
         };
         if matches!(name, b"response.completed" | b"response.incomplete") {

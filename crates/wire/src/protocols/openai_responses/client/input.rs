@@ -46,7 +46,7 @@ pub(super) fn write<'a>(
     Ok(messages.tools)
 }
 
-/// An item of any type. The members that differ between types are read only when the type is known.
+/// An item of any type. The fields that differ between types are read only when the type is known.
 #[derive(Default, Deserialize)]
 struct Item<'a> {
     #[serde(borrow, default, rename = "type")]
@@ -109,7 +109,7 @@ struct Part<'a> {
 /// What the assistant has said since somebody else last spoke.
 #[derive(Default)]
 struct Turn<'a> {
-    thoughts: Vec<Reasoning<'a>>,
+    reasoning_blocks: Vec<Reasoning<'a>>,
     parts: Vec<Part<'a>>,
     calls: Vec<Call<'a>>,
     has_begun: bool,
@@ -186,7 +186,11 @@ impl<'a> Messages<'_, '_, 'a> {
             "reasoning" => {
                 let parts = |raw: Option<&'a RawValue>| raw.and_then(|raw| self.input.part(raw).read::<Vec<Part<'a>>>().ok());
                 let text = parts(item.summary).into_iter().chain(parts(item.content)).flatten().filter_map(|part| part.text).collect();
-                self.turn.thoughts.push(Reasoning { text, seal: item.encrypted_content.filter(|seal| !seal.is_empty()), id: item.id });
+                self.turn.reasoning_blocks.push(Reasoning {
+                    text,
+                    seal: item.encrypted_content.filter(|seal| !seal.is_empty()),
+                    id: item.id,
+                });
                 self.turn.has_begun = true;
             }
             // The tools of an agent may change in the middle of a conversation. Those at the end are offered.
@@ -349,7 +353,7 @@ impl<'a> Messages<'_, '_, 'a> {
                     let (kind, text) = match (part.text, part.refusal) {
                         (Some(text), _) => ("text", text),
                         (None, Some(refusal)) => ("refusal", refusal),
-                        // Chat completions have no place for pictures that the model itself has made.
+                        // Chat completions have no place for images that the model itself has made.
                         (None, None) => continue,
                     };
                     json.open_object();
@@ -360,9 +364,9 @@ impl<'a> Messages<'_, '_, 'a> {
                 json.close_array();
             }
         }
-        if !turn.thoughts.is_empty() {
+        if !turn.reasoning_blocks.is_empty() {
             json.array_at("reasoning_details");
-            turn.thoughts.iter().enumerate().for_each(|(index, thought)| thought.write(index, json));
+            turn.reasoning_blocks.iter().enumerate().for_each(|(index, reasoning)| reasoning.write(index, json));
             json.close_array();
         }
         if !turn.calls.is_empty() {

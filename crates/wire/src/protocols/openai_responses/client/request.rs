@@ -47,7 +47,7 @@ pub(super) fn write<'a>(
     };
     writer.json.open_object();
     for (name, kind, value) in fields {
-        writer.member(&name, kind, value)?;
+        writer.read_field(&name, kind, value)?;
     }
     writer.write_messages()?;
     writer.write_tools()?;
@@ -70,7 +70,7 @@ struct Writer<'w, 'a> {
 }
 
 impl<'a> Writer<'_, 'a> {
-    fn member(&mut self, name: &str, kind: Kind, checked: Checked<'a>) -> Result<(), RequestError> {
+    fn read_field(&mut self, name: &str, kind: Kind, checked: Checked<'a>) -> Result<(), RequestError> {
         let value = checked.get();
         if REPEATED.contains(&name) && (value.len() <= LONGEST_REPEATED || matches!(name, "tools" | "instructions")) {
             Json::continuing(&mut self.context.repeated).copy(name, value);
@@ -99,7 +99,7 @@ impl<'a> Writer<'_, 'a> {
             "truncation" if value != "\"disabled\"" => self.lost.note("truncation"),
             "context_management" => self.lost.note("context_management"),
             "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
-            // These members ask for what happens anyway, or do not change the answer.
+            // These fields ask for what happens anyway, or do not change the response.
             "store" | "background" | "truncation" | "stream_options" | "client_metadata" => {}
             _ => {
                 if let Some((_, instead)) = OF_CHAT.iter().find(|(other, _)| *other == name) {
@@ -191,7 +191,7 @@ impl<'a> Writer<'_, 'a> {
     }
 }
 
-/// The error for members that need stored data from earlier requests.
+/// The error for fields that need stored data from earlier requests.
 fn stateless(name: &str) -> RequestError {
     let way_out = match name {
         "store" => "Send `store: false`, and the whole conversation in `input` each time",
@@ -203,7 +203,7 @@ fn stateless(name: &str) -> RequestError {
     RequestError::invalid(name, format!("`{name}` cannot be used: this gateway keeps no responses{setting}. {way_out}."))
 }
 
-/// Members of chat completions that this API calls by another name.
+/// Fields of chat completions that this API calls by another name.
 const OF_CHAT: [(&str, &str); 7] = [
     ("messages", "input"),
     ("max_tokens", "max_output_tokens"),
@@ -213,7 +213,7 @@ const OF_CHAT: [(&str, &str); 7] = [
     ("verbosity", "text.verbosity"),
     ("web_search_options", "a tool of type web_search"),
 ];
-/// Members that an answer repeats.
+/// Fields that a response repeats.
 const REPEATED: [&str; 10] = [
     "instructions",
     "tools",

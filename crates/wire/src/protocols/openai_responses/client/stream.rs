@@ -1,7 +1,7 @@
-//! Writes an answer as items, and reports them in events.
+//! Writes a response as items, and reports them in events.
 //!
 //! An item is announced, grows in deltas, and is repeated as a whole at its end; the last event repeats all items. Clients differ in what they
-//! read: some the deltas, some the end of each item, some only the last event. A whole answer has the same items without the events.
+//! read: some the deltas, some the end of each item, some only the last event. A whole response has the same items without the events.
 
 mod ending;
 
@@ -42,7 +42,7 @@ pub(crate) struct StreamWriter {
 /// Writes events and numbers them.
 #[derive(Debug)]
 struct Events {
-    /// Whether events are written; false for a whole answer.
+    /// Whether events are written; false for a whole response.
     wanted: bool,
     sequence: u64,
 }
@@ -89,7 +89,7 @@ struct Reasoning {
 struct OpenCall {
     place: OutputItem,
     words: &'static CallWords,
-    /// The members that are known from the beginning, as JSON.
+    /// The fields that are known from the beginning, as JSON.
     head: BytesMut,
     /// The arguments or the text for the tool so far.
     said: BytesMut,
@@ -103,11 +103,11 @@ struct CallWords {
     kind: &'static str,
     /// The beginning of the ids.
     id: &'static str,
-    /// The name of the member with the arguments or the text for the tool.
+    /// The name of the field with the arguments or the text for the tool.
     said: &'static str,
     delta: &'static str,
     done: &'static str,
-    /// The value of that member if the model wrote nothing.
+    /// The value of that field if the model wrote nothing.
     nothing: &'static [u8],
 }
 
@@ -154,7 +154,7 @@ impl StreamWriter {
         match delta {
             Delta::Text(text) => self.text(stamp, *text, out),
             Delta::Refusal(text) => self.refusal(stamp, *text, out),
-            Delta::Reasoning(Some(detail)) => self.thought(stamp, detail, out),
+            Delta::Reasoning(Some(detail)) => self.write_reasoning(stamp, detail, out),
             Delta::CallBegins { index, id, name } => self.call_begins(stamp, *index, id, *name, out),
             Delta::CallArguments { index, arguments } => self.call_arguments(*index, *arguments, out),
             Delta::Call { index, call: Call { id, name, arguments } } => {
@@ -176,7 +176,7 @@ impl StreamWriter {
         }
     }
 
-    /// Appends the last event, with the whole answer.
+    /// Appends the last event, with the whole response.
     pub(crate) fn close(&mut self, end: &End<'_>, out: &mut BytesMut) {
         self.begin(end.stamp, out);
         self.end_item(out);
@@ -204,7 +204,7 @@ impl StreamWriter {
         self.events.write(out, "response.failed", |json| json.raw_at("response", &response));
     }
 
-    /// The answer up to its usage, without its closing brace.
+    /// The response up to its usage, without its closing brace.
     fn response(&self, stamp: &Stamp, facts: &Facts) -> Vec<u8> {
         let (status, incomplete) = status(self.finish);
         let mut response = Vec::with_capacity(1024 + self.output.len());
@@ -354,10 +354,10 @@ impl StreamWriter {
         }
     }
 
-    fn thought(&mut self, stamp: &Stamp, detail: &Detail<'_>, out: &mut BytesMut) {
+    fn write_reasoning(&mut self, stamp: &Stamp, detail: &Detail<'_>, out: &mut BytesMut) {
         // A seal that comes as a block of its own belongs to the summary before it.
-        let continues = |thought: &Reasoning| thought.seal.is_empty() && (thought.block == detail.index || detail.text().is_none());
-        if !matches!(&self.open, Open::Reasoning(thought) if continues(thought)) {
+        let continues = |reasoning: &Reasoning| reasoning.seal.is_empty() && (reasoning.block == detail.index || detail.text().is_none());
+        if !matches!(&self.open, Open::Reasoning(reasoning) if continues(reasoning)) {
             self.end_item(out);
             let place = self.place(stamp, "rs");
             self.events.write(out, "response.output_item.added", |json| {
@@ -372,9 +372,9 @@ impl StreamWriter {
             });
             self.open = Open::Reasoning(Reasoning { place, text: None, block: detail.index, seal: BytesMut::new() });
         }
-        let Self { events, open: Open::Reasoning(thought), .. } = self else { return };
+        let Self { events, open: Open::Reasoning(reasoning), .. } = self else { return };
         if let Some(text) = detail.text() {
-            let Reasoning { place, text: whole, .. } = thought;
+            let Reasoning { place, text: whole, .. } = reasoning;
             let whole = whole.get_or_insert_with(|| {
                 events.write(out, "response.reasoning_summary_part.added", |json| {
                     place.write_summary(json);
@@ -390,7 +390,7 @@ impl StreamWriter {
                 json.literal_at("delta", text);
             });
         }
-        seal::write(detail, REASONING_FORMAT, &mut Json::new(&mut thought.seal));
+        seal::write(detail, REASONING_FORMAT, &mut Json::new(&mut reasoning.seal));
     }
 
     fn call_begins(&mut self, stamp: &Stamp, number: u32, id: &str, name: JsonStr<'_>, out: &mut BytesMut) {
@@ -439,7 +439,7 @@ impl StreamWriter {
         call.tell(start, events, out);
     }
 
-    /// Writes a picture as an item of the vendor's own tool for making pictures. There is no such item for audio.
+    /// Writes an image as an item of the vendor's own tool for making images. There is no such item for audio.
     fn image(&mut self, stamp: &Stamp, media: &Media<'_>, out: &mut BytesMut) {
         if media.is_audio() {
             return;
@@ -461,13 +461,13 @@ impl StreamWriter {
     }
 }
 
-/// A whole answer up to its usage, without its closing brace. This API has only one choice.
-pub(crate) fn answer(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
+/// A whole response up to its usage, without its closing brace. This API has only one choice.
+pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, wanted: &ResponseOptions, choices: &[Choice<'_>]) -> Vec<u8> {
     let mut writer = StreamWriter::new(wanted);
     writer.events.wanted = false;
     let nowhere = &mut BytesMut::new();
     if let Some(choice) = choices.first() {
-        choice.for_each(wanted.thoughts, |delta| writer.write(stamp, delta, nowhere));
+        choice.for_each(wanted.reasoning_visibility, |delta| writer.write(stamp, delta, nowhere));
     }
     writer.end_item(nowhere);
     writer.response(stamp, facts)
@@ -517,12 +517,12 @@ impl OutputItem {
 }
 
 impl Events {
-    fn write(&mut self, out: &mut BytesMut, name: &'static str, members: impl FnOnce(&mut Json<'_>)) {
+    fn write(&mut self, out: &mut BytesMut, name: &'static str, fields: impl FnOnce(&mut Json<'_>)) {
         if !self.wanted {
             return;
         }
-        for piece in ["event: ", name, "\ndata: "] {
-            out.extend_from_slice(piece.as_bytes());
+        for chunk in ["event: ", name, "\ndata: "] {
+            out.extend_from_slice(chunk.as_bytes());
         }
         let mut json = Json::new(out);
         json.open_object();
@@ -530,7 +530,7 @@ impl Events {
         json.key("sequence_number");
         json.integer(self.sequence);
         self.sequence += 1;
-        members(&mut json);
+        fields(&mut json);
         json.close_object();
         out.extend_from_slice(b"\n\n");
     }

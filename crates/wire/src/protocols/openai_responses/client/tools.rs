@@ -27,7 +27,7 @@ pub(super) fn named(namespace: Option<JsonStr<'_>>) -> Option<JsonStr<'_>> {
     namespace.filter(|namespace| namespace.inner() != IMPLICIT)
 }
 
-/// What the answer needs to know of the tools.
+/// What the response needs to know of the tools.
 pub(super) struct Offered {
     pub(super) namespaced: Vec<Namespaced>,
     /// The custom tools, which take a text.

@@ -31,9 +31,9 @@ pub(super) fn write(request: &Request<'_>, sealed: Sealed, json: &mut Json<'_>) 
             Role::User | Role::Function => said(json, "user", index, message)?,
             Role::Assistant => {
                 if sealed == Sealed::GivenBack {
-                    thoughts(json, message.reasoning_details());
+                    write_reasoning(json, message.reasoning_details());
                 }
-                answered(json, message);
+                write_assistant_message(json, message);
                 calls(json, index, message, &mut texts)?;
             }
             Role::Tool => result(json, index, message, &texts)?,
@@ -76,7 +76,7 @@ fn said(json: &mut Json<'_>, role: &str, index: usize, message: &Message<'_>) ->
 
 /// Joins the deltas of sealed thoughts: the text before a seal is its summary, in as many deltas as it was streamed in. A summary without a seal
 /// is left out, because it is of no use to the model.
-fn thoughts(json: &mut Json<'_>, details: &[ReasoningDetail<'_>]) {
+fn write_reasoning(json: &mut Json<'_>, details: &[ReasoningDetail<'_>]) {
     let mut summary: Vec<JsonStr<'_>> = Vec::new();
     for detail in details.iter().filter(|detail| detail.is_of(REASONING_FORMAT)) {
         summary.extend(detail.summary);
@@ -101,8 +101,8 @@ fn thoughts(json: &mut Json<'_>, details: &[ReasoningDetail<'_>]) {
     }
 }
 
-/// Writes a message of the model. Pictures and other media that the model itself has made cannot be sent back to it.
-fn answered(json: &mut Json<'_>, message: &Message<'_>) {
+/// Writes a message of the model. Images and other media that the model itself has made cannot be sent back to it.
+fn write_assistant_message(json: &mut Json<'_>, message: &Message<'_>) {
     let parts = match &message.content {
         None => return,
         Some(Content::Text(text)) if text.is_empty() => return,

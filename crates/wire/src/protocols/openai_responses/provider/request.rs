@@ -38,7 +38,7 @@ pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamReq
         headers: SmallVec::new(),
         dropped,
         changed,
-        answer_fits: false,
+        response_fits: false,
     })
 }
 
@@ -179,7 +179,7 @@ impl<'a> Encoder<'_, 'a> {
             self.parameters.change("reasoning", "the model thinks as nearly so much as it can be told");
         }
         // Some accounts may not ask for summaries, so only callers who want to read thoughts ask for one.
-        let wants_summary = able && self.request.asks_for_thoughts() && thinking != Thinking::Off;
+        let wants_summary = able && self.request.asks_for_reasoning() && thinking != Thinking::Off;
         if effort.is_some() || wants_summary {
             json.object_at("reasoning");
             if let Some(effort) = effort {
@@ -204,7 +204,7 @@ impl<'a> Encoder<'_, 'a> {
         Ok(())
     }
 
-    /// Writes the format and the length of the answer's text.
+    /// Writes the format and the length of the response's text.
     fn write_text(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
         let shape = match &self.request.response_format {
             Some(format) => format.shape()?,
@@ -369,8 +369,8 @@ fn write_search(json: &mut Json<'_>, options: &RawValue) -> Result<(), RequestEr
     if let Some(place) = options.user_location.and_then(|location| location.approximate) {
         json.object_at("user_location");
         json.string_at("type", "approximate");
-        let members = [("city", place.city), ("country", place.country), ("region", place.region), ("timezone", place.timezone)];
-        for (name, value) in members {
+        let fields = [("city", place.city), ("country", place.country), ("region", place.region), ("timezone", place.timezone)];
+        for (name, value) in fields {
             if let Some(value) = value {
                 json.literal_at(name, value);
             }

@@ -1,4 +1,4 @@
-//! Reads a whole answer.
+//! Reads a whole response.
 
 use std::borrow::Cow;
 
@@ -22,7 +22,7 @@ use crate::{
     protocols::openai_responses::client,
 };
 
-/// Translates the upstream's answer.
+/// Translates the upstream's response.
 pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptions, write: WriteResponse) -> Result<Completion, Failure> {
     let mut reduced = Vec::new();
     let response: Response<'_> = unknown::parse(&body, &mut reduced, KNOWN_TYPES)
@@ -187,7 +187,7 @@ impl<'a> Item<'a> {
 }
 
 impl<'a> Response<'a> {
-    /// Why there is no answer; `None` if there is one.
+    /// Why there is no response; `None` if there is one.
     pub(super) fn failure(&self) -> Option<Failure> {
         if let Some(error) = self.error {
             return Some(reported_in_body(error.get().as_bytes()));
@@ -196,7 +196,7 @@ impl<'a> Response<'a> {
         matches!(status, "failed" | "cancelled").then(|| Failure::seen(FailureKind::Server, "the upstream gave up on the answer"))
     }
 
-    /// Adds to `facts` what this says about the answer.
+    /// Adds to `facts` what this says about the response.
     pub(super) fn note(&self, facts: &mut Facts) {
         if let Some(id) = &self.id {
             facts.upstream_id = Some(id.to_string());
@@ -270,8 +270,8 @@ pub(super) fn logprobs(list: &RawValue) -> Option<BytesMut> {
         return None;
     }
     let mut out = BytesMut::with_capacity(list.len() + 32);
-    for piece in ["{\"content\":", list, ",\"refusal\":null}"] {
-        out.extend_from_slice(piece.as_bytes());
+    for chunk in ["{\"content\":", list, ",\"refusal\":null}"] {
+        out.extend_from_slice(chunk.as_bytes());
     }
     Some(out)
 }

@@ -97,14 +97,14 @@ impl DecodeEvents for EventDecoder {
             }
             "response.reasoning_summary_text.delta" => {
                 if let Some(text) = delta {
-                    self.thought(at, place, DetailBody::Summary { text });
+                    self.write_reasoning(at, place, DetailBody::Summary { text });
                 }
             }
             "response.reasoning_summary_part.added" if event.summary_index > 0 => {
-                self.thought(at, place, DetailBody::Summary { text: JsonStr::PARAGRAPH });
+                self.write_reasoning(at, place, DetailBody::Summary { text: JsonStr::PARAGRAPH });
             }
             "response.reasoning_text.delta" if delta.is_some() => {
-                self.thought(at, place, DetailBody::Text { text: delta, signature: None });
+                self.write_reasoning(at, place, DetailBody::Text { text: delta, signature: None });
             }
             "response.refusal.delta" => {
                 if let Some(text) = delta {
@@ -157,7 +157,7 @@ impl DecodeEvents for EventDecoder {
 
 impl EventDecoder {
     /// Writes a delta of a readable thought; the deltas of one item are one block.
-    fn thought(&mut self, at: &mut Position<'_>, place: u32, body: DetailBody<'_>) {
+    fn write_reasoning(&mut self, at: &mut Position<'_>, place: u32, body: DetailBody<'_>) {
         let known = self.growing.peek(&place).map(|item| item.index);
         let index = known.unwrap_or_else(|| {
             let index = self.next_detail();
@@ -174,7 +174,7 @@ impl EventDecoder {
             "reasoning" => {
                 let summary = item.summary().filter(|_| !said);
                 if let Some(text) = summary.as_deref().and_then(|summary| tidegate_json::from_str(summary).ok()) {
-                    self.thought(at, place, DetailBody::Summary { text });
+                    self.write_reasoning(at, place, DetailBody::Summary { text });
                     while self.growing.pop(&place).is_some() {}
                 }
                 if let Some(data) = item.encrypted_content {

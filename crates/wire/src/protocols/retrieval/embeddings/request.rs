@@ -16,7 +16,7 @@ pub(super) const DIMENSIONS: &str = "dimensions";
 pub(super) const ENCODING_FORMAT: &str = "encoding_format";
 pub(super) const INPUT_TYPE: &str = "input_type";
 
-/// Members that chat completions do not have.
+/// Fields that chat completions do not have.
 const OWN: [&str; 4] = [INPUT, DIMENSIONS, ENCODING_FORMAT, INPUT_TYPE];
 
 /// A request to embed texts.
@@ -46,7 +46,7 @@ impl EmbeddingsCall {
 /// Reads a request body.
 pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<EmbeddingsCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let options = Options::of(&source.body, &source.members)?;
+    let options = Options::of(&source.body, &source.fields)?;
     let input = Input::read(&source.body, options.input)?;
     if input.count() > limits.max_messages {
         return Err(RequestError::invalid(INPUT, format!("more than {} texts", limits.max_messages)));
@@ -77,12 +77,12 @@ pub(super) enum Format {
 }
 
 impl Options {
-    fn of(body: &[u8], members: &[JsonField]) -> Result<Self, RequestError> {
+    fn of(body: &[u8], fields: &[JsonField]) -> Result<Self, RequestError> {
         let (mut input, mut dimensions, mut format, mut input_type) = (None, None, Format::default(), None);
-        for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
-            let value = member.value.text(body);
-            match &*member.key.decode(body) {
-                INPUT => input = Some(member.value),
+        for field in fields.iter().filter(|field| field.kind != Kind::Null && field.field.is_none()) {
+            let value = field.value.text(body);
+            match &*field.key.decode(body) {
+                INPUT => input = Some(field.value),
                 DIMENSIONS => {
                     let whole = value.parse::<u32>().ok().filter(|dimensions| *dimensions > 0);
                     dimensions =
@@ -95,7 +95,7 @@ impl Options {
                         _ => return Err(RequestError::invalid(ENCODING_FORMAT, "`encoding_format` must be `float` or `base64`")),
                     }
                 }
-                INPUT_TYPE if member.kind == Kind::String => input_type = Some(value.into()),
+                INPUT_TYPE if field.kind == Kind::String => input_type = Some(value.into()),
                 INPUT_TYPE => return Err(RequestError::invalid(INPUT_TYPE, "`input_type` must be a string, such as `search_query`")),
                 _ => {}
             }

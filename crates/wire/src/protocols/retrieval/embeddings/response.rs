@@ -1,4 +1,4 @@
-//! Reads an answer of any provider, and writes it as OpenAI does.
+//! Reads a response of any provider, and writes it as OpenAI does.
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -16,7 +16,7 @@ use crate::{
     protocols::retrieval::texts::Counted,
 };
 
-/// The members that any provider may send. Their shapes have no member in common, so the members that are present show which shape it is.
+/// The fields that any provider may send. Their shapes have no field in common, so the fields that are present show which shape it is.
 #[derive(Deserialize)]
 struct ProviderResponse<'a> {
     #[serde(borrow, default)]
@@ -102,15 +102,15 @@ impl<'a> ProviderResponse<'a> {
     }
 }
 
-/// Reads an answer that came with a success status.
+/// Reads a response that came with a success status.
 pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let mut answer: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
-    if let Some(error) = answer.error {
+    let mut response: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    if let Some(error) = response.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
-    let tokens = answer.tokens();
-    let vectors = answer.vectors().ok_or_else(|| malformed("it has no vectors"))?;
+    let tokens = response.tokens();
+    let vectors = response.vectors().ok_or_else(|| malformed("it has no vectors"))?;
     let wanted = call.input.count();
     if vectors.len() != wanted {
         return Err(malformed(&format!("{} vectors for {wanted} texts", vectors.len())));
@@ -123,17 +123,17 @@ pub(crate) fn read_response(body: Bytes, call: &EmbeddingsCall, stamp: &Stamp) -
         return Err(Failure::seen(FailureKind::InvalidRequest, message));
     }
     let format = call.options.format;
-    let counted = Counted { usage: answer.usage, meta: answer.meta, usage_metadata: answer.usage_metadata, tokens };
-    let facts = counted.facts(answer.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
-    // Leaves room for the members that are appended at the end.
+    let counted = Counted { usage: response.usage, meta: response.meta, usage_metadata: response.usage_metadata, tokens };
+    let facts = counted.facts(response.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
+    // Leaves room for the fields that are appended at the end.
     let mut head = Vec::with_capacity(body.len() + 1024);
     head.push(b'{');
-    let mut members = Json::new(&mut head);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("object", "list");
-    members.string_at("model", &stamp.model);
-    members.string_at("provider", &stamp.provider);
-    let data = members.key("data");
+    let mut fields = Json::new(&mut head);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("object", "list");
+    fields.string_at("model", &stamp.model);
+    fields.string_at("provider", &stamp.provider);
+    let data = fields.key("data");
     data.push(b'[');
     for (index, vector) in vectors.iter().enumerate() {
         data.extend_from_slice(if index == 0 { b"{\"object\":\"embedding\",\"index\":" } else { b",{\"object\":\"embedding\",\"index\":" });

@@ -45,7 +45,7 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
                 DimensionsField::Dimensions => FieldAction::Keep,
                 DimensionsField::OutputDimension => FieldAction::Key("output_dimension"),
             },
-            // The answer is converted into the caller's form.
+            // The response is converted into the caller's form.
             ENCODING_FORMAT if rejects(target, name) => FieldAction::Remove,
             INPUT_TYPE if !(target.quirks.input_type || target.quirks.aggregator) => FieldAction::Drop(INPUT_TYPE),
             _ if rejects(target, name) => FieldAction::Remove,
@@ -133,7 +133,14 @@ fn written(call: &EmbeddingsCall, target: &Target<'_>, path: String, body: Bytes
     if call.options.input_type.is_some() && !has_purpose {
         dropped.push(INPUT_TYPE);
     }
-    UpstreamRequest { path, body: smallvec![body.freeze()], headers: SmallVec::new(), dropped, changed: SmallVec::new(), answer_fits: true }
+    UpstreamRequest {
+        path,
+        body: smallvec![body.freeze()],
+        headers: SmallVec::new(),
+        dropped,
+        changed: SmallVec::new(),
+        response_fits: true,
+    }
 }
 
 /// Cohere's own `embed`, because Cohere's copy of OpenAI's API knows neither `dimensions` nor the purpose of a text.

@@ -24,7 +24,7 @@ const DOCUMENTS: &str = "documents";
 const TOP_N: &str = "top_n";
 const RETURN_DOCUMENTS: &str = "return_documents";
 
-/// Members that chat completions do not have.
+/// Fields that chat completions do not have.
 const OWN: [&str; 5] = [QUERY, DOCUMENTS, TOP_N, RETURN_DOCUMENTS, "max_tokens_per_doc"];
 
 /// Number of documents that providers charge as one search.
@@ -44,7 +44,7 @@ pub struct RerankCall {
 /// Reads a request body.
 pub(crate) fn read(body: Bytes, limits: &ReadLimits) -> Result<RerankCall, RequestError> {
     let source = Source::read(body, limits)?;
-    let fields = Fields::of(&source.body, &source.members)?;
+    let fields = Fields::of(&source.body, &source.fields)?;
     if fields.documents.len() > limits.max_messages {
         return Err(RequestError::invalid(DOCUMENTS, format!("more than {} documents", limits.max_messages)));
     }
@@ -85,11 +85,11 @@ struct Object<'a> {
 }
 
 impl<'a> Fields<'a> {
-    fn of(body: &'a [u8], members: &[JsonField]) -> Result<Self, RequestError> {
+    fn of(body: &'a [u8], fields: &[JsonField]) -> Result<Self, RequestError> {
         let (mut query, mut documents, mut top, mut returns_documents) = (None, None, None, true);
-        for member in members.iter().filter(|member| member.kind != Kind::Null && member.field.is_none()) {
-            let value = member.value.text(body);
-            match &*member.key.decode(body) {
+        for field in fields.iter().filter(|field| field.kind != Kind::Null && field.field.is_none()) {
+            let value = field.value.text(body);
+            match &*field.key.decode(body) {
                 QUERY => {
                     query = Some(tidegate_json::from_str(value).map_err(|_| RequestError::invalid(QUERY, "`query` must be a string"))?)
                 }
@@ -98,7 +98,7 @@ impl<'a> Fields<'a> {
                     let whole = value.parse::<usize>().ok().filter(|top| *top > 0);
                     top = Some(whole.ok_or_else(|| RequestError::invalid(TOP_N, "`top_n` must be a whole number of at least 1"))?);
                 }
-                RETURN_DOCUMENTS if member.kind == Kind::Bool => returns_documents = value == "true",
+                RETURN_DOCUMENTS if field.kind == Kind::Bool => returns_documents = value == "true",
                 RETURN_DOCUMENTS => return Err(RequestError::invalid(RETURN_DOCUMENTS, "`return_documents` must be a boolean")),
                 _ => {}
             }
@@ -145,7 +145,7 @@ pub(crate) fn encode(call: &RerankCall, target: &Target<'_>) -> Result<UpstreamR
         Ok(match name {
             DOCUMENTS if call.documents.iter().any(|document| document.object.is_some()) => FieldAction::Value(as_texts(call)),
             QUERY | DOCUMENTS => FieldAction::Keep,
-            // The answer gets the documents here, not from the provider.
+            // The response gets the documents here, not from the provider.
             RETURN_DOCUMENTS => FieldAction::Remove,
             _ if rejects(target, name) => FieldAction::Remove,
             _ => FieldAction::Keep,

@@ -1,4 +1,4 @@
-//! Reads an answer of any host, and writes it together with the ranked documents.
+//! Reads a response of any host, and writes it together with the ranked documents.
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -43,14 +43,14 @@ impl Ranked<'_> {
     }
 }
 
-/// Reads an answer that came with a success status.
+/// Reads a response that came with a success status.
 pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Result<Completion, Failure> {
     let malformed = |what: &str| Failure::seen(FailureKind::Malformed, format!("the upstream's answer is not valid: {what}"));
-    let answer: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
-    if let Some(error) = answer.error {
+    let response: ProviderResponse<'_> = tidegate_json::from_slice(&body).map_err(|error| malformed(&error.to_string()))?;
+    if let Some(error) = response.error {
         return Err(failure::reported_in_body(error.get().as_bytes()));
     }
-    let mut results = answer.results.ok_or_else(|| malformed("it has no results"))?;
+    let mut results = response.results.ok_or_else(|| malformed("it has no results"))?;
     let request = call.facts.outlined();
     if results.iter().any(|ranked| ranked.index >= call.documents.len() || ranked.score().is_none()) {
         return Err(malformed("a result without a score, or of no document"));
@@ -65,17 +65,17 @@ pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Re
         return Err(malformed(&format!("{} results instead of {}", results.len(), call.top)));
     }
     results.truncate(call.top);
-    let counted = Counted { usage: answer.usage, meta: answer.meta, ..Counted::default() };
-    let facts = counted.facts(answer.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
+    let counted = Counted { usage: response.usage, meta: response.meta, ..Counted::default() };
+    let facts = counted.facts(response.id.and_then(|id| tidegate_json::from_str(id.get()).ok()));
 
     let mut head = Vec::with_capacity(1024);
     head.push(b'{');
-    let mut members = Json::new(&mut head);
-    members.string_at("id", &stamp.generation_id);
-    members.string_at("object", "list");
-    members.string_at("model", &stamp.model);
-    members.string_at("provider", &stamp.provider);
-    let list = members.key("results");
+    let mut fields = Json::new(&mut head);
+    fields.string_at("id", &stamp.generation_id);
+    fields.string_at("object", "list");
+    fields.string_at("model", &stamp.model);
+    fields.string_at("provider", &stamp.provider);
+    let list = fields.key("results");
     list.push(b'[');
     for (place, ranked) in results.iter().enumerate() {
         if place > 0 {
@@ -101,8 +101,8 @@ pub(crate) fn read_response(body: Bytes, call: &RerankCall, stamp: &Stamp) -> Re
     list.push(b']');
     if let Some(searches) = facts.usage.map(|usage| usage.search_units).filter(|searches| *searches > 0) {
         // Cohere's own clients look for the count here.
-        let mut members = Json::continuing(&mut head);
-        members.raw_at("meta", format!("{{\"billed_units\":{{\"search_units\":{searches}}}}}").as_bytes());
+        let mut fields = Json::continuing(&mut head);
+        fields.raw_at("meta", format!("{{\"billed_units\":{{\"search_units\":{searches}}}}}").as_bytes());
     }
     Ok(Completion::new(Api::Rerank, facts, head, None))
 }

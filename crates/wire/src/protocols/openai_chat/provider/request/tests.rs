@@ -156,7 +156,7 @@ fn developer_becomes_system_where_it_is_unknown() {
     assert_eq!(send(&body, "developer_role=true", false, &[]).body["messages"][0]["role"], "developer");
 }
 
-/// A turn as a client sends it back, with members that gateways and several vendors add.
+/// A turn as a client sends it back, with fields that gateways and several vendors add.
 fn turns() -> Value {
     let call = json!({"index": 0, "id": "c", "type": "function", "function": {"name": "f", "arguments": "{}"}});
     json!([
@@ -211,29 +211,29 @@ fn calls_keep_their_results_when_their_ids_are_not_taken() {
 }
 
 #[test]
-fn thoughts_go_where_the_vendor_reads_them() {
-    let thoughts = |message: Value, style: &str| {
+fn reasoning_goes_where_the_vendor_reads_them() {
+    let reasoning = |message: Value, style: &str| {
         let body = json!({"messages": [{"role": "user", "content": "a"}, message]});
         let mut sent = send(&body, &format!("thoughts='{style}'"), false, &[]).body["messages"][1].clone();
-        let members = sent.as_object_mut().unwrap();
-        members.remove("role");
-        members.remove("content");
+        let fields = sent.as_object_mut().unwrap();
+        fields.remove("role");
+        fields.remove("content");
         sent
     };
     let details = json!([{"type": "reasoning.text", "text": "H"}, {"type": "reasoning.encrypted", "data": "x"}, {"text": "m \"."}]);
     let content = json!({"reasoning_content": "Hm."});
     let both = json!({"role": "assistant", "content": "b", "reasoning": "Hm.", "reasoning_details": details});
-    assert_eq!(thoughts(both.clone(), "reasoning-content"), content);
-    assert_eq!(thoughts(both.clone(), "reasoning"), json!({"reasoning": "Hm."}));
-    assert_eq!(thoughts(both, "as-sent"), json!({"reasoning": "Hm.", "reasoning_details": details}));
+    assert_eq!(reasoning(both.clone(), "reasoning-content"), content);
+    assert_eq!(reasoning(both.clone(), "reasoning"), json!({"reasoning": "Hm."}));
+    assert_eq!(reasoning(both, "as-sent"), json!({"reasoning": "Hm.", "reasoning_details": details}));
     let all = json!({"role": "assistant", "reasoning_content": "Hm.", "reasoning": "Other.", "content": "b"});
-    assert_eq!(thoughts(all, "reasoning-content"), content);
+    assert_eq!(reasoning(all, "reasoning-content"), content);
     let only_details = json!({"reasoning": null, "role": "assistant", "content": "b", "reasoning_details": details});
-    assert_eq!(thoughts(only_details, "reasoning-content"), json!({"reasoning_content": "Hm \"."}));
+    assert_eq!(reasoning(only_details, "reasoning-content"), json!({"reasoning_content": "Hm \"."}));
     let none = json!({"role": "assistant", "content": "b"});
-    assert_eq!(thoughts(none.clone(), "reasoning-content"), json!({}));
-    assert_eq!(thoughts(none, "reasoning-content-always"), json!({"reasoning_content": " "}));
-    assert_eq!(thoughts(json!({"role": "user", "content": "b"}), "reasoning-content-always"), json!({}));
+    assert_eq!(reasoning(none.clone(), "reasoning-content"), json!({}));
+    assert_eq!(reasoning(none, "reasoning-content-always"), json!({"reasoning_content": " "}));
+    assert_eq!(reasoning(json!({"role": "user", "content": "b"}), "reasoning-content-always"), json!({}));
 }
 
 #[test]
@@ -428,7 +428,7 @@ fn value_of(name: &str) -> Value {
 
 proptest! {
     #[test]
-    fn whatever_the_order_only_the_named_members_differ(
+    fn whatever_the_order_only_the_named_fields_differ(
         names in prop::sample::subsequence(NAMES.to_vec(), 0..NAMES.len()).prop_shuffle(),
         nulls in prop::collection::vec(any::<bool>(), NAMES.len()),
         position in any::<prop::sample::Index>(),
@@ -472,7 +472,7 @@ proptest! {
     }
 
     #[test]
-    fn refused_members_leave_whole_messages_behind(
+    fn refused_fields_leave_whole_messages_behind(
         messages in prop::collection::vec((prop::sample::subsequence(FIELD_NAMES.to_vec(), 0..FIELD_NAMES.len()).prop_shuffle(), 0..8_usize), 1..5),
         refused in prop::sample::subsequence(FIELD_NAMES.to_vec(), 1..FIELD_NAMES.len()),
         pretty: bool,
@@ -517,18 +517,18 @@ fn samplers_go_out_while_the_model_is_told_not_to_reason() {
 }
 
 #[test]
-fn pictures_of_tools_follow_their_results_where_tools_give_text_only() {
-    let picture = |url: &str| json!({"type": "image_url", "image_url": {"url": url}});
+fn images_of_tools_follow_their_results_where_tools_give_text_only() {
+    let image = |url: &str| json!({"type": "image_url", "image_url": {"url": url}});
     let text = json!({"type": "text", "text": "a photo"});
     let result = |id: &str, content: Value| json!({"role": "tool", "tool_call_id": id, "content": content});
     let marked = json!({"type": "image_url", "image_url": {"url": "data:,b"}, "cache_control": {"type": "ephemeral"}});
     let user = json!({"role": "user", "content": "and now?"});
     let quirks = "result_media='none'\nmessage_rejects=['cache_control']";
-    let results = [result("a", json!([text, picture("data:,a")])), result("b", json!([marked]))];
+    let results = [result("a", json!([text, image("data:,a")])), result("b", json!([marked]))];
     let expected = [
         result("a", json!([text])),
         result("b", json!("It is in the next message.")),
-        json!({"role": "user", "content": [picture("data:,a"), picture("data:,b")]}),
+        json!({"role": "user", "content": [image("data:,a"), image("data:,b")]}),
     ];
     let at_the_end = send(&json!({"messages": results}), quirks, false, &[]);
     assert_eq!((&at_the_end.body["messages"], at_the_end.changed), (&json!(expected), vec!["messages"]));
@@ -540,12 +540,12 @@ fn pictures_of_tools_follow_their_results_where_tools_give_text_only() {
 #[test]
 fn who_must_take_turns_gets_one_message_for_what_is_said_in_a_row() {
     let message = |role: &str, content: Value| json!({"role": role, "content": content});
-    let picture = json!({"type": "image_url", "image_url": {"url": "https://example.org/a.png"}});
+    let image = json!({"type": "image_url", "image_url": {"url": "https://example.org/a.png"}});
     let body = json!({"messages": [
         message("system", json!("a")), message("developer", json!("b")),
         message("user", json!("c \"quoted\"")), message("user", json!("d")),
         message("assistant", json!("e")), {"role": "assistant", "content": "f", "name": "x"},
-        message("system", json!("g")), message("user", json!([picture])), message("user", json!("h")),
+        message("system", json!("g")), message("user", json!([image])), message("user", json!("h")),
     ]});
     let sent = send(&body, "alternates=true", false, &[]);
     let text = |text: &str| json!({"type": "text", "text": text});
@@ -556,7 +556,7 @@ fn who_must_take_turns_gets_one_message_for_what_is_said_in_a_row() {
             message("system", json!("b")),
             message("user", json!("c \"quoted\"\n\nd")),
             message("assistant", json!("e\n\nf")),
-            message("user", json!([text("g"), picture, text("h")])),
+            message("user", json!([text("g"), image, text("h")])),
         ])
     );
     assert_eq!(sent.changed, ["messages"], "the user says what the system said");
@@ -611,7 +611,7 @@ fn custom_tools_are_functions_where_no_others_are_known() {
         };
         let request = crate::encode(&crate::Call::Chat(call(&body)), &target).unwrap();
         let changed: Vec<&str> = request.changed.iter().map(|change| change.field).collect();
-        (tidegate_json::from_slice::<Value>(&request.contiguous_body()).unwrap(), changed.contains(&"tools"), request.answer_fits)
+        (tidegate_json::from_slice::<Value>(&request.contiguous_body()).unwrap(), changed.contains(&"tools"), request.response_fits)
     };
     let (sent, changed, fits) = send(true, Dialect::OpenaiChat);
     assert_eq!((&sent["tools"], &sent["messages"], &sent["tool_choice"]), (&body["tools"], &body["messages"], &body["tool_choice"]));

@@ -11,7 +11,7 @@ impl StreamWriter {
         match std::mem::replace(&mut self.open, Open::Nothing) {
             Open::Nothing => {}
             Open::Message(message) => self.end_message(&message, out),
-            Open::Reasoning(thought) => self.end_thought(&thought, out),
+            Open::Reasoning(reasoning) => self.end_reasoning(&reasoning, out),
             Open::Calls(calls) => calls.into_values().for_each(|call| self.end_call(call, out)),
         }
     }
@@ -68,8 +68,8 @@ impl StreamWriter {
         self.keep(&item);
     }
 
-    fn end_thought(&mut self, thought: &Reasoning, out: &mut BytesMut) {
-        let Reasoning { place, text, seal, .. } = thought;
+    fn end_reasoning(&mut self, reasoning: &Reasoning, out: &mut BytesMut) {
+        let Reasoning { place, text, seal, .. } = reasoning;
         if let Some(text) = text {
             self.events.write(out, "response.reasoning_summary_text.done", |json| {
                 place.write_summary(json);
