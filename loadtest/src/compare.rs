@@ -1,4 +1,4 @@
-//! The `compare` command: everything in one interleaved run, then tables, verdicts and a picture.
+//! The `compare` command: everything in one interleaved run, then tables, verdicts and an image.
 
 mod cases;
 mod certificate;
@@ -50,7 +50,7 @@ pub(crate) enum Group {
     Memory,
     /// Figure 6: handshakes and kept-alive requests.
     Tls,
-    /// Figure 7: start to first answer, size of the binary.
+    /// Figure 7: start to first response, size of the binary.
     Startup,
     /// Figure 7: up to 4,000 endpoints and 100,000 keys.
     Scale,
@@ -58,7 +58,7 @@ pub(crate) enum Group {
     Stall,
     /// What coding agents send: 150 KB with 30 tools and a long stream, over TLS on both sides.
     Agent,
-    /// Figure 3: the body of an agent's request in each API, with a short answer.
+    /// Figure 3: the body of an agent's request in each API, with a short response.
     Apis,
 }
 
@@ -209,7 +209,7 @@ fn contenders(arguments: &Arguments, ground: &LaunchContext<'_>) -> Result<Vec<C
     Ok(contenders)
 }
 
-/// Prints the tables; writes them, the samples and the picture into the folder.
+/// Prints the tables; writes them, the samples and the image into the folder.
 fn publish(results: &Results, arguments: &Arguments, out: &Path) -> Result<()> {
     let verdicts = verdict::all(results);
     let machine = machine();

@@ -71,7 +71,7 @@ impl Head {
     }
 }
 
-/// Looks for the blank line first, so that a head arriving in pieces is parsed once.
+/// Looks for the blank line first, so that a head arriving in chunks is parsed once.
 fn complete(bytes: &[u8]) -> Result<bool> {
     match memmem::find(bytes, b"\r\n\r\n") {
         Some(_) => Ok(true),
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_in_pieces_waits_and_garbage_is_an_error() {
+    fn a_head_in_chunks_waits_and_garbage_is_an_error() {
         assert_eq!(Head::response(b"HTTP/1.1 200 OK\r\nContent-Le").unwrap(), None);
         assert!(Head::response(b"SSH-2.0-x\r\n\r\n").is_err());
         assert!(Head::response(&vec![b'a'; LONGEST_HEAD + 1]).is_err());

@@ -33,7 +33,7 @@ pub(crate) use transport::tls_client;
 
 /// After the window, requests already sent get this long to be answered.
 pub(crate) const DRAIN: Duration = Duration::from_secs(5);
-/// A stream without a chunk for this long is stalled; so is a request without an answer at the end of the drain.
+/// A stream without a chunk for this long is stalled; so is a request without a response at the end of the drain.
 pub(crate) const STALL: Duration = Duration::from_secs(5);
 
 /// How requests are started.

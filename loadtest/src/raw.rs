@@ -63,14 +63,14 @@ async fn connection(mut downstream: TcpStream, pool: &Rc<Pool>, address: SocketA
             }
         };
         forward(&mut downstream, &mut upstream, &mut request, head).await?;
-        let Some(answer) = read_head(&mut upstream, &mut response, Head::response).await? else {
+        let Some(reply) = read_head(&mut upstream, &mut response, Head::response).await? else {
             bail!("upstream closed before its answer");
         };
-        forward(&mut upstream, &mut downstream, &mut response, answer).await?;
-        if head.keep_alive && answer.keep_alive && response.is_empty() {
+        forward(&mut upstream, &mut downstream, &mut response, reply).await?;
+        if head.keep_alive && reply.keep_alive && response.is_empty() {
             pool.borrow_mut().push(upstream);
         }
-        if !head.keep_alive || !answer.keep_alive {
+        if !head.keep_alive || !reply.keep_alive {
             return Ok(());
         }
     }

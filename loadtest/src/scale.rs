@@ -133,13 +133,13 @@ fn memory(nodes: &[Usage]) -> String {
 fn wait(counter: &AtomicU64, edges: u64, what: &str) -> Result<()> {
     let began = Instant::now();
     while counter.load(Relaxed) < edges {
-        ensure!(began.elapsed() < PATIENCE, "after {PATIENCE:?}, only {} of {edges} {what}", counter.load(Relaxed));
+        ensure!(began.elapsed() < TIMEOUT, "after {TIMEOUT:?}, only {} of {edges} {what}", counter.load(Relaxed));
         interrupt::sleep_until(Instant::now() + Duration::from_millis(5))?;
     }
     Ok(())
 }
 
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 const NODES: u64 = 3;
 /// The first three have a control node.
 const REGIONS: u64 = 20;

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Upper bound of chunks in one stream, so that a mistyped name cannot keep a mock busy for ever.
 const MOST_CHUNKS: u32 = 100_000;
 
-/// One kind of answer.
+/// One kind of response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Scenario {
     /// A constant JSON object of about 0.6 KB.
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_unknown_is_a_json_answer() {
+    fn anything_unknown_is_a_json_response() {
         for model in ["", "gpt-4o", "bench/sse-", "sse-5", "sse-x-5", "sse-5-"] {
             assert_eq!(Scenario::of_model(model), Scenario::Json, "{model}");
         }

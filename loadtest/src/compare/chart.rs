@@ -1,4 +1,4 @@
-//! A picture of the main figures: panels of horizontal bars, medians with a whisker from least to greatest.
+//! An image of the main figures: panels of horizontal bars, medians with a whisker from least to greatest.
 //!
 //! Written by hand as SVG, so that no drawing library is needed; it follows the reader's light or dark scheme.
 
@@ -20,7 +20,7 @@ struct Panel<'a> {
     bars: Vec<(&'a str, Spread)>,
 }
 
-/// The picture; `None` when nothing that it shows was measured.
+/// The image; `None` when nothing that it shows was measured.
 pub(crate) fn svg(results: &Results) -> Option<String> {
     let cpu = |scenario: &str, metric: &str, who: &str| results.ratio(scenario, metric, who, "floor F");
     let panels = [

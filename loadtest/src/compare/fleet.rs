@@ -92,7 +92,7 @@ pub(crate) struct Contender {
     pub(crate) headers: Vec<(String, String)>,
     /// The process whose CPU time and memory are measured; `None` for a contender whose process must not be measured.
     pub(crate) pid: Option<u32>,
-    /// Time from the start of the process to its first answer.
+    /// Time from the start of the process to its first response.
     pub(crate) started_in: Duration,
     /// Folder of its files; empty for a contender that we did not start.
     pub(crate) folder: PathBuf,
@@ -165,7 +165,7 @@ impl Size {
 pub(crate) fn start_mock(directory: &Path, address: Option<SocketAddr>) -> Result<(Process, SocketAddr)> {
     let address = address.map_or_else(free_address, Ok)?;
     let mut process = Process::start("mock", &mut own(["mock", "--listen", &address.to_string()])?, directory)?;
-    process.wait_for_answer(address, b"GET /v1/models HTTP/1.1\r\nhost: mock\r\n\r\n", START)?;
+    process.wait_for_response(address, b"GET /v1/models HTTP/1.1\r\nhost: mock\r\n\r\n", START)?;
     Ok((process, address))
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn start_secure_mock(directory: &Path, certificate: &Certificate) -> 
 }
 
 impl LaunchContext<'_> {
-    /// Starts a contender and waits for its first answer.
+    /// Starts a contender and waits for its first response.
     pub(crate) fn start(&self, kind: Kind) -> Result<Contender> {
         self.start_as(kind, kind.name(), Size::USUAL)
     }
@@ -245,7 +245,7 @@ impl LaunchContext<'_> {
             timeout = START_UNDER_VALGRIND;
         }
         let mut process = Process::start(name, &mut command, &folder)?;
-        let started_in = process.wait_for_answer(listen, &first_request(listen, &headers), timeout)?;
+        let started_in = process.wait_for_response(listen, &first_request(listen, &headers), timeout)?;
         Ok(Contender {
             kind,
             name: name.to_owned(),

@@ -45,9 +45,9 @@ impl Process {
     }
 
     /// Waits until a request to `path` is answered with 200; returns the time since the start.
-    pub(crate) fn wait_for_answer(&mut self, address: SocketAddr, request: &[u8], timeout: Duration) -> Result<Duration> {
+    pub(crate) fn wait_for_response(&mut self, address: SocketAddr, request: &[u8], timeout: Duration) -> Result<Duration> {
         loop {
-            if answers(address, request) {
+            if responds(address, request) {
                 return Ok(self.started.elapsed());
             }
             interrupt::check()?;
@@ -96,7 +96,7 @@ fn signal(pid: u32, signal: Signal) {
 }
 
 /// One whole exchange on a fresh connection; true when the status is 200.
-fn answers(address: SocketAddr, request: &[u8]) -> bool {
+fn responds(address: SocketAddr, request: &[u8]) -> bool {
     let Ok(mut stream) = TcpStream::connect_timeout(&address, Duration::from_secs(1)) else {
         return false;
     };
@@ -131,7 +131,7 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "echo no such option; exit 3"]);
         let mut process = Process::start("broken", &mut command, directory.path()).unwrap();
-        let error = process.wait_for_answer(free_address().unwrap(), b"", Duration::from_secs(10)).unwrap_err();
+        let error = process.wait_for_response(free_address().unwrap(), b"", Duration::from_secs(10)).unwrap_err();
         let text = error.to_string();
         assert!(text.contains("broken ended with") && text.contains("no such option"), "{text}");
     }

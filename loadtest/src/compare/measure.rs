@@ -181,11 +181,11 @@ impl Bench<'_> {
     fn translated(&mut self) -> Result<()> {
         let who = |one: &Contender| matches!(one.kind, Kind::Tidegate | Kind::Floor);
         for (author, dialect) in [(ANTHROPIC, "anthropic"), (GEMINI, "gemini")] {
-            for (kind, answer, connections) in [("json", Scenario::Json, CONNECTIONS), ("sse", UNPACED, 16)] {
+            for (kind, response, connections) in [("json", Scenario::Json, CONNECTIONS), ("sse", UNPACED, 16)] {
                 self.turns(&format!("translated/{dialect}-{kind}"), who, |bench, one| {
                     let author = if one.kind == Kind::Tidegate { author } else { SAME_DIALECT };
-                    let requests = bench.requests(one, answer, author, BODY);
-                    Ok(Plan { connections, requests, ..bench.plan(one, answer) })
+                    let requests = bench.requests(one, response, author, BODY);
+                    Ok(Plan { connections, requests, ..bench.plan(one, response) })
                 })?;
             }
         }
@@ -207,14 +207,14 @@ impl Bench<'_> {
 
     /// Most concurrent streams without a dropped or stalled chunk.
     fn hold(&mut self) -> Result<()> {
-        for ((pace_ms, steps), answer) in HOLD_STEPS.iter().zip(HOLD) {
+        for ((pace_ms, steps), response) in HOLD_STEPS.iter().zip(HOLD) {
             let scenario = format!("hold/{pace_ms}ms");
             for round in 1..=self.arguments.rounds {
                 for one in self.contenders {
                     let mut metrics = Metrics::from([("streams", 0.0)]);
                     for &connections in *steps {
                         let warm_up = Duration::from_secs(3);
-                        let measured = self.run(&scenario, one, &Plan { connections, warm_up, ..self.plan(one, answer) })?;
+                        let measured = self.run(&scenario, one, &Plan { connections, warm_up, ..self.plan(one, response) })?;
                         let due = connections as f64 * measured.seconds * 1_000.0 / f64::from(*pace_ms);
                         if measured.failures.total() > 0 || (measured.chunks as f64) < 0.95 * due {
                             break;
@@ -360,10 +360,10 @@ impl Bench<'_> {
 
     /// One connection, one request after the other: the pattern in which Nagle's algorithm and delayed acknowledgements meet.
     fn stall(&mut self) -> Result<()> {
-        for (scenario, answer) in [("stall/json", Scenario::Json), ("stall/sse", ONE_CHUNK)] {
+        for (scenario, response) in [("stall/json", Scenario::Json), ("stall/sse", ONE_CHUNK)] {
             self.turns(scenario, everyone, |bench, one| {
                 let window = Duration::from_secs(60);
-                Ok(Plan { connections: 1, most_requests: Some(SEQUENTIAL), window, ..bench.plan(one, answer) })
+                Ok(Plan { connections: 1, most_requests: Some(SEQUENTIAL), window, ..bench.plan(one, response) })
             })?;
         }
         Ok(())
@@ -436,12 +436,12 @@ impl Bench<'_> {
         self.results.push(Sample { scenario: scenario.to_owned(), round, contender: one.name.clone(), metrics, error });
     }
 
-    fn plan(&self, one: &Contender, answer: Scenario) -> Plan {
+    fn plan(&self, one: &Contender, response: Scenario) -> Plan {
         Plan {
             connections: CONNECTIONS,
             window: self.window(),
             process: one.pid,
-            ..Plan::new(one.plain.clone(), answer, self.requests(one, answer, SAME_DIALECT, BODY))
+            ..Plan::new(one.plain.clone(), response, self.requests(one, response, SAME_DIALECT, BODY))
         }
     }
 
@@ -449,9 +449,9 @@ impl Bench<'_> {
         Duration::from_secs_f64(self.arguments.seconds)
     }
 
-    fn requests(&self, one: &Contender, answer: Scenario, author: &str, body_bytes: usize) -> Arc<[Bytes]> {
+    fn requests(&self, one: &Contender, response: Scenario, author: &str, body_bytes: usize) -> Arc<[Bytes]> {
         let style = RequestStyle { headers: one.headers.clone(), body_bytes, variants: VARIANTS };
-        load::requests(&one.plain, answer, &style, |_| (format!("{author}/{answer}"), Vec::new()))
+        load::requests(&one.plain, response, &style, |_| (format!("{author}/{response}"), Vec::new()))
     }
 
     /// Contenders that are started afresh for a figure.
@@ -470,7 +470,7 @@ fn everyone(_: &Contender) -> bool {
 }
 
 /// The numbers that reports are made of.
-fn figures(measured: &Measurement, answer: Scenario) -> Metrics {
+fn figures(measured: &Measurement, response: Scenario) -> Metrics {
     let mut metrics = Metrics::new();
     metrics.insert("failures", measured.failures.total() as f64);
     metrics.insert("completed", measured.completed as f64);
@@ -492,11 +492,11 @@ fn figures(measured: &Measurement, answer: Scenario) -> Metrics {
     add(measured.send_lag, ["lag_p50_us", "lag_p90_us", "lag_p99_us", "lag_p999_us", "lag_max_us"]);
     if let Some(cpu) = measured.cpu_seconds {
         metrics.insert("cpu_ms_per_1000", per_thousand(cpu, measured.completed));
-        if answer.stream().is_some() && measured.chunks > 0 {
+        if response.stream().is_some() && measured.chunks > 0 {
             metrics.insert("cpu_us_per_chunk", cpu * 1e6 / measured.chunks as f64);
         }
     }
-    if answer.stream().is_some() {
+    if response.stream().is_some() {
         metrics.insert("chunks_per_second", measured.chunks as f64 / measured.seconds);
     }
     if let Some(bytes) = measured.rss_bytes {
@@ -506,8 +506,8 @@ fn figures(measured: &Measurement, answer: Scenario) -> Metrics {
 }
 
 /// One line for the person who waits.
-fn in_short(measured: &Measurement, answer: Scenario) -> String {
-    let (count, what) = match answer.stream() {
+fn in_short(measured: &Measurement, response: Scenario) -> String {
+    let (count, what) = match response.stream() {
         Some(stream) if stream.pace_ms > 0 => (measured.chunks, "chunks"),
         Some(_) => (measured.completed, "streams"),
         None => (measured.completed, "requests"),

@@ -69,10 +69,10 @@ fn tables() -> Vec<Table> {
     });
     let bodies: Vec<_> = BODIES.iter().map(|(name, _)| *name).collect();
     let [smallest, one_each] = [SIZES[0], ONE_EACH].map(sized);
-    let stalls = ["json", "sse"].into_iter().flat_map(|answer| {
-        let scenario = format!("stall/{answer}");
+    let stalls = ["json", "sse"].into_iter().flat_map(|response| {
+        let scenario = format!("stall/{response}");
         let slowest = Column { scale: 1e-3, ..plain("slowest, ms", &scenario, "max_us", 1) };
-        [plain(&format!("{answer}: slower than 10 ms"), &scenario, "slower_than_10ms", 0), slowest]
+        [plain(&format!("{response}: slower than 10 ms"), &scenario, "slower_than_10ms", 0), slowest]
     });
     vec![
         latency("json/rate-1", "1a. Added latency at concurrency 1 (200 requests/s on one connection), µs"),

@@ -1,4 +1,4 @@
-//! One kept-alive connection: sends a prepared request, reads the answer to its end, times what happens.
+//! One kept-alive connection: sends a prepared request, reads the response to its end, times what happens.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use crate::loopback::Target;
 use crate::scenario::Scenario;
 use crate::sse::{Event, EventScanner, wall_micros};
 
-/// Room for the usual answer in one read.
+/// Room for the usual response in one read.
 const BUFFER: usize = 16 * 1024;
 
 /// A connection and its buffers.
@@ -34,7 +34,7 @@ pub(super) struct ResponseSummary {
     pub(super) keep_alive: bool,
 }
 
-/// Told about every piece of content as it arrives.
+/// Told about every chunk of content as it arrives.
 pub(super) trait Observer {
     /// A content chunk was read at `now`; `delay` since the mock sent it, when it was timed.
     fn chunk(&mut self, number: u32, now: Instant, delay: Option<Duration>);
@@ -48,7 +48,7 @@ impl Connection {
         Ok(Self { transport, input: BytesMut::with_capacity(BUFFER), events: EventScanner::default() })
     }
 
-    /// Sends `request` in one write and reads the answer.
+    /// Sends `request` in one write and reads the response.
     pub(super) async fn exchange(&mut self, request: &[u8], scenario: Scenario, observer: &mut impl Observer) -> Result<ResponseSummary> {
         self.transport.write_all(request).await.context("send the request")?;
         self.transport.flush().await.context("send the request")?;

@@ -276,27 +276,27 @@ async fn request(shared: &Shared, slot: &Slot, open: &mut Option<Connection>, in
     let outcome = connection.exchange(bytes, plan.scenario, &mut timing).await;
     let now = Instant::now();
     let mut tally = shared.tally.borrow_mut();
-    let answer = match outcome {
-        Ok(answer) => answer,
+    let response = match outcome {
+        Ok(response) => response,
         Err(error) => {
             tally.failures.broken += 1;
             tally.note(|| format!("{error:#}"));
             return false;
         }
     };
-    if answer.status != 200 {
+    if response.status != 200 {
         tally.failures.status += 1;
-        tally.note(|| format!("status {}", answer.status));
-        if !answer.keep_alive {
+        tally.note(|| format!("status {}", response.status));
+        if !response.keep_alive {
             *open = None;
         }
         return false;
     }
     if let Some(stream) = plan.scenario.stream()
-        && stream.chunks != answer.chunks
+        && stream.chunks != response.chunks
     {
         tally.failures.short_streams += 1;
-        tally.note(|| format!("{} of {} chunks", answer.chunks, stream.chunks));
+        tally.note(|| format!("{} of {} chunks", response.chunks, stream.chunks));
     }
     if shared.window.contains(now) && !shared.budget.as_deref().is_some_and(Budget::spent) {
         tally.completed += 1;
@@ -307,13 +307,13 @@ async fn request(shared: &Shared, slot: &Slot, open: &mut Option<Connection>, in
     if shared.window.contains(intended) {
         tally.latency.record(now - intended);
     }
-    if !answer.keep_alive {
+    if !response.keep_alive {
         *open = None;
     }
     true
 }
 
-/// Records what happens inside one answer.
+/// Records what happens inside one response.
 struct Timing<'a> {
     shared: &'a Shared,
     slot: &'a Slot,

@@ -14,7 +14,7 @@ pub(crate) struct Failures {
     pub(crate) connect: u64,
     /// A status other than 200.
     pub(crate) status: u64,
-    /// The connection ended inside an answer, or the answer was not HTTP.
+    /// The connection ended inside a response, or the response was not HTTP.
     pub(crate) broken: u64,
     /// A stream that ended with too few or too many chunks.
     pub(crate) short_streams: u64,

@@ -21,12 +21,12 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(socket: S, prepared
     let mut streams = JoinSet::new();
     while let Some((request, respond)) = connection.accept().await.transpose()? {
         while streams.try_join_next().is_some() {}
-        streams.spawn_local(answer(request, respond, Rc::clone(prepared)));
+        streams.spawn_local(handle(request, respond, Rc::clone(prepared)));
     }
     Ok(())
 }
 
-async fn answer(mut request: Request<RecvStream>, mut respond: SendResponse<Bytes>, prepared: Rc<Prepared>) -> Result<()> {
+async fn handle(mut request: Request<RecvStream>, mut respond: SendResponse<Bytes>, prepared: Rc<Prepared>) -> Result<()> {
     let (dialect, in_path) = Dialect::of_path(request.uri().path());
     let mut body = Vec::new();
     while let Some(data) = request.body_mut().data().await.transpose()? {
@@ -37,7 +37,7 @@ async fn answer(mut request: Request<RecvStream>, mut respond: SendResponse<Byte
     let shape = in_path.unwrap_or_else(move || scenario_of(&body)).stream();
     let head = Response::builder().header(CONTENT_TYPE, if shape.is_some() { "text/event-stream" } else { "application/json" });
     let mut out = respond.send_response(head.body(())?, false)?;
-    let Some(shape) = shape else { return Ok(out.send_data(responses::json_answer(dialect).into(), true)?) };
+    let Some(shape) = shape else { return Ok(out.send_data(responses::json_response(dialect).into(), true)?) };
     let (before, _, after) = responses::events(dialect);
     let (mut pace, mut chunk) = (Pace::of(shape), prepared.stream(dialect).chunk.clone());
     for event in before {

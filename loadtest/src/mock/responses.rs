@@ -9,7 +9,7 @@ use crate::sse::{STAMP_DIGITS, STAMP_MARK, write_stamp};
 
 /// A whole JSON response.
 pub(crate) fn json(dialect: Dialect) -> Bytes {
-    let body = json_answer(dialect);
+    let body = json_response(dialect);
     let length = body.len();
     format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n{body}").into()
 }
@@ -126,8 +126,8 @@ pub(super) fn events(dialect: Dialect) -> (&'static [&'static str], &'static str
     }
 }
 
-/// A JSON answer of about 0.6 KB.
-pub(super) fn json_answer(dialect: Dialect) -> String {
+/// A JSON response of about 0.6 KB.
+pub(super) fn json_response(dialect: Dialect) -> String {
     let text = "The gate opens while the river runs out and shuts by itself when the tide turns, so the fields behind it stay dry.";
     match dialect {
         Dialect::Openai => format!(
@@ -152,9 +152,9 @@ mod tests {
     use crate::sse::{Event, EventScanner};
 
     #[test]
-    fn json_answers_are_valid_and_of_the_stated_size() {
+    fn json_responses_are_valid_and_of_the_stated_size() {
         for dialect in Dialect::ALL {
-            let body = json_answer(dialect);
+            let body = json_response(dialect);
             assert!(serde_json::from_str::<serde_json::Value>(&body).is_ok(), "{dialect:?}");
             assert!((400..700).contains(&body.len()), "{dialect:?}: {}", body.len());
         }

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::traffic::{endpoint, model, provider};
-use super::{CLUSTER_ID, NODES, PATIENCE, keys};
+use super::{CLUSTER_ID, NODES, TIMEOUT, keys};
 use crate::compare::launch::{Process, free_address};
 use crate::interrupt;
 use crate::process::Usage;
@@ -57,7 +57,7 @@ impl Cluster {
         let began = Instant::now();
         for node in &nodes {
             while !node.sees_all_voters() {
-                ensure!(began.elapsed() < PATIENCE, "the control nodes have not formed a cluster after {PATIENCE:?}");
+                ensure!(began.elapsed() < TIMEOUT, "the control nodes have not formed a cluster after {TIMEOUT:?}");
                 interrupt::sleep_until(Instant::now() + Duration::from_millis(200))?;
             }
         }
@@ -100,7 +100,7 @@ impl Node {
         fs::write(directory.join(&file), config)?;
         let mut process =
             Process::start(name, Command::new(binary).args(["control", "--config", &file]).current_dir(directory), directory)?;
-        process.wait_for_answer(admin, request(admin, "/status").as_bytes(), PATIENCE)?;
+        process.wait_for_response(admin, request(admin, "/status").as_bytes(), TIMEOUT)?;
         Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, console })
     }
 
@@ -119,7 +119,7 @@ impl Node {
 
     fn get(&self, path: &str) -> Result<Value> {
         let mut stream = std::net::TcpStream::connect(self.admin)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         std::io::Write::write_all(&mut stream, request(self.admin, path).as_bytes())?;
         let response = std::io::read_to_string(stream)?;
         Ok(serde_json::from_str(response.split_once("\r\n\r\n").context("a response without a body")?.1)?)

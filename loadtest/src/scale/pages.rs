@@ -14,7 +14,7 @@ use tidegate_proto::v1::{UsageBatch, UsageEdge, UsageUpload};
 use super::cluster::Cluster;
 use super::grpc::{Connection, Messages, frame};
 use super::traffic::{self, Traffic, unix_millis};
-use super::{CLUSTER_ID, PATIENCE, join};
+use super::{CLUSTER_ID, TIMEOUT, join};
 use crate::{console, interrupt};
 
 #[derive(Debug, clap::Args)]
@@ -84,7 +84,7 @@ async fn report_history(node: SocketAddr, arguments: &Arguments) -> Result<()> {
 /// The head of the response, and the size of its body.
 fn get(address: SocketAddr, path: &str, cookie: &str) -> Result<(String, usize)> {
     let (mut stream, mut response) = (TcpStream::connect(address)?, Vec::new());
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let request =
         format!("GET {path} HTTP/1.1\r\nhost: {address}\r\ncookie: {cookie}\r\naccept-encoding: gzip\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
