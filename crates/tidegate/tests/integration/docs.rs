@@ -1,4 +1,5 @@
-//! Checks the Markdown files of the repository: links, YAML examples, `tidegate` command lines and the generated list of providers.
+//! Checks the Markdown files of the repository: links, YAML examples, `tidegate` command lines, model names and the generated list
+//! of providers.
 //!
 //! No server is started here. `tutorials.rs` runs the control plane tutorial, and the conformance suite runs the SDK examples.
 
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
+use tidegate_catalog::{Listing, Listings, REVIEWED};
 use tidegate_wire::ProviderCatalog;
 
 #[test]
@@ -74,6 +76,52 @@ fn every_tidegate_command_line_is_accepted_by_the_parser() {
     assert!(rejected.is_empty(), "{rejected}");
 }
 
+/// The date is the catalog's, so this can start to fail with a new catalog but not with a new day.
+#[test]
+fn no_example_names_a_retired_model() {
+    let retired_slugs = retired_models();
+    let retired: BTreeSet<&str> = retired_slugs.iter().copied().map(short_name).collect();
+    assert!(retired.contains("gpt-5-mini"), "a model that is known to be retired is missing in {retired:?}");
+    let slugs = Listings::shipped().lines.iter().map(|line| line.model.as_str());
+    let current: BTreeSet<&str> = slugs.filter(|slug| !retired_slugs.contains(slug)).map(short_name).collect();
+
+    let folders = ["docs/examples", "docs/deploy", "helm/tidegate", "k8s", "crates/tidegate/src", "crates/console/src"];
+    let others = folders.into_iter().flat_map(|folder| files(root().join(folder))).filter(|path| !path.ends_with("tests.rs"));
+    let mut found = BTreeSet::new();
+    for path in manual().map(|page| page.path).chain(others) {
+        let bytes = fs::read(&path).unwrap();
+        let text = String::from_utf8_lossy(&bytes);
+        // Unit tests may name any model.
+        let shown = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for word in shown.split(|letter: char| !letter.is_ascii_alphanumeric() && !".-*".contains(letter)) {
+            let name = word.trim_end_matches('.').trim_matches('*');
+            // A pattern such as `gpt-5*` also stands for later models.
+            let matches_current = || word.ends_with('*') && current.iter().any(|model| model.starts_with(name));
+            if retired.contains(name) && !matches_current() {
+                found.insert(format!("{}: {word}", path.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "retired as of {}: {found:#?}", Listings::shipped().header.updated);
+}
+
+#[test]
+fn user_pages_have_no_test_commands_and_no_commit_hashes() {
+    let for_users = manual().map(|page| page.path).filter(|path| !path.ends_with("CONTRIBUTING.md") && !path.ends_with("docs/testing.md"));
+    let mut found = Vec::new();
+    for path in for_users.chain([root().join("CHANGELOG.md"), root().join("helm/tidegate/README.md")]) {
+        let text = fs::read_to_string(&path).unwrap();
+        // Readers do not see comments, which say how to regenerate a table.
+        for line in text.lines().filter(|line| !line.starts_with("<!--")) {
+            let has_hash = line.split(|letter: char| !letter.is_ascii_alphanumeric()).any(is_commit_hash);
+            if has_hash || line.contains("cargo test") || line.contains("cargo nextest") {
+                found.push(format!("{}: {line}", path.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "these belong in docs/testing.md: {found:#?}");
+}
+
 #[test]
 fn the_list_of_providers_is_up_to_date() {
     const UPDATE: &str = "TIDEGATE_UPDATE_GOLDEN=1 cargo test -p tidegate --test integration docs::";
@@ -97,7 +145,7 @@ fn provider_table() -> String {
         let (name, slug, url) = (&provider.name, &provider.slug, &provider.base_url);
         let variables: Vec<String> = provider.key_env.iter().map(|variable| format!("`{variable}`")).collect();
         let variables = if variables.is_empty() { "none".to_owned() } else { variables.join(", ") };
-        let generated = tidegate_catalog::Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
+        let generated = Listings::shipped().lines.iter().map(|line| (line.provider.as_str(), line.model.as_str()));
         let all = generated.chain(tidegate_catalog::reviewed().collect::<Vec<_>>());
         let listed = all.filter(|(provider, _)| provider == slug).collect::<std::collections::BTreeSet<_>>().len();
         // OpenRouter's endpoints are derived from the others when the catalog is loaded.
@@ -105,6 +153,45 @@ fn provider_table() -> String {
         writeln!(table, "| {name} | `{slug}` | {variables} | {endpoints} | `{url}` |").unwrap();
     }
     table
+}
+
+/// The slugs of the models that their author or all their providers have retired by the catalog's date.
+///
+/// A cloud may serve a model for longer than its author does, but a reader tries an example with the author's API.
+fn retired_models() -> BTreeSet<&'static str> {
+    let catalog = Listings::shipped();
+    let has_passed = |day: &str| day <= catalog.header.updated.as_str();
+    let is_retired = |line: &Listing| line.retires.as_deref().is_some_and(has_passed);
+    let served: BTreeSet<&str> = catalog.lines.iter().filter(|line| !is_retired(line)).map(|line| line.model.as_str()).collect();
+    let listed = catalog.lines.iter().filter(|line| is_retired(line) && (is_at_author(line) || !served.contains(line.model.as_str())));
+    // A reviewed model without a listing has the date in its entry: `openai/tts-1: {name: TTS 1, retires: "2027-01-06"}`.
+    let reviewed = REVIEWED.lines().filter_map(|line| {
+        let (slug, entry) = line.trim_start().split_once(": {")?;
+        let (day, _) = entry.split_once("retires: \"")?.1.split_once('"')?;
+        has_passed(day).then_some(slug)
+    });
+    listed.map(|line| line.model.as_str()).chain(reviewed).collect()
+}
+
+/// The two slugs differ at most in hyphens and a suffix: `x-ai` and `xai`, `google` and `google-ai-studio`, `mistralai` and `mistral`.
+fn is_at_author(listing: &Listing) -> bool {
+    let author = listing.model.split('/').next().unwrap().replace('-', "");
+    let provider = listing.provider.replace('-', "");
+    provider.starts_with(author.as_str()) || author.starts_with(provider.as_str())
+}
+
+/// A model's slug without its author.
+fn short_name(slug: &str) -> &str {
+    slug.rsplit_once('/').map_or(slug, |(_, name)| name)
+}
+
+/// Digests of API keys are longer, and numbers have no letter.
+fn is_commit_hash(word: &str) -> bool {
+    (7..=40).contains(&word.len())
+        && word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+        && word.bytes().any(|byte| byte.is_ascii_digit())
+        && word.bytes().any(|byte| byte.is_ascii_lowercase())
+        && word != "ed25519"
 }
 
 /// The arguments of each `tidegate` command in a shell script. Variables and placeholders such as `REVISION` become `1`.
@@ -202,20 +289,26 @@ fn manual() -> impl Iterator<Item = Page> {
 
 /// Every Markdown file outside hidden directories and build output.
 fn pages() -> Vec<Page> {
-    let mut pages = Vec::new();
-    let mut folders = vec![root()];
+    let is_markdown = |path: &Path| path.extension().is_some_and(|extension| extension == "md");
+    files(root()).iter().filter(|path| is_markdown(path)).map(|path| Page::read(path)).collect()
+}
+
+/// Every file below `top`, outside hidden directories and build output.
+fn files(top: PathBuf) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut folders = vec![top];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
             let name = entry.file_name().to_string_lossy().into_owned();
             if entry.file_type().unwrap().is_dir() {
                 let skipped = name.starts_with('.') || ["target", "node_modules"].contains(&name.as_str());
                 folders.extend((!skipped).then(|| entry.path()));
-            } else if entry.path().extension().is_some_and(|extension| extension == "md") {
-                pages.push(Page::read(&entry.path()));
+            } else {
+                files.push(entry.path());
             }
         }
     }
-    pages
+    files
 }
 
 fn root() -> PathBuf {
