@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../tidegate.schema.json
 #
 # A complete configuration. Check it with `tidegate check`, run it with `tidegate edge --config`.
-# Every key is described in ../configuration.md.
+# Every setting is described in ../configuration.md.
 
 region: eu-west-1
 
@@ -107,7 +107,7 @@ endpoints:
         - {utc_start: 2200, utc_end: 500, prompt: 0.05, completion: 0.20}
 
 keys:
-  # `tidegate key new --name team-search` prints a key once, and these lines.
+  # `tidegate key new --name team-search` prints an API key once, and these lines.
   team-search:
     digest: blake3:6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85
   batch:

@@ -31,7 +31,7 @@ VALUES = {
         "organisations": {"acme": {}},
     },
 }
-CHANGE = "Change the configuration or a provider key"
+CHANGE = "Change the configuration or a provider credential"
 
 
 @pytest.fixture(scope="module")
