@@ -11,7 +11,7 @@ use crate::file::{File, Removable};
 use crate::mesh::{Check, MeshConfig};
 use crate::process::console::ConsoleConfig;
 use crate::process::{ControlFiles, EdgeConfig, same_port};
-use crate::validator::{SAME_SECRET_HELP, Sealed, Secrets, Validator};
+use crate::validator::{Files, SAME_SECRET_HELP, Sealed, Secrets, Validator};
 
 /// A configuration that an edge can use.
 #[derive(Debug)]
@@ -71,6 +71,7 @@ pub fn validate(
     let sealed = if scope == Scope::Part { Sealed::Unopened } else { Sealed::Nowhere };
     let mut validator = Validator::new(environment, secrets, sealed, report, Place::of(whole.as_ref().unwrap_or(&tree)));
     validator.is_part = scope == Scope::Part;
+    validator.files = Files::Any;
     crate::permissive::warn(&tree, whole.as_ref(), &mut validator.report);
     let root = Place::within(&tree, whole.as_ref());
 
