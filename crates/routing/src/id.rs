@@ -1,4 +1,4 @@
-//! Indices into a [`Snapshot`](crate::Snapshot), and the time, which the crate gets as an argument.
+//! Indices into a [`Snapshot`](crate::Snapshot), and the timestamp type in which callers pass the time.
 //!
 //! An index is only meaningful together with the snapshot that gave it out: positions follow the order of the spec the
 //! snapshot was built from, so whoever builds the spec can keep parallel tables. Nothing here reads a clock.

@@ -1,4 +1,4 @@
-//! What one request wants, in the terms of routing.
+//! The routing requirements of one request.
 
 use std::sync::Arc;
 

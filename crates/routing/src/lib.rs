@@ -1,4 +1,4 @@
-//! Given a snapshot, health and the time, says where the next attempt goes.
+//! Chooses the endpoint for a request's next attempt, given a configuration snapshot, measured health and the time.
 //!
 //! This crate decides, and does nothing else: it has no clock, no sockets, no tasks and no random source of its own. Time and seed are arguments,
 //! so the same snapshot, health and seed always give the same decision, and a recorded [`Decision`] can be replayed. The edge carries out the

@@ -1,7 +1,7 @@
-//! How an attempt ended, and what follows from it: the failure taxonomy.
+//! The failure taxonomy: the ways in which an attempt can end, and the consequences of each.
 //!
 //! For every way an attempt can end, one table decides whether the breaker learns of it, whether the concurrency limit shrinks, whether the
-//! request may go elsewhere, and whose fault it was. A caller's mistake or departure never harms an endpoint.
+//! request may go elsewhere, and whose fault it was. A client error or disconnect never counts against an endpoint.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! The request parameters an endpoint may or may not support, as one machine word, so that filtering a candidate costs one
-//! `and`.
+//! A one-word bit set of the request parameters that an endpoint supports, so that filtering a candidate costs one `and`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Where one request goes, attempt by attempt.
+//! The routing plan of one request, which chooses the endpoint for each attempt.
 //!
 //! A plan is made once per request from the configuration. The edge then asks it for one attempt after the other, while health changes. Only the
 //! plan decides about retries: how many, where, whether the budget allows one, and when to stop. It sends nothing.

@@ -1,4 +1,4 @@
-//! The caller's wishes about providers: the `provider` object, field by field (reference section 2.3).
+//! The caller's provider preferences: the fields of the request's `provider` object (reference section 2.3).
 //!
 //! Unknown fields are ignored, `null` is the same as absent, and a wrong value is reported with its path. The policy of an account or a key is the
 //! same kind of object; a request can make it stricter, but never looser.

@@ -1,4 +1,4 @@
-//! What an endpoint charges, as far as routing needs to know it. The ledger does the exact billing; here prices only have to be compared.
+//! Endpoint prices for routing, which only compares them. The ledger does the exact billing.
 
 use serde::{Deserialize, Serialize};
 

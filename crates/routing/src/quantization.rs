@@ -1,4 +1,4 @@
-//! Numeric precision an endpoint serves a model in.
+//! The numeric precision (quantization) at which an endpoint serves a model.
 
 use serde::{Deserialize, Serialize};
 

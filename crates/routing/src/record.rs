@@ -1,4 +1,4 @@
-//! The record of a decision: indices and numbers, no text, because recording is part of the hot path.
+//! The record of a routing decision. It holds indices and numbers but no text, because it is written on the hot path.
 //!
 //! It holds every input of every choice, so that [`Decision::replay`] can make the choices again.
 

@@ -1,4 +1,4 @@
-//! Where the regions of AWS, Google Cloud and Azure are, and which regions lie within which jurisdiction.
+//! Data residency: the locations of AWS, Google Cloud and Azure regions, and the regions within each jurisdiction.
 
 /// Whether data in `region` stays within `asked`: a jurisdiction such as `eu`, a region, or the first words of a region's name.
 pub fn is_within(region: &str, asked: &str) -> bool {

@@ -1,4 +1,4 @@
-//! The immutable view that one decision is based on.
+//! The immutable snapshot of the configuration on which a routing decision is based.
 //!
 //! A snapshot either builds completely or reports all errors at once. It holds what was *configured*; what was *measured* is in
 //! [`Health`](crate::Health), which outlives snapshots.

@@ -1,4 +1,4 @@
-//! How one of several possible endpoints is chosen: one file per strategy.
+//! Load-balancing strategies, which choose one of several eligible endpoints. Each strategy has its own file.
 //!
 //! A strategy sees only what it weighs: candidates that are already filtered, gated and grouped. It either draws from the random generator that it
 //! is given, or ranks strictly. To add one, add a file here, a variant of [`Mode`] and an arm below.

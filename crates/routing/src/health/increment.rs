@@ -1,4 +1,4 @@
-//! What happened at an endpoint since the last report: the part of health that can be added up over edges.
+//! An endpoint's counts since the last report. This is the part of health that can be aggregated across edges.
 
 use super::cell::Context;
 use super::histogram::{Histogram, Recorder};

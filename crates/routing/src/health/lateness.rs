@@ -1,7 +1,7 @@
-//! Whether an endpoint's latest successful responses took far longer than its own usually do.
+//! Measures whether an endpoint's latest successful responses took far longer than its own baseline.
 //!
-//! This is all that a request does for [slowness](super::slowness): a few multiplications per sample. A larger request than usual may take
-//! proportionally longer, and a smaller one as long as usual, so a change of sizes never looks like a delay.
+//! This is the only per-request work for [slowness](super::slowness): a few multiplications per sample. A larger request than usual may
+//! take proportionally longer, and a smaller one as long as usual, so a change of sizes never looks like a delay.
 
 use std::time::Duration;
 

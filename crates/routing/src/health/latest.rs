@@ -1,4 +1,4 @@
-//! The latest samples of a measure, for sorts and preferences that must follow a change within seconds.
+//! A window of a metric's latest samples, for sorts and preferences that must follow a change within seconds.
 //!
 //! The window ends at the newest sample, not at the present: an endpoint that has lost its traffic keeps its last figures, and one new sample
 //! replaces them.

@@ -1,9 +1,9 @@
-//! How many requests at once an endpoint can serve well, learned from its time to first token.
+//! The adaptive concurrency limit of an endpoint, learned from its time to first token.
 //!
-//! The gradient form: the limit is multiplied by the tolerated slowness over the current one, and grows by its square root, so it stays just above
-//! what the endpoint can do. Total time depends on the length of the response, so only the time to first token counts. The limit moves only when
-//! concurrency can be the cause: it grows only if at least half of it was used, and slowness shrinks it only if more requests than the lowest
-//! limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Refusals`].
+//! This is a gradient limiter: the limit is multiplied by the ratio of tolerated to current slowness and grows by its square root, so it
+//! stays just above the endpoint's capacity. Total time depends on the length of the response, so only the time to first token counts. The
+//! limit moves only when concurrency can be the cause: it grows only if at least half of it was used, and slowness shrinks it only if more
+//! requests than the lowest limit were in flight. Refusals (429, 503, 529) shrink it if they rise with load; see [`Refusals`].
 
 use super::ewma::Ewma;
 use super::refusals::{Reaction, Refusals};

@@ -1,4 +1,4 @@
-//! A positive number in one byte.
+//! Encodes a positive number in one byte, on a logarithmic scale.
 
 /// An 8-bit logarithm: 0 means unknown, 1 to 255 are 0.1 to 600,000 in steps of 6.3 %, so a value is off by at most 3.2 %. What a region tells
 /// the other regions about its latency must fit into 32 bytes per endpoint.

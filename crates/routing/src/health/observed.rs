@@ -1,4 +1,4 @@
-//! The state of an endpoint, seen from one region, and how long it lasted: uptime is calculated from this.
+//! An endpoint's state as observed from one region, and the time spent in each state. Uptime is calculated from this.
 //!
 //! Uptime is a share of time and not of requests. Breakers keep traffic away from an endpoint that is dead, so hardly any request fails there, and
 //! the share of successful requests stays near 100 %. The region's control nodes observe; an edge that has no control nodes observes for itself,

@@ -1,4 +1,4 @@
-//! Outages of an endpoint or of a whole provider, from attempts that failed or are overdue.
+//! Detects outages of an endpoint or of a whole provider from failed and overdue attempts.
 //!
 //! One rule serves an endpoint, a pool of endpoints, a replica and a region: a [`Tracker`] collects the failures that no response contradicts. A few of
 //! them move new requests, which is cheap and easy to undo. Only errors or failed probes *confirm* the outage, and only a confirmed outage counts as

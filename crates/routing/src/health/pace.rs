@@ -1,4 +1,4 @@
-//! How many tokens per minute an account may use, learned from its 429s.
+//! Learns an account's tokens-per-minute limit from its 429 responses.
 //!
 //! Providers rarely say what they allow, and what they allow changes. So we search for the cap as TCP searches for bandwidth: each burst of 429s
 //! sets it a fifth below the present use, every ten seconds without a burst add two percent, and a few scattered 429s change nothing. The cap

@@ -1,4 +1,5 @@
-//! How good the responses of an endpoint are, and not only whether they come: the tiers of [`Mode::Exacto`](crate::Mode::Exacto) compare this.
+//! Measures the quality of an endpoint's responses, as opposed to its availability. The tiers of [`Mode::Exacto`](crate::Mode::Exacto) are
+//! based on it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Whether an endpoint's refusals (429, 503, 529, timeouts) come from our load, so that a lower concurrency limit would help.
+//! Detects whether our load causes an endpoint's rejections (429, 503, 529, timeouts), in which case a lower concurrency limit helps.
 //!
 //! Providers refuse a few percent of requests whatever one customer sends, and that is ignored. A clearly higher share lowers the limit. If the
 //! share stays high although the limit has cut the load by 30 %, load is not the cause: the limit is restored, and that share is ignored too.

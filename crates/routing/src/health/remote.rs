@@ -1,7 +1,7 @@
-//! What other edges and regions say about an endpoint. It is a prior and can make the breaker open sooner, but it never overrides what this edge
-//! sees.
+//! An endpoint's health as reported by other edges and regions. It is a prior that can open the circuit breaker sooner, but it never
+//! overrides this edge's own observations.
 //!
-//! An edge that is alone has nobody to ask: its confidence is then 0, and every formula works without a special case.
+//! A standalone edge gets no reports. Its confidence is then 0, and every formula works without a special case.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Slots of equal length, reused in turn: how windows of minutes and days are kept without growing.
+//! A ring buffer of equal time slots, which keeps windows of minutes or days in constant memory.
 
 use crate::Timestamp;
 

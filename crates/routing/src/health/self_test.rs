@@ -1,7 +1,7 @@
-//! Detects that this edge itself is the problem: it fails at provider after provider while its region does not.
+//! Detects that this edge itself is faulty: its requests fail at many providers while the rest of its region succeeds.
 //!
-//! A sick edge must neither eject good providers nor keep callers. Its reports stop counting at once, and after half a minute it is no longer
-//! ready, unless so many edges of the region have the same problem that the cause must be something they share.
+//! A faulty edge must neither eject healthy providers nor keep receiving traffic. Its reports stop counting at once. After 30 s it becomes
+//! unready, unless so many edges of the region have the same problem that they must share the cause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How the region's verdict changes the choices of one edge.
+//! Tests how the region's health verdict changes the routing choices of one edge.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A place among an endpoint's requests in flight.
+//! A concurrency slot, which counts one in-flight request at an endpoint.
 
 use std::sync::Arc;
 

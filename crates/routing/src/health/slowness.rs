@@ -1,4 +1,5 @@
-//! Which endpoints are *slow*: several times slower than their own baseline, and seconds slower than another endpoint of their model.
+//! Detects *slow* endpoints: those that are several times slower than their own baseline, and seconds slower than another endpoint of the
+//! same model.
 //!
 //! This is decided about once a second, off the request path. A choice reads only the result, the percent of its traffic that an endpoint gives
 //! up. A slow endpoint counts as up. One that was always slow is not slow, and neither is one whose alternatives have slowed down as well.

@@ -1,4 +1,4 @@
-//! Percentiles of waits that are cheap to read, and the size classes of prompts by which they are kept.
+//! Latency percentiles that are cheap to read, and the prompt size classes by which they are kept.
 
 use super::sketch::Sketch;
 

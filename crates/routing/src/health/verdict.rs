@@ -1,9 +1,9 @@
-//! What a region concludes about an endpoint from what its edges report.
+//! Computes a region's health verdict on an endpoint from the reports of its edges.
 //!
-//! Pure: counts go in, a [`Finding`] comes out. No single edge decides: the weight of each edge is capped, a quorum of edges must see the failures
-//! themselves, and enough failures must remain when the loudest third of the edges is left out. So `f` faulty reporters among `n ≥ 3f + 1` eject
-//! nothing, whatever they claim and whatever chance failures the others see. [`Course`] decides what follows from a finding over time (open,
-//! probe, close), and [`elsewhere`] what it means for other regions.
+//! This is a pure function from counts to a [`Finding`]. No single edge decides: the weight of each edge is capped, a quorum of edges must
+//! see the failures themselves, and enough failures must remain when the third of the edges that reports the most is excluded. So `f`
+//! faulty reporters among `n ≥ 3f + 1` eject nothing, whatever they claim and whatever chance failures the others see. [`Course`] decides
+//! what follows from a finding over time (open, probe, close), and [`elsewhere`] what it means for other regions.
 
 mod course;
 mod elsewhere;

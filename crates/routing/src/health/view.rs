@@ -1,4 +1,4 @@
-//! Health as others may see it: metrics, the public endpoint objects, the operator.
+//! Read-only views of health, for metrics, the public endpoint objects and operators.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! The endpoints that a plan may use, their order, and how the intent says to choose.
+//! A plan's candidate endpoints, their order, and the selection method that the intent asks for.
 
 use crate::gate::Gate;
 use crate::preferences::{Partition, SortBy};

@@ -1,4 +1,4 @@
-//! The choice itself: a function that depends only on recorded inputs and a seed.
+//! Chooses among the candidates. The function depends only on recorded inputs and a seed.
 //!
 //! It gets candidates that are already gated and ranked, decides whether too many were ejected, keeps only the best rank, and applies these rules
 //! in order: another credential, away from slow endpoints, the conversation's endpoint, a probe, exploration, and last the strategy.

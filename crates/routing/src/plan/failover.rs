@@ -1,4 +1,4 @@
-//! When a failover is outside the retry budget.
+//! Decides when a failover is exempt from the retry budget.
 
 use crate::Settings;
 use crate::gate::Gate;

@@ -1,4 +1,4 @@
-//! Reads every candidate once: health, credentials, deadline, the caller's bounds. One short lock per candidate.
+//! Collects each candidate's inputs once: health, credentials, deadline and the caller's bounds. It takes one short lock per candidate.
 
 use std::time::Duration;
 

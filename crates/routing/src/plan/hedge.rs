@@ -1,4 +1,4 @@
-//! Hedging: asking a second provider when the first one keeps a request waiting.
+//! Request hedging: calls a second provider when the first one is slow to respond.
 //!
 //! Both providers bill their attempts, so the caller must choose it, and a budget limits it. It is never done for long prompts, for requests with
 //! reasoning, or for responses that are not streamed, whose first byte comes only when everything is written.

@@ -1,4 +1,4 @@
-//! The evidence about one replica of an inference server. A replica that hangs still accepts connections, so only overdue attempts reveal it.
+//! Outage evidence for one replica of an inference server. A hung replica still accepts connections, so only overdue attempts reveal it.
 
 use super::{Abandoned, Check, Plan, Progress};
 use crate::health::{Access, Evidence, OutageReason, Phase, Response, Scope};

@@ -1,4 +1,4 @@
-//! What the end of one attempt means for the rest of the plan.
+//! Applies the outcome of one attempt to the rest of the plan.
 
 use super::candidate::{CandidateState, is_unpartitioned};
 use super::{AttemptPlan, Fallbacks, Plan};

@@ -1,4 +1,4 @@
-//! Watches an attempt while it waits: when it becomes evidence, and when it is abandoned.
+//! Monitors a pending attempt, and decides when it counts as outage evidence and when it is abandoned.
 //!
 //! The edge calls [`Plan::check`] from the one timer that an attempt has anyway. A response that comes on time never gets here.
 

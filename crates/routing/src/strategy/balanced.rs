@@ -1,7 +1,8 @@
-//! Price, success, headroom and speed together: the default.
+//! The default strategy, which weighs price, success rate, headroom and speed.
 //!
-//! Two endpoints are drawn by weight, and the one that would answer sooner is taken. The draws are independent, so the same endpoint can be drawn
-//! twice: with two *different* endpoints, a model that has only two would always compare both, and their prices would not matter at all.
+//! Two endpoints are drawn by weight, and the one that would respond sooner is chosen. The draws are independent, so the same endpoint can
+//! be drawn twice: with two *different* endpoints, a model that has only two would always compare both, and their prices would not matter
+//! at all.
 
 use fastrand::Rng;
 

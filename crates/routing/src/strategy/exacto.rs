@@ -1,8 +1,8 @@
-//! Tiers by measured quality, balanced within the best tier: the default for requests with tools.
+//! The default strategy for requests with tools: groups endpoints into tiers by measured quality, and balances within the best tier.
 //!
-//! Quality is how fast an endpoint writes, and in how many of its responses the tool calls can be carried out. Each measure is compared with the
-//! median of the model's endpoints, in units of their usual spread, and only if it is known for enough endpoints. Without any measure, the choice
-//! is the same as the balanced one.
+//! Quality is an endpoint's output speed and the share of its responses whose tool calls are valid. Each measure is compared with the
+//! median of the model's endpoints, in units of their usual spread, and only if it is known for enough endpoints. Without any measure, the
+//! choice is the same as the balanced one.
 
 use fastrand::Rng;
 use smallvec::SmallVec;

@@ -1,4 +1,4 @@
-//! The fastest to the first token: as a mode, the better of two draws; as a sort, the lowest median time to first token.
+//! Prefers the lowest time to first token. As a mode it takes the better of 2 random draws; as a sort, the lowest median.
 
 use fastrand::Rng;
 

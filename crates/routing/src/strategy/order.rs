@@ -1,4 +1,4 @@
-//! The order of configuration: always the first endpoint that can be used.
+//! Always chooses the first usable endpoint in configuration order.
 
 use super::Pool;
 

@@ -1,4 +1,4 @@
-//! The cheapest endpoint: as a mode, almost always; as a sort, always.
+//! Prefers the cheapest endpoint. As a mode it chooses that endpoint almost always; as a sort, always.
 
 use fastrand::Rng;
 

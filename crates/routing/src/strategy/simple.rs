@@ -1,4 +1,4 @@
-//! The transparent rule: inverse-square price among the endpoints without a recent outage, the others last.
+//! A predictable strategy: weights endpoints without a recent outage by the inverse square of their price, and tries the others last.
 
 use fastrand::Rng;
 

@@ -1,4 +1,4 @@
-//! The same endpoint for the same conversation, for the sake of the provider's prompt cache.
+//! Session affinity: keeps a conversation on one endpoint, so that it hits the provider's prompt cache.
 //!
 //! There are two ways. An endpoint that this edge remembers for the conversation goes first. Otherwise, rendezvous hashing places it, which gives
 //! the same result on every edge and moves only the conversations of an endpoint that is gone. The hash is weighted for strategies that share

@@ -1,4 +1,5 @@
-//! The fastest over a long response: as a mode, the better of two draws; as a sort, the highest median speed.
+//! Prefers the endpoint that is fastest for a long response. As a mode it takes the better of 2 random draws; as a sort, the highest median
+//! speed.
 
 use fastrand::Rng;
 

@@ -1,5 +1,7 @@
-//! Simulated traffic through the public interface only: an endpoint that breaks loses its traffic within a few requests, its
-//! callers hardly notice, and it gets its share back after it healed. Time is a number here; nothing sleeps.
+//! Tests recovery with simulated traffic, through the public interface only.
+//!
+//! A failing endpoint loses its traffic within a few requests, callers hardly notice, and it regains its share after it recovers. Time is
+//! virtual; nothing sleeps.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Outages in seeded traffic: 200 models by Zipf's law, responses of 0.5 s to 5 minutes with pauses, and Envoy's rules beside ours.
+//! Simulates outages in seeded traffic, and compares our rules with Envoy's. The traffic has 200 Zipf-distributed models, and responses of
+//! 0.5 s to 5 minutes with pauses.
 //!
 //! `docs/health.md` has the command for all 200 runs, and their results.
 

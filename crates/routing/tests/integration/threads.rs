@@ -1,4 +1,4 @@
-//! Many threads share one health: places in flight and probe tokens are neither lost nor doubled.
+//! Tests that concurrency slots and probe tokens are neither lost nor duplicated when many threads share one `Health`.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;

@@ -1,4 +1,4 @@
-//! Uptime of an edge that nobody else observes for, held against a fault of known length. Time is a number here; nothing sleeps.
+//! Checks the uptime that a standalone edge measures against a fault of known length. Time is virtual; nothing sleeps.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What one edge observes of one endpoint: its state, and how long it has lasted.
+//! Tracks the state of one endpoint as one edge observes it, and how long that state has lasted.
 
 use super::{
     Observations, ObservedState, RecentResponses, ResponseCounts, StateReason, StateTimes, Symptoms, UpTime, UptimeHistory, UptimeWindow,

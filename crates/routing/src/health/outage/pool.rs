@@ -1,4 +1,4 @@
-//! The endpoints that fail together: those of one configured provider, which has one origin, in one region.
+//! A pool of endpoints that fail together: those of one configured provider (one origin) in one region.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

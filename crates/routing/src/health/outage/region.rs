@@ -1,4 +1,4 @@
-//! Pools the evidence of a region's edges, and shares out the probes.
+//! Aggregates outage evidence from a region's edges, and assigns probes to them.
 //!
 //! This is soft state. Every control node of a region gets every report and so reaches the same result; nothing enters the Raft log.
 

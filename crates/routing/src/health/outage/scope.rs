@@ -1,4 +1,4 @@
-//! What one edge knows about outages of one endpoint or pool: its own evidence, and its region's notice.
+//! One edge's outage state for an endpoint or pool: its own evidence, and the notice from its region.
 //!
 //! All workers share a pool. While nothing is wrong, a request only reads a few atomics here and takes no lock.
 

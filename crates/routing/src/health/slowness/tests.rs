@@ -1,4 +1,4 @@
-//! Traffic in virtual time to two providers, of which `alpha` costs a third of `beta`.
+//! Tests slowness detection with virtual-time traffic to 2 providers. `alpha` costs a third of `beta`.
 
 use std::ops::Range;
 use std::sync::Arc;

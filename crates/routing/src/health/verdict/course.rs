@@ -1,8 +1,8 @@
-//! A region's verdict over time: an endpoint is taken out at once, and comes back only after successful probes.
+//! The state machine of a region's verdict: an endpoint is ejected at once, and restored only after successful probes.
 //!
-//! While an endpoint is out, nobody sends requests to it, so the absence of failures proves nothing. After a wait, which doubles each time, one
-//! edge at a time gets a token and sends single requests. Three successes in a row bring the endpoint back; one failure starts the wait again. The
-//! local breaker works the same way, but here it happens once per region instead of once per edge.
+//! While an endpoint is ejected, no edge sends requests to it, so the absence of failures proves nothing. After a wait, which doubles each
+//! time, one edge at a time gets a token and sends single requests. Three successes in a row bring the endpoint back; one failure starts
+//! the wait again. The local breaker works the same way, but here it happens once per region instead of once per edge.
 //!
 //! Every control node of a region does this by itself; [`Course::join`] keeps them in agreement.
 

@@ -1,4 +1,4 @@
-//! What the verdicts of other regions mean here: they are a prior and can make breakers open sooner, but they never eject.
+//! Applies the verdicts of other regions. They are a prior that can open circuit breakers sooner, but they never eject an endpoint.
 
 use super::RegionVerdict;
 

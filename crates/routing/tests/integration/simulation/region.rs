@@ -1,5 +1,7 @@
-//! Edges and their region in virtual time. Every decision is made by [`Plan`], [`Health`], [`SlowEndpoints`] and [`RegionOutages`]; this file
-//! only stands for sockets and timers. The region's quorum on failure ratios is not part of it.
+//! Simulates edges and their region in virtual time.
+//!
+//! [`Plan`], [`Health`], [`SlowEndpoints`] and [`RegionOutages`] make every decision; this file only replaces sockets and timers. The
+//! region's quorum on failure ratios is not simulated.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,4 @@
-//! The requests of a run, and what the 2 providers do with them. Both gateways get the same.
+//! The requests of a simulation run, and how the 2 providers respond to them. Both gateways get the same traffic.
 
 use fastrand::Rng;
 use tidegate_routing::AttemptEnd;

@@ -1,4 +1,4 @@
-//! How the control nodes of a region agree on an endpoint's course.
+//! Merges the ejection state (the course) of an endpoint between the control nodes of a region, so that they agree.
 //!
 //! Each node judges by itself, from the reports of all edges. But a node that has just started, or has missed reports, lacks the reports that its
 //! neighbour judged by, and may never get them: once an endpoint is out, edges have nothing more to report about it. So nodes tell each other how
