@@ -1,8 +1,8 @@
-//! API keys as text: `tg_<env>_<public id>_<secret>_<checksum>`.
+//! The text format of API keys: `tg_<env>_<public id>_<secret>_<checksum>`.
 //!
-//! The shape lets scanners find leaked keys, and lets a typing error be told apart from a wrong key without asking anyone. The public
-//! id names the key in look-ups and logs; the secret is 256 random bits, so one fast keyed hash of the whole text is enough to know it
-//! by: there is nothing to guess that a slow one would protect.
+//! The format lets scanners find leaked keys, and distinguishes a typo from a wrong key without a lookup. The public id identifies the key
+//! in lookups and logs. The secret is 256 random bits, so one fast keyed hash of the whole text is enough to verify it: a slow hash only
+//! protects secrets that can be guessed.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! How long to wait before trying again: exponential growth with jitter. Pure; the caller sleeps.
+//! Computes retry delays: exponential backoff with jitter. It is pure; the caller sleeps.
 //!
 //! Jitter is what keeps a thousand clients that lost the same server from returning in step. The two schemes are "full" and "decorrelated" of Marc
 //! Brooker's *Exponential Backoff And Jitter* (AWS Architecture Blog, 2015). There is no limit on the number of tries here: the caller decides

@@ -1,4 +1,4 @@
-//! The one clock of a process.
+//! The single clock of a process.
 //!
 //! Durations and deadlines are counted in monotonic microseconds since the process started; wall time is only for what leaves the
 //! process (records, logs, price windows). The pure crates take both as arguments.

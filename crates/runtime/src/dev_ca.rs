@@ -1,7 +1,7 @@
 //! A certificate authority for one developer's machine, so that `https://localhost` works from the first start.
 //!
-//! Made once into a directory and used again while it is good; the authority outlives many leaves, so that clients need to trust it only once. Not
-//! for production: the authority's key lies beside the leaf, protected by file modes alone.
+//! The CA is generated once into a directory and reused while it is valid. It outlives many leaf certificates, so clients need to trust it
+//! only once. It is not for production: the CA's key is stored next to the leaf, protected only by file modes.
 
 mod mesh;
 

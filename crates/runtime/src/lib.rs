@@ -1,5 +1,5 @@
-//! What every Tidegate process needs, whatever its role: owned tasks and an orderly stop, a clock, the operations port, logs,
-//! traces, TLS material, an HTTP client and back-off.
+//! Infrastructure for every Tidegate process: task ownership and graceful shutdown, a clock, the operations port, logs, traces, TLS
+//! material, an HTTP client and backoff.
 //!
 //! This is not a framework: nothing here knows about requests, models or providers, and no global state is kept beside the log
 //! subscriber and the panic hook. It is the only crate that starts tasks and the only one that asks the machine for the time.

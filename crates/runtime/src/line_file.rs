@@ -1,4 +1,5 @@
-//! Files of lines that others read while they grow. A full disk may cut a line in two; the next line that finds room begins on a line of its own.
+//! Line-oriented files that other programs read while they grow. A full disk may truncate a line; the next successful write starts on a new
+//! line.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

@@ -1,7 +1,7 @@
-//! Logs: one subscriber per process, to standard error, as JSON or for humans.
+//! Logging: one subscriber per process, which writes JSON or human-readable text to standard error.
 //!
-//! What may be logged is decided where it is logged (no keys, prompts or bodies); what happens here is only form. The panic hook is
-//! the exception: a panic message may quote data, so the hook writes thread and place and never the message.
+//! Each call site decides what may be logged (no keys, prompts or bodies); this module only formats it. The panic hook is the exception: a
+//! panic message may quote data, so the hook logs the thread and the source location, never the message.
 //!
 //! A library reports to the code that calls it, and that code logs what an operator has to know, once and in our words. So a level without a target
 //! is for Tidegate's own lines, and libraries log only errors; from `debug` on such a level is for all.

@@ -1,7 +1,7 @@
-//! How much of the memory that this process may use is in use.
+//! Measures the memory usage of the process against its limit.
 //!
-//! A container that reaches its limit is killed with everything it carries, so an edge must refuse requests before that. The limit is that of the
-//! control group (version 2 or 1); a process without one is not limited by this.
+//! A container that reaches its limit is killed with all its requests in flight, so an edge must reject requests before that. The limit
+//! comes from the cgroup (v1 or v2). A process without one is not limited here.
 
 use std::fs;
 use std::path::{Path, PathBuf};

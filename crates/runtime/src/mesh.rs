@@ -1,7 +1,8 @@
-//! Connections inside the mesh: who is at the other end, how one is dialled and how one is accepted.
+//! Connections between mesh members: peer identity, dialing and accepting.
 //!
-//! Nothing here knows what is said over a connection. Two interfaces, [`Dial`] and [`Accept`], have two implementations each: mutual TLS for real
-//! meshes and plain TCP for development; the simulator brings its own pair. [`channel`] and [`incoming`] put gRPC on top of either.
+//! This module is independent of the application protocol. Two interfaces, [`Dial`] and [`Accept`], have two implementations each: mutual
+//! TLS for real meshes and plain TCP for development; the simulator brings its own pair. [`channel`] and [`incoming`] put gRPC on top of
+//! either.
 
 mod aging;
 mod carried;

@@ -1,4 +1,4 @@
-//! Paths and queries of requests: which route a path fits, and the texts that are encoded in it.
+//! URL paths and query strings: route matching and percent-decoding.
 
 use percent_encoding::percent_decode_str;
 

@@ -1,4 +1,4 @@
-//! A forward proxy for HTTPS: which one a host gets, and the tunnel through it. The proxy resolves the host's name.
+//! Forward proxy support for HTTPS: selects the proxy for a host, and opens a tunnel through it. The proxy resolves the host name.
 
 use std::sync::LazyLock;
 use std::{fmt, io};

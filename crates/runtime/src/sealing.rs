@@ -1,11 +1,12 @@
-//! Provider credentials at rest: anyone may hold them sealed, only edges can open them.
+//! Encrypts (seals) provider credentials at rest. Any component may store the ciphertext, but only edges can decrypt it.
 //!
-//! Envelope encryption. Each version of a credential has a random data key of its own, under which XChaCha20-Poly1305 encrypts the value; the data
-//! key is wrapped by a key-encryption key (KEK) named by its id. Wrapping is HPKE (RFC 9180: X25519, HKDF-SHA256, ChaCha20-Poly1305), so a KEK has
-//! two halves: the side that seals has the public one, which opens nothing, and only edges mount the private one. A control node that is taken over
-//! thus gives away no credential. Moving to a new KEK rewraps data keys and leaves ciphertexts alone.
+//! Envelope encryption. Each version of a credential has a random data key of its own, under which XChaCha20-Poly1305 encrypts the value;
+//! the data key is wrapped by a key-encryption key (KEK) named by its id. Wrapping is HPKE (RFC 9180: X25519, HKDF-SHA256,
+//! ChaCha20-Poly1305), so a KEK has two halves: the side that seals has the public one, which opens nothing, and only edges mount the
+//! private one. A compromised control node therefore reveals no credential. Moving to a new KEK rewraps data keys and leaves ciphertexts
+//! alone.
 //!
-//! Both layers authenticate the cluster, the credential and its version: a ciphertext moved to another place does not open.
+//! Both layers authenticate the cluster, the credential and its version: a ciphertext that is moved elsewhere fails to decrypt.
 
 mod kek;
 mod source;

@@ -1,6 +1,6 @@
 //! Signals of the operating system, as futures.
 //!
-//! SIGTERM and SIGINT ask for an orderly stop, SIGHUP for a reload. What a stop or a reload means is the role's business.
+//! SIGTERM and SIGINT request a graceful shutdown, and SIGHUP a reload. Each role defines what a shutdown or a reload does.
 
 use std::io;
 

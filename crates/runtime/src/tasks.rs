@@ -1,4 +1,4 @@
-//! The owned, named tasks of a process and the one way to stop them.
+//! Owns the named tasks of a process, and provides the only way to shut them down.
 //!
 //! A task that nobody owns outlives the reason it was started for, and a panic in it goes unnoticed. So every task is started
 //! through [`Tasks`] under a name, a panic is logged with that name (never with its payload), and [`Tasks::close`] waits for all of

@@ -1,4 +1,4 @@
-//! Traces: W3C context in and out, and export to an OpenTelemetry collector when one is configured.
+//! Tracing: W3C trace context propagation, and export to an OpenTelemetry collector if one is configured.
 //!
 //! Spans are recorded when they are over, with all they know, because only then is it known whether the request failed: a failed one is exported even
 //! if its trace was not sampled. The hot path copies a few integers; what is not exported costs nothing. Recording never waits: a queue of bounded

@@ -1,4 +1,4 @@
-//! Makes text from other people safe to print: names, reasons and error messages may contain characters that command a terminal.
+//! Makes untrusted text safe to print: names, reasons and error messages may contain terminal control characters.
 
 use std::borrow::Cow;
 use std::fmt::Write;

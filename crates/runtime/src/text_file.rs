@@ -1,7 +1,8 @@
-//! Reads text files, all in this one place. The byte-order mark of a file, if it has one, says how it is decoded.
+//! Reads all text files of the program. A file's byte-order mark, if it has one, determines its encoding.
 //!
-//! Editors and shells on Windows write a byte-order mark, and UTF-16 with one. Both say what they are, so they are read. What is not marked
-//! and is not UTF-8 was saved in one of many code pages: that is never guessed, the error names the place and the remedy.
+//! Editors and shells on Windows write a byte-order mark, sometimes with UTF-16. Such files identify their encoding, so they are accepted.
+//! An unmarked file that is not UTF-8 was saved in one of many code pages. The code page is never guessed; the error gives the position and
+//! the fix.
 
 use std::fmt;
 use std::io;

@@ -1,4 +1,4 @@
-//! Metrics that say since when something holds, or until when. They exist only while it does, and are computed when they are read.
+//! Timestamp metrics for the start or end of a condition. They exist only while the condition holds, and are computed when they are read.
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;

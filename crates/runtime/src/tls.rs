@@ -1,8 +1,8 @@
-//! TLS material: certificates that callers see, authorities that we trust, and their renewal while connections run.
+//! TLS material: server certificates, trusted CAs, and their renewal while connections are open.
 //!
-//! Handshakes and sockets are the listener's and the upstream's business; here are only the configurations they use. The
-//! cryptography is aws-lc-rs, named in every configuration rather than installed as the process default, so that no dependency can
-//! change it. TLS 1.3 and 1.2, with the post-quantum hybrid X25519MLKEM768 preferred where the other side has it.
+//! The listener and the upstream client own the handshakes and sockets; this module only builds their configurations. The cryptography is
+//! aws-lc-rs, named in every configuration rather than installed as the process default, so that no dependency can change it. TLS 1.3 and
+//! 1.2, with the post-quantum hybrid X25519MLKEM768 preferred where the other side has it.
 
 mod client;
 mod describe;

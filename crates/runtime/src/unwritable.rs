@@ -1,4 +1,4 @@
-//! Files and directories that cannot be used: the system says what failed, an operator has to hear where, and what helps.
+//! Errors for files and directories that cannot be used. They add the path and a suggested fix to the operating system's error.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

@@ -1,9 +1,7 @@
-//! An authority for the members of one mesh, and the certificates it issues: what cert-manager or SPIRE do in a cluster, for a laptop
-//! and for tests.
+//! A CA that issues certificates to the members of one mesh. On a laptop and in tests, it replaces cert-manager or SPIRE.
 //!
-//! A folder holds `ca.crt` and `ca.key`. The authority's own URI name, `spiffe://<trust domain>`, says which mesh it is of, so that
-//! nobody has to repeat it. Every member gets a folder of its own with `tls.crt`, `tls.key` and `ca.crt`, named as in a cert-manager
-//! secret.
+//! A folder holds `ca.crt` and `ca.key`. The CA's own URI name, `spiffe://<trust domain>`, identifies its mesh, so the trust domain need
+//! not be given again. Every member gets a folder of its own with `tls.crt`, `tls.key` and `ca.crt`, named as in a cert-manager secret.
 
 use std::fs;
 use std::io;

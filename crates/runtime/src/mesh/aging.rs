@@ -1,6 +1,6 @@
-//! Connections end at a certain age, so that renewed identities and withdrawn trust take effect.
+//! Closes connections at a maximum age, so that renewed identities and revoked trust take effect.
 //!
-//! This is the hard end. Servers made by [`super::server`] ask their callers to move over well before it, without cutting a call.
+//! This is the hard limit. Servers made by [`super::server`] ask their clients to reconnect well before it, without interrupting a call.
 
 use std::io;
 use std::pin::Pin;

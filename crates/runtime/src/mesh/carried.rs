@@ -1,4 +1,4 @@
-//! How many of the bytes that were sent to the other side its connection has taken.
+//! Counts the bytes that a connection has accepted for sending, so that a sender can apply backpressure.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

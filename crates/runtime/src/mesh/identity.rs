@@ -1,8 +1,8 @@
-//! Who we are and whom we trust: our certificate, its key and the trusted authorities, renewable while connections run.
+//! This member's mesh identity: its certificate, its private key and the trusted CAs. They can be renewed while connections are open.
 //!
-//! The three files are those of a cert-manager or SPIRE secret. They are polled like every certificate, and swapped as one value:
-//! a handshake sees either all of the old state or all of the new. A new certificate is taken over only if it would be trusted
-//! by a member with our own authorities and still names us.
+//! The three files are those of a cert-manager or SPIRE secret. They are polled like every certificate, and swapped as one value: a
+//! handshake sees either all of the old state or all of the new. A new certificate is loaded only if a member with our own CAs would trust
+//! it and it still has our name.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
-//! Mutual TLS: both sides prove who they are, and each says why if it will not talk to the other.
+//! Mutual TLS (mTLS): both sides authenticate, and a side that rejects its peer sends the reason.
 //!
-//! TLS 1.3 only, no session resumption: every connection is a full handshake against the identity and the authorities of that
-//! moment. Host names play no part; a member is its URI name, wherever it runs.
+//! TLS 1.3 only, no session resumption: every connection is a full handshake against the current identity and CAs. Host names are ignored;
+//! a member is identified by its URI name, wherever it runs.
 
 mod dial;
 mod listen;

@@ -1,4 +1,4 @@
-//! Plain TCP: for one machine and for networks that encrypt by themselves. Nobody proves who they are.
+//! Plain TCP without authentication, for a single machine and for networks that provide their own encryption.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Why a connection of the mesh did not come about: a class for counting, words for people.
+//! The reason why a mesh connection could not be established: a class for metrics, and a message for operators.
 
 use std::io;
 use std::sync::Arc;

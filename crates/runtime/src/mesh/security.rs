@@ -1,4 +1,4 @@
-//! The one choice a process makes about its connections: mutual TLS, or plain TCP where that is meant.
+//! The transport security mode of a process: mTLS, or plain TCP if that is explicitly chosen.
 
 use std::io;
 use std::sync::Arc;

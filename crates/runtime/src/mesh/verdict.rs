@@ -1,11 +1,11 @@
-//! What each side says once the handshake is done: "come in", or why not.
+//! The message that each side sends after the TLS handshake: it accepts the peer, or rejects it with a reason.
 //!
-//! With TLS 1.3 the dialling side finishes its handshake before its certificate was looked at, and a refusal would reach it as a
-//! broken connection some time later. So, under the application protocol [`ALPN_MESH`], the accepting side first sends its verdict,
-//! and the dialling side answers with its own in front of its first bytes. It costs one half round trip on connections that live an
-//! hour. Other protocols (`h2`, `http/1.1`, for ordinary tools) go without.
+//! With TLS 1.3 the client finishes its handshake before its certificate is checked, so it would see a rejection only later, as a broken
+//! connection. Under the application protocol [`ALPN_MESH`], the server therefore sends its verdict first, and the client sends its own
+//! ahead of its first bytes. This costs half a round trip on connections that live for an hour. Other protocols (`h2` and `http/1.1`, for
+//! ordinary tools) skip the exchange.
 //!
-//! Wire: one byte `1` for "come in"; or `2`, a length in two bytes (big-endian, at most [`LONGEST`]) and as much UTF-8.
+//! Wire format: the byte `1` to accept; or `2`, a 2-byte length (big-endian, at most [`LONGEST`]) and that many bytes of UTF-8.
 
 use std::io;
 use std::time::Duration;

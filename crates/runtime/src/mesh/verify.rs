@@ -1,4 +1,4 @@
-//! Checks who is at the other end: the certificate chain during the handshake, the name and what it permits after it.
+//! Verifies a peer: its certificate chain during the handshake, then its name and the permissions of that name.
 //!
 //! The handshake proves the chain only, because a TLS alert has no room for a reason. A refusal because of the name is explained afterwards in words
 //! (see [`super::verdict`]), and only to peers whose chain is valid.

@@ -1,4 +1,4 @@
-//! Room on the disks that a process writes to, asked when scraped.
+//! Free-space metrics of the disks that a process writes to, read at scrape time.
 
 use std::path::PathBuf;
 

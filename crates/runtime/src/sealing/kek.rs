@@ -1,4 +1,4 @@
-//! Key-encryption keys and the files they come in.
+//! Key-encryption keys (KEKs) and their file format.
 //!
 //! A key file is text, one key a line, the first one current: `kek-v1:<id>:<base64>` for private halves (edges), `kek-pub-v1:…` for public ones (for
 //! sealing). Empty lines and lines that begin with `#` are ignored. It is meant to be one entry of a Kubernetes secret.

@@ -1,4 +1,4 @@
-//! Where an edge gets its key-encryption keys: a file, or a command that asks a key management service for them.
+//! Loads an edge's key-encryption keys from a file, or from a command that fetches them from a key management service.
 //!
 //! The keys are held in memory for the life of the process. They are asked for again when something was sealed with a key that is not among them, so
 //! that a rotation needs no restart; as long as that fails, the present keys stay in use.

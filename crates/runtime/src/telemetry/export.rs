@@ -1,4 +1,4 @@
-//! The queue between the spans and the collector, and the task that empties it.
+//! The queue of spans for the collector, and the task that exports them.
 //!
 //! The SDK has a batch processor of its own; it is not used because it does not tell how many spans it dropped, and because it brings
 //! a thread that our task set does not own.

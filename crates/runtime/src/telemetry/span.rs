@@ -1,4 +1,4 @@
-//! A span that is over, as the roles describe it.
+//! A finished span, in the form in which the roles record it.
 
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

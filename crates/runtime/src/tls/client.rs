@@ -1,4 +1,4 @@
-//! TLS as a client: whom we trust on the upstream side, and who we say we are.
+//! The TLS client configuration: the CAs trusted for upstreams, and our client certificate.
 
 use std::path::PathBuf;
 use std::sync::Arc;

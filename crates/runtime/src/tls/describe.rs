@@ -1,4 +1,4 @@
-//! What a certificate says, for people.
+//! A human-readable description of a certificate.
 
 use std::net::IpAddr;
 use std::path::Path;

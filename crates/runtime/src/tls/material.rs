@@ -1,4 +1,4 @@
-//! Reading PEM files and the few facts of a certificate that matter here.
+//! Reads PEM files, and the few certificate fields that Tidegate needs.
 
 use std::path::Path;
 

@@ -1,7 +1,7 @@
-//! Looking for renewed certificates.
+//! Hot reload of renewed certificates.
 //!
-//! By polling, not by file notifications: Kubernetes renews a mounted secret by swapping a symbolic link several directories up, which
-//! watchers of the file itself miss. Reading a few small files every half minute costs nothing.
+//! Files are polled, not watched: Kubernetes renews a mounted secret by swapping a symbolic link several directories up, which watchers of
+//! the file itself miss. Reading a few small files every half minute costs nothing.
 
 use std::sync::Arc;
 use std::time::Duration;

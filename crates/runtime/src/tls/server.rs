@@ -1,4 +1,4 @@
-//! TLS as a server: what a listener hands to its acceptor.
+//! The TLS server configuration that a listener passes to its acceptor.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The certificates that a server shows, chosen by the name that the caller asks for and replaceable at any time.
+//! A server's certificates, selected by the requested server name (SNI) and replaceable at any time.
 
 use std::collections::HashMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The dialling side.
+//! The client side of an mTLS connection.
 
 use std::sync::Arc;
 

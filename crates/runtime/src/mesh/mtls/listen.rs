@@ -1,4 +1,4 @@
-//! The accepting side.
+//! The server side of an mTLS connection.
 
 use std::io;
 use std::net::SocketAddr;
