@@ -1,4 +1,4 @@
-//! A caller that sees what really came over the wire.
+//! A test client that exposes exactly what was received on the wire.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A provider that gives one response to everything: error bodies and oddities that no simulation makes up.
+//! A provider that returns one fixed response to every request, for error bodies and oddities that the simulator does not produce.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

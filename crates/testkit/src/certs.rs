@@ -1,4 +1,4 @@
-//! A certificate authority of a test, with its files.
+//! A certificate authority for a test, and its files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

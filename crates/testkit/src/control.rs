@@ -1,8 +1,8 @@
 //! A control node and edges that follow it, in one process over loopback.
 //!
-//! The node is the real state machine behind the real sync service. The test says what is agreed, in order, like the log of a single node. Resources
-//! stand for parts of the topology: an endpoint, model or provider is there when its resource is, and its body can change it or make it harmful (see
-//! [`Body`]).
+//! The node is the real state machine behind the real sync service. The test commits entries in order, like the log of a single node.
+//! Resources stand for parts of the topology: an endpoint, model or provider is there when its resource is, and its body can change it or
+//! make it harmful (see [`Body`]).
 
 mod following;
 mod resources;

@@ -1,4 +1,4 @@
-//! What control nodes of one process need to gather health together: the real fleet service of each, over one log and real sockets.
+//! Shared health for in-process control nodes: each runs the real fleet service, over one log and real sockets.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Whole topologies in one process: an edge over simulated providers, and a caller that looks at it from outside.
+//! Runs whole topologies in one process for tests: an edge in front of simulated providers, and a client that tests it as a black box.
 //!
 //! Never shipped. Everything listens on free loopback ports, ends by itself, and is driven by conditions, never by sleeping.
 //!

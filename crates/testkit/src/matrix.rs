@@ -1,9 +1,9 @@
-//! What callers ask for, against every endpoint of the shipped catalog, with vendors that are as strict as the real ones.
+//! The compatibility matrix: tests each request feature against every endpoint of the shipped catalog, with simulated vendors that are as
+//! strict as the real ones.
 //!
-//! Each cell is a real request through a real edge. It may be served as asked, served by the nearest thing with a header that says so,
-//! or refused by the edge with the field's name. Nothing is left out in silence. A vendor's own refusal reaches a caller only for a paid
-//! option of the vendor's own API that the model lacks.
-//! In every cell, the edge must charge exactly what the vendor's own invoice says.
+//! Each cell is a real request through a real edge. It may be served as asked, served with the closest substitute and a header that says
+//! so, or rejected by the edge with the field's name. Nothing is dropped silently. A vendor's own refusal reaches a caller only for a paid
+//! option of the vendor's own API that the model lacks. In every cell, the edge must charge exactly what the vendor's own invoice says.
 
 mod api;
 mod cell;

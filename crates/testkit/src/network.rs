@@ -1,4 +1,4 @@
-//! A network in memory: connections between named places, with delay, bandwidth, partitions and deaths.
+//! An in-memory network: connections between named hosts, with latency, bandwidth limits, partitions and crashes.
 //!
 //! It carries the bytes of the real gRPC code in a runtime whose time is paused, so that an hour costs only what happens in it. Everything depends on
 //! the runtime's clock and the order of calls: nothing here is random. A simulator that steps through time was considered and rejected: it takes 3.6

@@ -1,4 +1,4 @@
-//! Harmful configurations, each of a kind that has taken a mesh down somewhere.
+//! Harmful configurations, each of a kind that has caused a mesh outage somewhere.
 
 use tidegate_edge::config::{CredentialConfig, MeshConfig, ModelConfig, PresetConfig};
 

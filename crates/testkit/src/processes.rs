@@ -1,4 +1,4 @@
-//! A mesh of real processes in two regions: control nodes and edges as `tidegate` starts them, told what to do by its commands alone.
+//! A mesh of real processes in 2 regions. Control nodes and edges are started by `tidegate` and driven only through its commands.
 //!
 //! Each region is a network namespace of a [`Wan`]; what is to be reached from the other region listens on the region's own addresses under
 //! mutual TLS, everything else on the namespace's loopback. Providers are simulated inside each region, so that a region that is cut off

@@ -1,4 +1,4 @@
-//! A provider whose every byte the test writes itself: it can send what a simulation never would, exactly when the test wants it.
+//! A provider whose bytes the test writes itself. It can send what the simulator never would, at exactly the moment the test chooses.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Control nodes and edges in a network in memory: the real services and the real link, in a runtime whose time is paused.
+//! Control nodes and edges on an in-memory network. They run the real services and the real link, in a runtime with paused time.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Disks that are easily filled.
+//! Small file systems for disk-full tests.
 
 use std::io::Write as _;
 use std::path::PathBuf;

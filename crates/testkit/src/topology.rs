@@ -1,4 +1,4 @@
-//! Building a mesh: simulated providers, the endpoints over them, and the edge in front.
+//! Builds a test mesh: simulated providers, their endpoints, and the edge in front of them.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

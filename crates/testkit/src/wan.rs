@@ -1,4 +1,4 @@
-//! Regions with distance between them: network namespaces joined by a forwarder that delays, loses and cuts.
+//! A simulated WAN: regions are network namespaces, joined by a forwarder that adds latency, packet loss and partitions.
 //!
 //! Each region is a network namespace with one TUN device; a packet for another region comes out of it, waits for as long as the path is
 //! long, and goes into the other region's device. The kernel's own delay queue (`tc netem`) is missing from many kernels, and a proxy would

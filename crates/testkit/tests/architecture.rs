@@ -1,6 +1,7 @@
-//! The shape of the workspace, held by a test: who may depend on whom, what the pure crates may pull in, how files are
-//! named, and what lies at the top of the repository. `crates/README.md` is the source of truth for the crate map; this
-//! file only compares.
+//! Enforces the workspace's structure: allowed dependencies between crates, what the pure crates may import, file names, and the contents
+//! of the repository root.
+//!
+//! `crates/README.md` is the source of truth for the crate map; this file only compares against it.
 
 #[path = "architecture/imports.rs"]
 mod imports;

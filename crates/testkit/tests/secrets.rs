@@ -1,4 +1,4 @@
-//! Canaries: a marked text in everything that comes in, and a look at everything that goes out.
+//! Leak tests: puts a canary string into every input, and searches every output for it.
 
 use std::io::Write;
 use std::sync::{Arc, OnceLock};

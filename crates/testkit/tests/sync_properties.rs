@@ -1,7 +1,7 @@
-//! Whatever happens on the way between a control node and an edge, they end up holding the same.
+//! Property tests: a control node and an edge converge on the same state, whatever happens to the messages between them.
 //!
-//! The real state machine, the real cursor and the real replica, with every message, loss, reconnection and lagging node drawn at
-//! random. After each message: what the edge says it holds at an index is what was agreed at that index, and the index never went back.
+//! The tests use the real state machine, cursor and replica. Every message, loss, reconnection and lagging node is drawn at random. After
+//! each message, the edge's state at an index must equal the state committed at that index, and the index must not have decreased.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

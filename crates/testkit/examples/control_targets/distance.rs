@@ -1,4 +1,4 @@
-//! Three nodes in three regions, 80 ms of round trip between them: commits while everything flaps, and while a voter comes back.
+//! Measures commits on 3 nodes in 3 regions with an 80 ms round trip, while all endpoints flap and while a voter rejoins.
 
 use std::net::IpAddr;
 use std::sync::mpsc;

@@ -1,4 +1,4 @@
-//! What health brings into the log, however many edges there are.
+//! Measures how much health reporting adds to the Raft log, for any number of edges.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

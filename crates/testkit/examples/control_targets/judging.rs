@@ -1,4 +1,4 @@
-//! What the share of one control node in a region's health costs, by the number of edges: CPU time of everything but the network.
+//! Measures the CPU time that one control node spends on a region's health, by the number of edges. Network I/O is excluded.
 
 use std::time::Duration;
 

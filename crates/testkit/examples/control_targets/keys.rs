@@ -1,4 +1,4 @@
-//! What many keys cost an edge: time until it is ready, memory per key, time per look-up.
+//! Measures the cost of many API keys on an edge: time until it is ready, memory per key and time per lookup.
 
 use std::collections::HashMap;
 use std::hint::black_box;

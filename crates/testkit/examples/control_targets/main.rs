@@ -1,4 +1,4 @@
-//! What the control plane costs, beside what it may cost. Every measurement runs in a process of its own, so that memory is its own:
+//! Measures the control plane's costs against their targets. Each measurement runs in its own process, so that memory figures are separate.
 //!
 //! `cargo run --release --workspace --example control_targets` prints all of it as one table,
 //! `… -- NAME` only the rows of one of `keys`, `memory`, `wire`, `health`, `judging` and `distance`. The last needs root for its network.

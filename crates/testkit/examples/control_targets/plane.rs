@@ -1,4 +1,4 @@
-//! Control nodes of this process, and what is agreed on in them.
+//! In-process control nodes, and the state that is committed to them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Bytes between a control node and an edge, over a network in memory: HTTP/2 and all.
+//! Measures the bytes between a control node and an edge on an in-memory network, including HTTP/2 overhead.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Edges that follow a control node, over a topology that it has agreed on.
+//! Edges that follow a control node, which has committed a test topology.
 
 use std::collections::HashMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Resources that stand for parts of a test's topology, and what edges make of them.
+//! Resources that represent parts of a test topology, and how edges interpret them.
 
 use std::collections::HashMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The client APIs: where a request goes, and where a response says what it cost.
+//! The client APIs of the matrix: each one's request path, and where its response reports the cost.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! One cell: a request, and what became of it.
+//! One cell of the matrix: a request and its outcome.
 
 use serde_json::Value;
 use tidegate_provider_sim::Invoice;

@@ -1,4 +1,4 @@
-//! The rows: what a caller can ask for, and how to see that it was done.
+//! The rows of the matrix: the features that a caller can request, and how to verify that each was applied.
 
 use serde_json::{Value, json};
 

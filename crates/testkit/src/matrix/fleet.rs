@@ -1,4 +1,4 @@
-//! A strict provider for each one in the catalog, and the configuration of an edge over them.
+//! A strict simulated provider for each provider in the catalog, and the configuration of an edge in front of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a caller reads from a response, streamed or whole.
+//! Parses a streamed or non-streamed response as a client would.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The cells by vendor and outcome, and each fault once with where it was met.
+//! Summarizes the cells by vendor and outcome, and lists each distinct fault with the places where it occurred.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

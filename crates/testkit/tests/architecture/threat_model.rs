@@ -1,4 +1,4 @@
-//! Each "cannot" of the threat model in `docs/security.md` has tests.
+//! Checks that each "cannot" claim of the threat model in `docs/security.md` has tests.
 
 use std::collections::BTreeSet;
 use std::fs;

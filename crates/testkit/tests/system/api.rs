@@ -1,4 +1,4 @@
-//! The API as callers meet it (reference, checklist 7.1): requests in, answers out, and the catalog around them.
+//! Tests the public API (reference, checklist 7.1): requests, responses and the catalog.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! The APIs that callers speak beside chat completions, each with providers of every dialect: whoever serves, the caller's SDK understands
-//! the response.
+//! Tests the client APIs other than chat completions against providers of every dialect. The caller's SDK must understand the response from
+//! any provider.
 
 mod custom_tools;
 mod gemini;

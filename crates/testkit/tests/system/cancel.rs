@@ -1,4 +1,4 @@
-//! Callers who leave, and callers who do not read: the provider notices, and what was delivered is what counts.
+//! Tests clients that disconnect or stop reading. The provider must notice, and only what was delivered is counted.
 
 use std::time::{Duration, Instant};
 

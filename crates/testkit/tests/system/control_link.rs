@@ -1,4 +1,4 @@
-//! An edge that follows a control node, from outside: changes, refusals, revocations, outages, restarts.
+//! Black-box tests of an edge that follows a control node: changes, rejections, revocations, outages and restarts.
 
 use std::path::PathBuf;
 use std::process::{Child, Stdio};

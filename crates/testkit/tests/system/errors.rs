@@ -1,4 +1,4 @@
-//! Errors as callers meet them (reference, checklist 7.3): shape, types, availability, and what they tell about waiting.
+//! Tests error responses (reference, checklist 7.3): format, types, availability and retry hints.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The thinnest slice, end to end: a response, a stream, a failover.
+//! End-to-end smoke tests: a response, a stream and a failover.
 
 use serde_json::json;
 use tidegate_testkit::{Event, Topology, chat};

@@ -1,5 +1,6 @@
-//! Shared health over real sockets: edges that report, control nodes that exchange and judge, a log between regions. What is simulated in
-//! virtual time beside the control crate is met here with everything that carries it.
+//! Tests shared health over real sockets: edges report, control nodes exchange reports and reach verdicts, and a log connects the regions.
+//!
+//! The control crate simulates the same logic in virtual time. These tests add the real transport.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

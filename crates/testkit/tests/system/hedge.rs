@@ -1,4 +1,4 @@
-//! Hedging from outside: a second provider is asked when the first token takes long, for keys that want it.
+//! Black-box tests of hedging: for keys that enable it, a second provider is called when the first token is late.
 
 use std::time::Duration;
 

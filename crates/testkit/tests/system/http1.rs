@@ -1,4 +1,4 @@
-//! HTTP/1.1 as callers speak it who are no SDK: proxies, old programs, curl with a large file.
+//! Tests HTTP/1.1 as clients other than SDKs use it: proxies, old programs, and curl with a large file.
 
 use tidegate_testkit::{KEY, chat, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,4 +1,5 @@
-//! What a stranger can do with a socket: malformed, oversized, slow, too many. And what never crosses the edge in either direction.
+//! Tests hostile connections: malformed, oversized, slow and too many. Also checks what must never pass through the edge in either
+//! direction.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The ledger from outside: every generation leaves one record, and records, charges and sums are one number.
+//! Black-box tests of the ledger: every generation produces one record, and records, charges and usage totals agree.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Where an edge is reached: whose address it is, and who accepts there.
+//! Tests an edge's listening sockets: conflicts over an address, and accepting on every worker.
 
 use tidegate_edge::config::RuntimeModel;
 use tidegate_testkit::{Topology, chat};

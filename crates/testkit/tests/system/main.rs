@@ -1,5 +1,7 @@
-//! The system tests: whole meshes in one process, met from outside. One binary, because linking the product once per file takes longer
-//! than running the tests. What needs a process of its own (a global subscriber, a regressions file) is a binary of its own beside it.
+//! System tests: black-box tests of whole meshes in one process.
+//!
+//! They are one binary, because linking the product once per file takes longer than running the tests. A test that needs its own process (a
+//! global subscriber, a regressions file) is a separate binary next to this one.
 
 mod admin_reads;
 mod api;

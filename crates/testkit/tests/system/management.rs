@@ -1,4 +1,4 @@
-//! `/keys` from outside: management keys make, change and take away keys through an edge that follows a control node.
+//! Black-box tests of `/keys`: management keys create, update and delete API keys through an edge that follows a control node.
 
 use http::Method;
 use serde_json::{Value, json};

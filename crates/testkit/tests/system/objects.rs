@@ -1,4 +1,5 @@
-//! Records in an object store: each in exactly one object, whatever the store does meanwhile, and no request that waits for it.
+//! Tests the export of records to an object store. Each record lands in exactly one object, whatever the store does, and no request waits
+//! for the store.
 
 use std::collections::BTreeMap;
 use std::path::Path;

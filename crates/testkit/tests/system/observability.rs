@@ -1,4 +1,4 @@
-//! What operators see: metrics, the access log, traces. And what they must not see: anything a caller can choose as a label.
+//! Tests metrics, the access log and traces. No value that a caller can choose may become a label.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Company policy, from a configuration file to what providers and clients see.
+//! Tests company policy end to end, from a configuration file to what providers and clients receive.
 
 mod budgets;
 mod cache;

@@ -1,4 +1,4 @@
-//! The journal on disks that take nothing: requests are answered, quotas are settled, and what is lost is counted.
+//! Tests the journal on disks that accept no writes: requests are served, quotas are settled, and losses are counted.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Limits from outside: what is refused, how it is told, and what a refusal must never become.
+//! Black-box tests of limits: which requests are rejected, how that is reported, and what a rejection must never turn into.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Limits that name a provider or a model: who has no room for this caller is passed over, and the caller hears of it when nobody is left.
+//! Tests limits on a provider or a model. Routing skips those where the caller has no quota left, and the caller gets an error when none
+//! remains.
 
 use serde_json::{Value, json};
 use tidegate_ledger::{Money, PriceTable};

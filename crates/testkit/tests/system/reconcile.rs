@@ -1,7 +1,7 @@
-//! Money after faults: whatever happens to the Redis of a region, the sum of what callers were told to pay, of all records, of the region's sums
-//! and of the counters is one number, to the micro-dollar.
+//! Tests billing after faults of a region's Redis. The costs reported to callers, the records, the region's usage totals and the counters
+//! must agree to the micro-dollar.
 //!
-//! What happens when an edge is killed is in the tests of the binary.
+//! The tests of the binary cover an edge that is killed.
 
 #[path = "../../../quota/tests/integration/servers.rs"]
 mod servers;

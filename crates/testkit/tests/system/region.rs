@@ -1,4 +1,4 @@
-//! Several edges of a region over one Redis: one count of limits, one ledger.
+//! Tests several edges of a region that share one Redis, and thus their limit counters and ledger.
 
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

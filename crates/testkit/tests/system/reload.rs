@@ -1,4 +1,4 @@
-//! Changing the configuration under traffic, and stopping without dropping anybody.
+//! Tests hot reload under traffic, and shutdown without dropped requests.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! What a caller asks for is done or refused, never ignored; and what callers get, their clients can take.
+//! Tests that a requested feature is either applied or rejected, never ignored, and that clients can parse the responses.
 
 use std::io::Write;
 

@@ -1,4 +1,5 @@
-//! OpenAI's Responses API upstream: taken where a model has tools and reasoning together only there, and invisible to the caller.
+//! Tests OpenAI's Responses API as an upstream. It is used, transparently to the caller, for models that support tools together with
+//! reasoning only there.
 
 use serde_json::{Value, json};
 use tidegate_testkit::{Canned, Event, Mesh, ProviderDraft, Topology, chat};

@@ -1,4 +1,4 @@
-//! Staged rollouts with live edges: the leader's own task, the real state, edges over loopback.
+//! Tests staged rollouts with the leader's real task, the real state, and live edges over loopback.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Where requests go (reference, checklist 7.4): providers are counted, not asked.
+//! Tests routing (reference, checklist 7.4) by counting the requests that each provider receives.
 
 mod accounts;
 mod balance;

@@ -1,5 +1,4 @@
-//! Limits that span regions, over real sockets: two regions with a Redis each, four edges, and a control node behind connections that a
-//! test can cut.
+//! Tests global limits over real sockets: 2 regions with a Redis each, 4 edges, and a control node behind connections that a test can cut.
 
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};

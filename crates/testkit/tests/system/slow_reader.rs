@@ -1,4 +1,4 @@
-//! An edge that stopped reading costs its control node 64 KiB, and nobody else anything.
+//! Tests that an edge that stops reading costs its control node 64 KiB and affects nothing else.
 
 use std::sync::Arc;
 

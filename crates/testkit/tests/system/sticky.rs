@@ -1,4 +1,4 @@
-//! Conversations that stay where their prompt is cached (reference, checklist 7.5).
+//! Tests session affinity: a conversation stays on the endpoint that has its prompt cached (reference, checklist 7.5).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Streams as callers see them: what comes, when it comes, and what happens when a provider fails at each point.
+//! Tests streams from the client's side: their content, their timing, and provider failures at each stage.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! One OpenAI request, three dialects upstream: whoever serves it, the caller reads the same kind of response.
+//! Tests one OpenAI request against 3 upstream dialects. The caller gets the same kind of response from each.
 
 use serde_json::{Value, json};
 use tidegate_ledger::Rate;

@@ -1,4 +1,4 @@
-//! The long-distance network of the test kit is as long, as lossy and as cut as it was told.
+//! Tests that the simulated WAN has the configured latency, packet loss and partitions.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

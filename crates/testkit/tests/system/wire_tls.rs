@@ -1,4 +1,4 @@
-//! TLS on both legs: versions, names, protocols, resumption, renewal, and certificates of callers.
+//! Tests downstream and upstream TLS: versions, names, protocols, resumption, renewal and client certificates.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Tools of type `custom`, which take a text and not JSON: whoever serves, callers get their calls as such.
+//! Tests tools of type `custom`, which take text instead of JSON. Callers get custom tool calls from any provider.
 
 use serde_json::{Value, json};
 use tidegate_testkit::{Event, Mesh};

@@ -1,4 +1,4 @@
-//! Google's API: `POST /v1beta/models/{model}:generateContent` and what belongs to it.
+//! Tests Google's API: `POST /v1beta/models/{model}:generateContent` and related routes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `POST /v1/messages` and what belongs to it.
+//! Tests `POST /v1/messages` and related routes.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Requests as real clients sent them, where somebody has a collection of them: what becomes of each is written down here.
+//! Replays requests recorded from real clients, if a collection is available. This file lists the expected outcome of each.
 //!
 //! `TIDEGATE_RECORDED_REQUESTS` names the folder. A file is one request: its line (`POST /v1/responses`), its headers with `{key}` for the key, an
 //! empty line, and its body. To record another API, add files there and a row to [`EXPECTED`].

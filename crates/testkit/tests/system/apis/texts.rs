@@ -1,4 +1,4 @@
-//! Embeddings and ranking: the same road as for chat, with limits, records and other hosts of the same model.
+//! Tests embeddings and reranking. They take the same path as chat, with limits, records and failover to other hosts of the model.
 
 use serde_json::{Value, json};
 use tidegate_ledger::Rate;

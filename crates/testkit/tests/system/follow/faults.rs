@@ -1,4 +1,4 @@
-//! Whatever happens on the way, edges hold what was agreed.
+//! Tests that edges hold the committed state under any network fault.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! An hour without any control node, and edges that restart meanwhile.
+//! Tests an hour-long outage of all control nodes, during which edges restart.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Configurations that harm: one edge meets them, refuses them aloud, and nobody else ever does.
+//! Tests harmful configurations: one edge receives each, rejects it and reports that, and no other edge ever receives it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Which seeds are run, and how one that fails is run again.
+//! Selects the seeds to run, and shows how to rerun a failed one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -1,4 +1,5 @@
-//! One log, control nodes that apply it at their own pace, edges that follow them, and what must hold after each step of an edge.
+//! The simulated world: one log, control nodes that apply it at their own pace, edges that follow them, and the invariants checked after
+//! each step of an edge.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! What the threat model denies to a client, and to whoever has one of the two Redis servers.
+//! Tests what the threat model denies to a client, and to an attacker who controls one of the 2 Redis servers.
 
 use serde_json::json;
 use tidegate_testkit::Canned;

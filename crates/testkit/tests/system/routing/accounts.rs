@@ -1,4 +1,4 @@
-//! Several accounts of a provider, and the pauses that it asks for.
+//! Tests multiple accounts of one provider, and the backoff that the provider requests.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The default choice: price, speed, and what failed lately.
+//! Tests the default strategy, which weighs price, speed and recent failures.
 
 use serde_json::json;
 

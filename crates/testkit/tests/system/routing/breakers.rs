@@ -1,4 +1,4 @@
-//! An endpoint that breaks is left in time and comes back; only its own failures hurt it.
+//! Tests circuit breakers: a failing endpoint is ejected in time and later restored, and only its own failures count against it.
 
 use std::time::Duration;
 

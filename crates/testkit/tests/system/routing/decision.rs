@@ -1,4 +1,4 @@
-//! What callers and operators are told of a decision.
+//! Tests how a routing decision is reported to callers and operators.
 
 use serde_json::json;
 use tidegate_edge::config::PresetConfig;

@@ -1,4 +1,4 @@
-//! Several models: who serves when the first does not.
+//! Tests model fallback: which model serves a request when the first one does not.
 
 use serde_json::json;
 use tidegate_testkit::Canned;

@@ -1,4 +1,4 @@
-//! What a request needs of an endpoint.
+//! Tests the capabilities that a request requires of an endpoint.
 
 use serde_json::json;
 use tidegate_testkit::{ProviderDraft, chat};

@@ -1,4 +1,4 @@
-//! A provider that refuses a field since this morning, although the table of models says that it takes it.
+//! Tests a provider that starts to reject a field that the model table lists as supported.
 
 use serde_json::{Value, json};
 use tidegate_testkit::raw::completion;

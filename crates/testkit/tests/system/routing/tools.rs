@@ -1,4 +1,4 @@
-//! Tool calls that cannot be carried out: seen, counted, and avoided.
+//! Tests that invalid tool calls are detected, counted and avoided.
 
 use serde_json::{Value, json};
 use tidegate_provider_sim::{BadCall, Fault};

@@ -1,4 +1,4 @@
-//! How each route is asked, and what it is exempt from.
+//! How the tests call each route, and the guarantees that it is exempt from.
 
 use http::Method;
 use serde_json::{Value, json};

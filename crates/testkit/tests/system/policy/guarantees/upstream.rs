@@ -1,4 +1,4 @@
-//! One server as every provider, MCP server and guardrail service. It keeps what it gets, and says what it is told to.
+//! One mock server that acts as every provider, MCP server and guardrail service. It records requests and returns scripted responses.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
