@@ -1,4 +1,4 @@
-//! Writes the configuration of a large mesh, to measure what reading it costs.
+//! Generates the configuration of a large mesh, to measure the cost of loading it.
 //!
 //! ```text
 //! cargo run -p tidegate --example large_configuration -- 50000 > tidegate.yaml

@@ -1,4 +1,4 @@
-//! How commands talk to the admin API of a control node.
+//! The client through which commands call a control node's admin API.
 
 use std::net::TcpStream;
 use std::path::PathBuf;

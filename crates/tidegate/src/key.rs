@@ -1,4 +1,4 @@
-//! API keys on the command line; their form is [`tidegate_runtime::api_key`]'s.
+//! API keys on the command line. [`tidegate_runtime::api_key`] defines their format.
 
 use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES};
 

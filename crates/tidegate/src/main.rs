@@ -1,4 +1,4 @@
-//! The `tidegate` binary: arguments and files become domain configurations, and a role starts.
+//! The `tidegate` binary: converts arguments and files into domain configurations, and starts a role.
 //!
 //! Everything that decides or serves lives in the library crates; here is what touches the command line, the environment, files and
 //! the terminal.

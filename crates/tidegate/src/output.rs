@@ -1,8 +1,8 @@
-//! What people read: the only place that writes to standard output and standard error.
+//! Terminal output. This is the only module that writes to standard output and standard error.
 //!
-//! Names and reasons come from other people, so characters that command a terminal are escaped here.
+//! Names and reasons are untrusted text, so terminal control characters are escaped here.
 //!
-//! A reader that goes away (`| head`) is not an error of ours, so failed writes end the output and nothing else.
+//! A closed pipe (`| head`) is not an error, so a failed write only ends the output.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};

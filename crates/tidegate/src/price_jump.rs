@@ -1,4 +1,4 @@
-//! Prices that change by an order of magnitude. This is hardly ever intended, and a bill shows it too late.
+//! Detects prices that change by an order of magnitude. This is rarely intended, and a bill reveals it too late.
 
 use std::fmt;
 

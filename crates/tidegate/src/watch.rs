@@ -1,8 +1,8 @@
-//! Notices changed files by looking, not by asking the kernel to tell: a Kubernetes volume swaps a symlink two levels up, which
-//! notifications on the file itself never see.
+//! Detects file changes by polling. A Kubernetes volume swaps a symlink 2 levels up, which kernel notifications on the file itself never
+//! report.
 //!
-//! A file that is being written is not read until it has stayed the same for a while: many editors and `cp` empty it first, and half a file is often
-//! still valid, but declares less.
+//! A file that is being written is not read until it has stayed the same for a while: many editors and `cp` empty it first, and half a file
+//! is often still valid, but incomplete.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `tidegate apply` and related commands: what is declared now, what was declared before, and how it changes.
+//! `tidegate apply` and related commands, which show and change the current configuration and its history.
 
 pub(super) mod ownership;
 pub(super) mod rejections;

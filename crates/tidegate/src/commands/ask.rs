@@ -1,4 +1,4 @@
-//! `tidegate ask`: one question, its response, and where it came from.
+//! `tidegate ask`: sends one prompt, and prints the response and who served it.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `tidegate certs …`: an authority and certificates for a mesh that has no cert-manager or SPIRE.
+//! `tidegate certs …`: creates a CA and certificates for a mesh that has no cert-manager or SPIRE.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

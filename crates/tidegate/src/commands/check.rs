@@ -1,4 +1,4 @@
-//! `tidegate check`: every problem of a configuration, or what it says.
+//! `tidegate check`: validates a configuration, and prints all its problems or a summary.
 
 mod probe;
 

@@ -1,4 +1,4 @@
-//! `tidegate control`: runs a control node, or tells the cluster what to do.
+//! `tidegate control`: runs a control node, or administers the cluster.
 
 mod audit;
 mod backup;

@@ -1,4 +1,4 @@
-//! `tidegate edge`: loads a configuration, serves it, and takes over changes while serving.
+//! `tidegate edge`: loads a configuration, serves it, and hot-reloads changes.
 
 mod changes;
 pub(super) mod follow;

@@ -1,4 +1,4 @@
-//! `tidegate explain`: why a request went where it went.
+//! `tidegate explain`: explains the routing decision of a request.
 
 mod replay;
 

@@ -1,4 +1,4 @@
-//! `tidegate health`: how every provider works, seen from every region.
+//! `tidegate health`: shows the health of every provider, as seen from every region.
 
 use std::process::ExitCode;
 

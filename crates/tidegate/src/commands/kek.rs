@@ -1,4 +1,4 @@
-//! `tidegate kek …`: the keys that seal providers' credentials.
+//! `tidegate kek …`: manages the key-encryption keys that protect provider credentials.
 
 mod rewrap;
 

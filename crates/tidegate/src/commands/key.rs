@@ -1,4 +1,4 @@
-//! `tidegate key …`: keys are made here, and only their digests go into a configuration.
+//! `tidegate key …`: generates API keys locally. Only their digests go into a configuration.
 
 use std::io::Read;
 use std::process::ExitCode;

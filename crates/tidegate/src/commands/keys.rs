@@ -1,4 +1,4 @@
-//! `tidegate keys …`: callers' keys of the control plane.
+//! `tidegate keys …`: manages the API keys that the control plane stores.
 
 mod import;
 

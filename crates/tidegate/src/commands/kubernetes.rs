@@ -1,6 +1,6 @@
-//! `tidegate kubernetes …`: what a release in Kubernetes needs and neither Helm nor kubectl can make.
+//! `tidegate kubernetes …`: creates what a Kubernetes release needs and neither Helm nor kubectl can create.
 //!
-//! The chart runs these in its pods. They can be given again at any time: what is good stays as it is.
+//! The chart runs these commands in its pods. They are idempotent: whatever is already valid is left unchanged.
 
 mod api;
 mod keys;

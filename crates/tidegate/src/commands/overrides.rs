@@ -1,4 +1,4 @@
-//! `tidegate drain` and `tidegate pin`: what an operator decides about a provider or an endpoint, whatever health says.
+//! `tidegate drain` and `tidegate pin`: operator overrides for a provider or an endpoint, which take precedence over measured health.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `tidegate quota`: what limits mean.
+//! `tidegate quota`: explains how limits are enforced.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;

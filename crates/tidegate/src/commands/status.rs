@@ -1,4 +1,4 @@
-//! `tidegate status`: whether edges serve, and whether what they depend on answers.
+//! `tidegate status`: shows whether edges are serving and their dependencies are reachable.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, ToSocketAddrs};

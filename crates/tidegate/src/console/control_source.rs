@@ -1,4 +1,4 @@
-//! What the console reads on a control node: the whole mesh, as this node has it.
+//! The console's data source on a control node: this node's view of the whole mesh.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};

@@ -1,4 +1,4 @@
-//! What the console reads on a standalone edge, whose file is the source of truth.
+//! The console's data source on a standalone edge, whose file is the source of truth.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Bound, ControlFlow, Range};

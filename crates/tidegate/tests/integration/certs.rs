@@ -1,4 +1,4 @@
-//! `tidegate certs` and `tidegate kek` as processes: what they write is what members of a mesh load.
+//! Runs `tidegate certs` and `tidegate kek`, and checks that mesh members can load the files that they write.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

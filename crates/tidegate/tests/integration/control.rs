@@ -1,4 +1,4 @@
-//! A cluster as processes, told what to do by the command line alone: three nodes, declarations, keys, drains, a backup.
+//! Tests a cluster of 3 node processes through the CLI alone: configuration, keys, drains and a backup.
 
 mod ownership;
 mod parity;

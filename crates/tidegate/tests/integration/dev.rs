@@ -1,4 +1,4 @@
-//! `tidegate dev` and `tidegate dev mesh`, as a new user meets them: one command, and a provider that fails.
+//! Tests `tidegate dev` and `tidegate dev mesh` as a new user runs them: one command, then a failing provider.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! `tidegate dev` and `tidegate dev mesh` as running commands, and raw requests to whatever they start.
+//! Helpers that run `tidegate dev` and `tidegate dev mesh`, and send raw requests to the servers that they start.
 
 use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! `tidegate edge` as a process: it serves, takes a good change over, refuses a bad one, and stops when asked.
+//! Tests the `tidegate edge` process: it serves, reloads a valid change, rejects an invalid one, and stops on request.
 
 mod bounds;
 mod matrix;

@@ -1,7 +1,7 @@
-//! `tidegate edge` killed in the middle of streams: the next start settles what was left, exactly once, and the ledger agrees with what the
-//! provider says it delivered.
+//! Kills `tidegate edge` in the middle of streams. The next start must settle open requests exactly once, and the ledger must match what
+//! the provider reports as delivered.
 //!
-//! A few kills here; `TIDEGATE_KILLS=200 cargo test -p tidegate --test integration kill::` does as many as are wanted.
+//! The default is a few kills; `TIDEGATE_KILLS=200 cargo test -p tidegate --test integration kill::` sets the number.
 
 mod counter_recovery;
 mod disks;

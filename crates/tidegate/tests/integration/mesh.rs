@@ -1,4 +1,4 @@
-//! A mesh of processes brought up, and those who use it all the while.
+//! Helpers that start a mesh of processes, and clients that send it steady traffic.
 
 #![expect(clippy::print_stdout, reason = "the measured times are printed")]
 

@@ -1,5 +1,5 @@
-//! The control plane as processes: three control nodes and edges in two regions, 80 ms of round trip between them, and what must not
-//! happen to callers while parts of it go away.
+//! Tests that callers are protected while parts of the control plane fail. It runs 3 control nodes and edges as processes, in 2 regions
+//! with an 80 ms round trip.
 //!
 //! Needs root, for network namespaces. The measured times are printed:
 //!

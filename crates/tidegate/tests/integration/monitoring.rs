@@ -1,5 +1,7 @@
-//! What operators watch, with a real Prometheus beside `tidegate dev mesh`: the list of metrics is that of the processes, a provider that fails
-//! raises its alert and no other, and every panel of every dashboard has something to show.
+//! Tests monitoring with a real Prometheus next to `tidegate dev mesh`.
+//!
+//! The list of metrics must match what the processes export, a failing provider must raise its alert and no other, and every panel of every
+//! dashboard must have data.
 //!
 //! ```sh
 //! cargo test -p tidegate --test integration monitoring:: -- --nocapture

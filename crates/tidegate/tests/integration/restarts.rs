@@ -1,4 +1,4 @@
-//! Restarts on purpose and disks that fail, over processes: three control nodes and edges in two regions, 80 ms of round trip between them.
+//! Tests planned restarts and disk failures. It runs 3 control nodes and edges as processes, in 2 regions with an 80 ms round trip.
 //!
 //! Needs root, for network namespaces and mounts. The measured times are printed:
 //!

@@ -1,4 +1,4 @@
-//! What a plan says about field managers: conflicts, what a prune leaves, and resources that only change their managers.
+//! Reports the field managers in a plan: conflicts, resources that a prune keeps, and resources of which only the managers change.
 
 use anyhow::anyhow;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Tells whether a change is in force on edges that rejected their configuration before it.
+//! Checks whether a change took effect on edges that had rejected their previous configuration.
 
 use std::time::{Duration, Instant};
 

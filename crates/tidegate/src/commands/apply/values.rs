@@ -1,4 +1,4 @@
-//! The single values that a change touches, and which prices jump.
+//! Lists the individual values that a change modifies, and detects price jumps.
 
 use serde_json::Value;
 use tidegate_config::visible;

@@ -1,4 +1,4 @@
-//! `tidegate control audit`: who did what and why, checked line by line.
+//! `tidegate control audit`: shows the audit log (who did what and why), and verifies each line.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Writes backups, each whole or not at all, and deletes the oldest ones.
+//! Writes backups atomically, and deletes the oldest ones.
 
 use std::fs::{self, Permissions};
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Who takes part: the commands of `tidegate control` that ask a running node.
+//! Cluster membership: the subcommands of `tidegate control` that call a running node.
 
 use std::process::ExitCode;
 

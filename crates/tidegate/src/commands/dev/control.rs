@@ -1,4 +1,4 @@
-//! Making simulated providers fail on demand, through the operations port.
+//! Fault injection for simulated providers, through the operations port.
 //!
 //! `POST /sims/{provider}/fault?script=status=503` makes every request fail so until it is changed; without a script it heals.
 //! `&model=NAME` limits the fault to one model, by the provider's name for it.

@@ -1,4 +1,4 @@
-//! What happens to the providers, told as it happens.
+//! Reports events at the providers as they happen.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! `tidegate dev mesh`: a whole mesh on one machine. Three control nodes and edges in two regions, as processes of their own under mutual
-//! TLS, over the simulated providers of `tidegate dev`.
+//! `tidegate dev mesh`: runs a whole mesh on one machine.
+//!
+//! It has 3 control nodes and edges in 2 regions, as separate processes with mTLS, in front of the simulated providers of `tidegate dev`.
 //!
 //! It does only what a person could do by hand: it writes the files and runs the commands, and it leaves the files for whoever wants to continue by
 //! hand. A process that is killed is reported, not replaced.

@@ -1,4 +1,4 @@
-//! One look at the running edge, from its own metrics.
+//! A snapshot of the running edge, read from its metrics.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What `tidegate dev` shows: where it is, how to talk to it, and what happens.
+//! The terminal output of `tidegate dev`: its addresses, how to call it, and live events.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! A little traffic, so that there is something to see.
+//! Generates light background traffic, so that the demo has data to show.
 
 use std::net::SocketAddr;
 use std::time::Duration;

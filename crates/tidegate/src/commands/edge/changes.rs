@@ -1,4 +1,4 @@
-//! What a reload changes, by name, for the log.
+//! Lists by name what a reload changes, for the log.
 
 use std::fmt::Debug;
 

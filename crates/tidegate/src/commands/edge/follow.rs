@@ -1,4 +1,4 @@
-//! What an edge needs to follow the control plane: its identity, its keys for sealed credentials, and the rules of the file.
+//! Loads what an edge needs to follow the control plane: its identity, the keys that decrypt credentials, and the rules in its file.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

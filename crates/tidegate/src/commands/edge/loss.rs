@@ -1,7 +1,7 @@
-//! Refuses a reload that would take away what hardly anybody wants to take away from an edge that serves.
+//! Rejects a reload that would remove configuration from a running edge in a way that is rarely intended.
 //!
-//! A file that was emptied, cut off or only half filled in is often still valid, but declares less. A restart takes it as it is; a running edge wants
-//! `may_remove` in the file to confirm it.
+//! An emptied, truncated or half-written file is often still valid, but has fewer resources. A restart accepts it as it is; a running edge
+//! requires `may_remove` in the file as confirmation.
 
 use super::outline::MeshOutline;
 use tidegate_spec::file::Removable;

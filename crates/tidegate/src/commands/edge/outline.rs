@@ -1,6 +1,6 @@
-//! What is kept of the configuration that an edge runs: enough to name what the next one changes, and to refuse one that loses too much.
+//! A summary of the running configuration: enough to list what the next one changes, and to reject one that removes too much.
 //!
-//! The edge has the configuration itself. A second copy of a large one would take as much room again.
+//! The edge holds the configuration itself. A second copy of a large one would double its memory.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};

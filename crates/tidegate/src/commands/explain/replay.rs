@@ -1,4 +1,4 @@
-//! `tidegate explain --replay`: the decision once more, from a file and nothing else.
+//! `tidegate explain --replay`: repeats a routing decision from a saved file alone.
 //!
 //! A saved explanation holds every input of every choice: the settings, the seed, what health said of each candidate. So this version
 //! of the program can decide again and show where it differs, without the edge, its configuration or its providers.

@@ -1,4 +1,4 @@
-//! `tidegate kek rewrap`: credentials that were sealed for an older key of the edges open with the current one.
+//! `tidegate kek rewrap`: rewraps credentials that were encrypted for an older key-encryption key, so that the current key decrypts them.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

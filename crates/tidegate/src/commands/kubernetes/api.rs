@@ -1,5 +1,5 @@
-//! What we need of a Kubernetes cluster's API: Secrets, the size of a StatefulSet and the address of a pod. Five calls do not need a client
-//! library with all of it.
+//! A minimal Kubernetes API client, for Secrets, the size of a `StatefulSet` and the address of a pod. These 5 calls do not justify a full
+//! client library.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

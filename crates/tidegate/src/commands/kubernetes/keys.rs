@@ -1,4 +1,4 @@
-//! `tidegate kubernetes keys`: callers' keys that are declared by name, each in a Secret of its own.
+//! `tidegate kubernetes keys`: API keys that are configured by name, each stored in its own Secret.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

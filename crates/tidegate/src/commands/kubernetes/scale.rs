@@ -1,4 +1,5 @@
-//! Whether a pod that is told to stop comes back. Only its StatefulSet knows: an update and a smaller region begin with the same signal.
+//! Determines whether a terminating pod will come back. Only its `StatefulSet` knows, because an update and a scale-down send the same
+//! signal.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `tidegate kubernetes secrets`: the certificates of a release, and the key that opens its providers' credentials.
+//! `tidegate kubernetes secrets`: creates the certificates of a release, and the key that decrypts its provider credentials.
 
 use std::path::Path;
 use std::process::ExitCode;

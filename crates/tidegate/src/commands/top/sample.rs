@@ -1,4 +1,4 @@
-//! What `tidegate top` reads each time.
+//! The data that `tidegate top` reads at each refresh.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A file and the typed routes on one cluster, with the real validation and catalog, and the export of what they made.
+//! Tests a configuration file and the typed admin routes on one cluster, with the real validation and catalog, and exports the result.
 
 use http::Method;
 use serde_json::{Value, json};

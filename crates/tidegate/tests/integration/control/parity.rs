@@ -1,4 +1,5 @@
-//! A mesh behaves like one edge, or says what it cannot do: placeholders, stored responses, discovered models and warnings.
+//! Tests that a mesh behaves like a standalone edge, or reports what it does not support: placeholders, stored responses, discovered models
+//! and warnings.
 
 use std::path::Path;
 

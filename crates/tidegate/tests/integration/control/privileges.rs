@@ -1,4 +1,4 @@
-//! What the role `operator` cannot do: every way to send a secret somewhere else, or to let somebody in, on every route.
+//! Tests on every route that the `operator` role can neither redirect a secret nor grant access.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The leader rejects what an edge would reject, and changes say so while an edge rejects its configuration all the same.
+//! Tests that the leader rejects what an edge would reject, and that a change fails while an edge still rejects its configuration.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What only a process of its own shows: a limit on open files, and the CPU time of abandoned work.
+//! Tests that need a separate process: the limit on open files, and the CPU time of abandoned work.
 
 #![cfg(target_os = "linux")]
 

@@ -1,6 +1,6 @@
-//! What callers ask for, at every model of the shipped catalog, with providers as strict as the real ones.
+//! Tests each request feature on every model of the shipped catalog, with simulated providers that are as strict as the real ones.
 //!
-//! `cargo matrix` runs all of it and prints a table; here runs one case of each kind.
+//! `cargo matrix` runs all cases and prints a table. This test runs one case of each kind.
 
 mod prompt_cache;
 

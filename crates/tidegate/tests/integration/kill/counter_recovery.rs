@@ -1,4 +1,4 @@
-//! What counters know after an edge was killed or its Redis was wiped, as docs/quotas.md has it.
+//! Tests that quota counters recover as `docs/quotas.md` describes, after an edge is killed or its Redis is wiped.
 
 use std::io::Write;
 use std::net::TcpStream;

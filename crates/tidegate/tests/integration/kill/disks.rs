@@ -1,4 +1,4 @@
-//! An edge whose disk is full, has room again, or is mounted for reading only.
+//! Tests an edge whose disk is full, has free space again, or is mounted read-only.
 //!
 //! The disks are mounted in a namespace of their own, in which the test starts itself again. Where that is not allowed it says so and passes.
 

@@ -1,4 +1,4 @@
-//! Four edges without a control plane whose Redis is killed: what callers and operators are told, and how much is let in.
+//! Kills the Redis of 4 edges that have no control plane. Checks what callers and operators are told, and how much traffic is admitted.
 
 use std::io::Read;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! A provider that is down for a known time, and what metrics, `tidegate health` and the API make of it.
+//! Tests how metrics, `tidegate health` and the API report a provider outage of known length.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! Usage from before feature level 3 reaches control nodes once, also when the upgrade takes a detour.
+//! Tests that usage from before feature level 3 reaches control nodes exactly once, even if the upgrade steps run in an unusual order.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! The processes of the mesh: this same binary, started again for each role. They end with this process.
+//! The processes of the mesh: this binary, started once for each role. They exit with this process.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};

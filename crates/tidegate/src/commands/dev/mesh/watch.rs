@@ -1,4 +1,4 @@
-//! Prints what the regions say of the providers, whenever it changes.
+//! Prints each region's view of provider health whenever it changes.
 
 use std::collections::BTreeMap;
 use std::io::Write;
