@@ -1,4 +1,4 @@
-//! What reading a request body costs, by size, by what is in it, and by the APIs of caller and provider.
+//! Benchmarks the reading of request bodies, by size, content, client API and provider API.
 //!
 //! ```sh
 //! cargo run --release --workspace --example bodies              # microseconds per body, the least of many

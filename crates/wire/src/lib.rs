@@ -1,4 +1,4 @@
-//! Reads and writes the wire dialects of LLM providers: gets the few facts that a router needs from bytes, and writes bytes again.
+//! Parses and writes the wire formats (dialects) of LLM providers, and extracts the few facts that a router needs.
 //!
 //! The caller speaks any [`Api`], the upstream any [`Dialect`]. When both speak the same one, the caller's bytes are forwarded, and only what must
 //! change is edited; when they differ, the request is translated through one canonical form. Nothing here does I/O, waits, or asks for the time: a

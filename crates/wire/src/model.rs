@@ -1,5 +1,7 @@
-//! The lowest layer: the types that all protocols share. These are the call and its canonical form, response deltas, usage, errors, and the
-//! capabilities of models and providers. Nothing here imports [`crate::protocols`] or [`crate::translate`].
+//! The lowest layer: the types that all protocols share.
+//!
+//! These are the call and its canonical form, response deltas, usage, errors, and the capabilities of models and providers. Nothing here
+//! imports [`crate::protocols`] or [`crate::translate`].
 
 mod aggregator;
 pub(crate) mod api;

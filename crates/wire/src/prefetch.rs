@@ -1,8 +1,7 @@
-//! Memory is fetched before it is needed.
+//! CPU cache prefetching for the state of a stream.
 //!
-//! Between two chunks of a stream, hundreds of other streams are served, and nothing of this one stays in the core's cache. If each part of its
-//! state is fetched when it is read, the core waits some thirty times for one chunk. Asked for in advance, the parts come at the same time, and
-//! while the kernel reads the socket.
+//! Between two chunks of a stream, hundreds of other streams are served, which evicts this one from the core's cache. Loading each part of
+//! its state on demand stalls the core about 30 times per chunk. Prefetched parts load in parallel, while the kernel reads the socket.
 
 /// Asks the processor to bring the beginning of `value` into its cache, and does not wait. What `value` points to is not fetched.
 #[inline]

@@ -1,4 +1,4 @@
-//! Where a value is in a request.
+//! The path of a value in a request, for error messages.
 
 use std::fmt;
 

@@ -1,8 +1,9 @@
 //! The canonical form of a request: a chat completion as borrowed, typed parts.
 //!
-//! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the caller's bytes and keeps text as JSON literals
-//! ([`JsonStr`]) and schemas as raw values, so that property order and escape sequences are kept and nothing is copied twice. The form has types
-//! and is no tree of values: fields without a field are skipped. Ranges are not checked here, because [`crate::ChatCall::read`] did that.
+//! Only translated calls use it; calls of the same dialect are spliced. Parsing borrows from the caller's bytes and keeps text as JSON
+//! literals ([`JsonStr`]) and schemas as raw values, so that property order and escape sequences are kept and nothing is copied twice. The
+//! form is typed and not a generic value tree, so JSON fields without a matching struct field are skipped. Ranges are not checked here,
+//! because [`crate::ChatCall::read`] did that.
 
 mod message;
 mod output;

@@ -1,4 +1,4 @@
-//! A whole response that was collected but not yet written.
+//! One choice of a non-streamed response, collected but not yet serialized.
 
 use bytes::BytesMut;
 use tidegate_json::JsonStr;

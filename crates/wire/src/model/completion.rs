@@ -1,4 +1,4 @@
-//! A whole (not streamed) answer, waiting for its price.
+//! A non-streamed response to which usage and cost have not yet been added.
 
 use tidegate_ledger::Usage;
 

@@ -1,4 +1,4 @@
-//! The parts of a response, in whatever API it is written.
+//! The content parts of a response, independent of the API.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What the reader of a request records for later steps of the same protocol. A call only carries these values.
+//! Values that a request's reader records for later steps of the same protocol. A call only carries them.
 
 use tidegate_json::Json;
 

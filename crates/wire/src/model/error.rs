@@ -1,4 +1,4 @@
-//! What callers are told when something goes wrong: the fixed set of error types, and the JSON body for them.
+//! Errors returned to callers: the fixed set of error types, and their JSON body.
 
 use std::time::Duration;
 

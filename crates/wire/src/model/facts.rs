@@ -1,4 +1,4 @@
-//! The facts that a response gives us, apart from its text. The readers of all dialects share these types.
+//! The metadata of a response, apart from its text. The readers of all dialects share these types.
 
 use std::{borrow::Cow, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! What an upstream's failure means.
+//! Classifies upstream failures.
 //!
 //! The status alone does not say what an error means: "no money left" is a 429 at OpenAI and a 400 at Anthropic, and "prompt too long" is a 400
 //! with a different text at every vendor. So the vendor's code is checked first, its text second and the status last. What to *do* about the

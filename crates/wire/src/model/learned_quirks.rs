@@ -1,4 +1,4 @@
-//! Learns from refusals: a vendor may begin to refuse a field although the table of quirks says that it accepts it.
+//! Learns quirks from rejections: a vendor may start to reject a field that the quirks table lists as supported.
 //!
 //! One refusal proves nothing, because the caller may have made a mistake that is not detected here. So several keys must get a refusal of the
 //! same field within an hour. Then the endpoint does not get the field for a day; after that, it is tried again. This is pure: an edge keeps one

@@ -1,4 +1,4 @@
-//! The routes for images, audio and moderation, and what is known of their work before a provider does it.
+//! The routes for images, audio and moderation, and what is known of a request's workload before a provider runs it.
 
 use crate::model::api::Task;
 

@@ -1,4 +1,4 @@
-//! Vendors as data: their addresses, how they authenticate, what they send, and where they differ from their dialect.
+//! Provider definitions: each vendor's addresses, authentication, what it sends, and its deviations from its dialect.
 //!
 //! A provider that speaks a known dialect is one entry in `providers.toml`, or in an operator's own file of the same form. The catalog, and not
 //! this file, says what a provider charges, and which models it serves in which regions.

@@ -1,7 +1,7 @@
-//! What models and providers can do, as data: where each differs from its dialect, and which API it uses for what.
+//! Capabilities of models and providers, as data: where each deviates from its dialect, and which API it uses for what.
 //!
-//! [`Quirks`] answers every question that an encoder has about an endpoint. It is put together once, when the endpoint becomes known: from the
-//! provider's entry, the shipped table of models (`models.toml`) and an operator's [`Corrections`], in this order; see
+//! [`Quirks`] holds everything that an encoder needs to know about an endpoint. It is put together once, when the endpoint becomes known:
+//! from the provider's entry, the shipped table of models (`models.toml`) and an operator's [`Corrections`], in this order; see
 //! [`ProviderInfo::quirks_of`](crate::ProviderInfo::quirks_of). No request looks anything up by name.
 
 mod table;

@@ -1,4 +1,4 @@
-//! What is left of the upstream's rate limits, from the headers of an ordinary response.
+//! Reads the upstream's remaining rate limits from the headers of an ordinary response.
 
 use std::time::Duration;
 

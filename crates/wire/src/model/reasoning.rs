@@ -1,4 +1,4 @@
-//! How hard a model should think: names of efforts, token budgets, and the translation between the two.
+//! Reasoning effort: effort names, token budgets, and the conversion between them.
 //!
 //! Callers ask for an effort (`low`, `high`, ...) or a number of tokens; upstreams accept one or the other, and rarely all names. This file has
 //! the tables, and nothing that belongs to a single dialect. A dialect asks it for a budget within its bounds, or for the nearest name on its own

@@ -1,8 +1,8 @@
-//! Seals of thoughts: the signature or the encrypted text that only the vendor can read. Some APIs have a place for a seal, but none for the name
+//! Reasoning seals: the signature or encrypted text that only the vendor can read. Some APIs have a field for a seal, but none for the name
 //! of its vendor.
 //!
-//! A model needs its sealed thoughts back in the next turn, but the next turn may go to another vendor. So a seal of any vendor other than the
-//! API's own is given to the caller with a mark, and is recognised by this mark when it comes back: `tidegate1|kind|format|id|data`.
+//! A model needs its sealed reasoning back in the next turn, but the next turn may go to another vendor. So a seal from any vendor other
+//! than the API's own is given to the caller with a marker, which identifies it when it comes back: `tidegate1|kind|format|id|data`.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use tidegate_json::{Json, JsonStr, escape};

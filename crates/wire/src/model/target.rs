@@ -1,4 +1,4 @@
-//! Where a request goes, and what is sent there.
+//! The upstream endpoint that a request is encoded for, and the request that is sent to it.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue};

@@ -1,4 +1,4 @@
-//! The forms in which vendors write how long, or until when, to wait.
+//! Parses the formats in which vendors give a retry delay or a reset time.
 
 use std::time::Duration;
 

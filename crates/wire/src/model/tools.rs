@@ -1,4 +1,4 @@
-//! Checks whether the tool calls of a response can be carried out.
+//! Validates the tool calls of a response.
 //!
 //! Only errors that would stop any caller count: arguments that are not valid JSON, a tool that was not offered, or arguments that the tool's own
 //! schema forbids. Whether the call was a good idea is not judged. While a response passes, the deltas of its calls are only copied. They are

@@ -1,4 +1,4 @@
-//! Selects the code that knows where a client API has its texts.
+//! Selects the code that locates the text fields of a client API.
 
 use bytes::Bytes;
 use tidegate_json::scan::ScanError;

@@ -1,4 +1,4 @@
-//! The APIs of callers: how requests are read, and whether every response of every dialect is one that the API's clients understand.
+//! Tests the client APIs: how requests are read, and that each API's clients understand every response of every dialect.
 //!
 //! `testdata/apis/<api>/<case>.request.json` is read and compared with `<case>.chat.json`, the same request as a chat completion, and with
 //! `<case>.forwarded.json`, what an upstream of the same API gets. Missing expectations are written, and the test fails so that somebody reads

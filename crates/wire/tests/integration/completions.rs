@@ -1,4 +1,4 @@
-//! OpenAI's first API: how prompts become conversations, and whether every response of every dialect comes as text.
+//! Tests the legacy Completions API: how prompts become conversations, and that every response of every dialect is returned as text.
 //!
 //! `testdata/apis/completions/<case>.request.json` is compared with `<case>.chat.json`. Missing expectations are written, and the test fails so
 //! that somebody reads them.

@@ -1,4 +1,4 @@
-//! Requests of the Messages API as Bedrock's Converse gets them.
+//! Tests the conversion of Messages API requests to Bedrock's Converse.
 
 use serde_json::{Value, json};
 use tidegate_wire::{Api, CloudApi, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, adapt_to_cloud, encode};

@@ -1,4 +1,4 @@
-//! Translation to and from the dialects that are not the caller's, case by case.
+//! Golden tests of translation to and from dialects other than the caller's.
 //!
 //! A case is a set of files `testdata/<dialect>/<case>.*`:
 //!

@@ -1,5 +1,5 @@
-//! `reasoning.exclude`: whatever an upstream shows of its model's thoughts, the caller reads none of it. Signatures pass, since a
-//! vendor wants them back with the results of its tool calls.
+//! Tests `reasoning.exclude`: the caller gets none of the reasoning that an upstream sends. Signatures pass through, because a vendor needs
+//! them back with the results of its tool calls.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the test")]
 

@@ -1,4 +1,4 @@
-//! Images and audio: what a provider gets of a form, and streams that are cut anywhere.
+//! Tests images and audio: what a provider receives from a multipart form, and streams that are split at any point.
 
 #![allow(clippy::unwrap_used)]
 

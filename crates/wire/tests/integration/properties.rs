@@ -1,4 +1,4 @@
-//! What must hold for any response of the OpenAI dialect, however it is cut.
+//! Property tests for any response of the OpenAI dialect, however it is split.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the property")]
 

@@ -1,4 +1,4 @@
-//! Embeddings and ranking: what each provider is asked, and what callers get of its responses.
+//! Tests embeddings and reranking: the request that each provider receives, and the response that callers get.
 //!
 //! `testdata/apis/<api>/<case>.request.json` is compared with `<case>.sent.json`, which has one entry for each provider. Missing expectations are
 //! written, and the test fails so that somebody reads them.

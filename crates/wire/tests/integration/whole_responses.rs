@@ -1,4 +1,4 @@
-//! What has come of a response when its connection breaks: all of it, or a part.
+//! Tests whether a response counts as complete or partial when its connection breaks.
 
 #![expect(clippy::unwrap_used, reason = "what cannot be parsed has failed the test")]
 

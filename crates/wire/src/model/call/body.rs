@@ -1,4 +1,4 @@
-//! A request body that was accepted as JSON, and the ways to walk through it again without reading its texts.
+//! A request body that was validated as JSON, and ways to traverse it again without rescanning its strings.
 
 use std::ops::Deref;
 

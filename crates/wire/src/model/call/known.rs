@@ -1,8 +1,8 @@
-//! Names of fields that a request may have: a typing error is refused, and an unknown name is remembered.
+//! The known field names of a request. A misspelled name is rejected, and an unknown name is recorded.
 //!
 //! An SDK that is newer than this gateway sends fields that are new, so an unknown name alone is no mistake. But a name that differs in one
-//! letter from a known one is a mistake, and so is one that asks for a region in a field that is not read: the caller's wish would be ignored
-//! without a word.
+//! letter from a known one is a mistake, and so is one that asks for a region in a field that is not read: the caller's setting would be
+//! silently ignored.
 
 use tidegate_json::scan::{Kind, Span};
 

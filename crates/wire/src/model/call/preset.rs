@@ -1,4 +1,4 @@
-//! Merges a preset into a request: the preset supplies what the request does not say.
+//! Merges a preset into a request: the preset supplies the fields that the request omits.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! How hard the model should think, from any of the spellings that the caller may use.
+//! Reads the requested reasoning effort from any of the fields in which a caller may give it.
 
 use serde::Deserialize;
 

@@ -1,4 +1,4 @@
-//! Checks the known fields against the ranges of the public API, and keeps what they say.
+//! Validates the known fields against the ranges of the public API, and stores their values.
 
 use tidegate_json::scan::{Cursor, Kind};
 

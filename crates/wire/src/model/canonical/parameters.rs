@@ -1,4 +1,4 @@
-//! Decides which of the caller's parameters an endpoint receives, and remembers the others.
+//! Decides which of the caller's parameters an endpoint receives, and records the dropped ones.
 
 use smallvec::SmallVec;
 

@@ -1,4 +1,4 @@
-//! From a vendor's codes and messages to one meaning.
+//! Maps a vendor's error codes and messages to one failure class.
 
 use super::{FailureKind, account, error_body::ErrorFields};
 use crate::model::error::ErrorType;

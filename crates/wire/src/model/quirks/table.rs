@@ -1,4 +1,4 @@
-//! The shipped table of models, and how its patterns find them.
+//! The shipped table of models, and the pattern matching that finds a model in it.
 
 use std::{str::FromStr, sync::LazyLock};
 

@@ -1,4 +1,4 @@
-//! The means by which each API lists its texts.
+//! The collector through which each API lists its texts.
 //!
 //! A check must see whatever a provider may read. So a field that is given twice is visited twice, and names match in any case, with or without
 //! underscores: Google accepts `snake_case`, and servers written in Go ignore case.

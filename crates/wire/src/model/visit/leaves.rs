@@ -1,4 +1,4 @@
-//! Finds the field names, strings and numbers of a JSON value, without memory for each.
+//! Iterates over the field names, strings and numbers of a JSON value, without allocating for each.
 
 use tidegate_json::scan::{Cursor, Span};
 

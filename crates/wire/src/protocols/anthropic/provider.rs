@@ -1,10 +1,10 @@
 //! Anthropic's Messages API, for callers of other APIs. [`crate::protocols::anthropic::client`] serves callers who speak this API.
 //!
-//! Structured output is obtained in one of three ways, chosen in [`structured`]: by the API's own `output_config.format`, if the endpoint declares
-//! `structured_outputs`, with the schema rewritten into the form that the API accepts; by a single forced tool with a reserved name, whose
-//! arguments the readers here turn back into text, so that they need not know the request; or by an instruction, if a forced tool is not allowed.
-//! Interleaved thinking is not asked for, because the caller's dialect cannot say where a thought was between texts and calls. Models that
-//! interleave without being asked get their thoughts back at the start of the message.
+//! Structured output is obtained in one of three ways, chosen in [`structured`]: by the API's own `output_config.format`, if the endpoint
+//! declares `structured_outputs`, with the schema rewritten into the form that the API accepts; by a single forced tool with a reserved
+//! name, whose arguments the readers here turn back into text, so that they need not know the request; or by an instruction, if a forced
+//! tool is not allowed. Interleaved thinking is not asked for, because the caller's dialect cannot say where a thinking block was between
+//! texts and calls. Models that interleave without being asked get their thinking blocks back at the start of the message.
 
 mod breakpoints;
 pub(crate) mod cloud;

@@ -1,4 +1,4 @@
-//! A request of the Messages API, as one of Converse. Texts, schemas and tool arguments are copied as they are written.
+//! Converts a Messages API request to a Converse request. Texts, schemas and tool arguments are copied verbatim.
 
 use serde_json::json;
 use smallvec::{SmallVec, smallvec};

@@ -1,4 +1,4 @@
-//! A response of Converse, as one of the Messages API.
+//! Converts a Converse response to a Messages API response.
 
 use bytes::Bytes;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Images by Gemini's `generateContent`.
+//! Image generation through Gemini's `generateContent`.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;

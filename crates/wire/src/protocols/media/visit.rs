@@ -1,4 +1,4 @@
-//! Where the texts are in the APIs for images, audio and moderation.
+//! Locates the text fields of the APIs for images, audio and moderation.
 
 use crate::model::visit::{Collector, Object, TextForm, TextRole};
 

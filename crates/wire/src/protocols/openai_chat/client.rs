@@ -1,7 +1,7 @@
 //! Chat completions, as OpenAI defined them and OpenRouter extended them: every shape of this API that the gateway writes.
 //!
-//! Responses of providers with the same dialect are not written again: [`crate::protocols::openai_chat::provider`] edits their bytes, and takes from here the
-//! fields that say who answers.
+//! Responses of providers with the same dialect are not written again: [`crate::protocols::openai_chat::provider`] edits their bytes, and
+//! takes from here the fields that identify the provider and the model.
 
 mod custom;
 mod error;

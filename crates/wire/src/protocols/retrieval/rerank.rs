@@ -1,4 +1,5 @@
-//! Ranking texts by a question, in the shape that Cohere introduced and that Jina, vLLM and others copy.
+//! The rerank API, which orders documents by relevance to a query. It has the format that Cohere introduced and that Jina, vLLM and others
+//! copy.
 //!
 //! Hosts accept the same request, except for documents that are objects: these are sent as texts. Responses are written again, because most hosts do
 //! not send the documents back.

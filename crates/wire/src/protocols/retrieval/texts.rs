@@ -1,5 +1,5 @@
-//! What the APIs that are no conversation have in common: rewriting a request for an upstream whose fields are nearly the same, and the usage of
-//! a response that has no output tokens.
+//! Code that the non-chat APIs share: rewriting a request for an upstream with nearly the same fields, and the usage of a response without
+//! output tokens.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;

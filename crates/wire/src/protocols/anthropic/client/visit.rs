@@ -1,4 +1,4 @@
-//! Where the texts are in the Messages API.
+//! Locates the text fields of the Messages API.
 
 use crate::model::visit::{Collector, Object, Signing, TextForm, TextRole};
 

@@ -1,4 +1,4 @@
-//! Writes how tokens are sampled and where the response stops, as far as callers can set that for the model.
+//! Writes the sampling and stop parameters, as far as the model lets callers set them.
 
 use tidegate_json::Json;
 

@@ -1,4 +1,4 @@
-//! Decides how a response in a certain format is obtained. The documentation of the parent module gives the reasons.
+//! Chooses how structured output is obtained. The documentation of the parent module gives the reasons.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! The earlier turns of a conversation, changed so that Google accepts them: without what other vendors have left in them.
+//! Edits the earlier turns of a conversation so that Google accepts them, by removing what other vendors left in them.
 //!
 //! Other vendors may have served a part of the conversation. Google refuses their seals. Newer Google models also refuse calls that no Google
 //! model has made, unless these carry the value that Google defines for such calls.

@@ -1,4 +1,4 @@
-//! Objects as Google reads them: names of fields in `camelCase` or in `snake_case`, and a single object where a list is expected.
+//! Reads objects as Google does: field names may be in `camelCase` or `snake_case`, and a single object may stand for a list.
 
 use std::borrow::Cow;
 

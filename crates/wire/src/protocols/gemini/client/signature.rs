@@ -1,4 +1,5 @@
-//! Seals of thoughts as `thoughtSignature`. SDKs decode its base64, so a seal of another vendor is encoded in base64 together with its mark.
+//! Carries reasoning seals in `thoughtSignature`. SDKs decode its base64, so another vendor's seal is base64-encoded together with its
+//! marker.
 
 use base64::{
     Engine as _,

@@ -1,4 +1,4 @@
-//! Where the texts are in the Gemini API.
+//! Locates the text fields of the Gemini API.
 
 use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 

@@ -1,4 +1,4 @@
-//! How to tell a model how hard to think.
+//! Translates the caller's reasoning settings into Gemini's thinking configuration.
 
 use bytes::BytesMut;
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! The API's token counts. The count of the candidates does not include thoughts.
+//! The API's token counts. The count of the candidates does not include reasoning tokens.
 
 use serde::Deserialize;
 

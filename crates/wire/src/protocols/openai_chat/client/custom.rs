@@ -1,4 +1,4 @@
-//! Calls of custom tools, which take a text, from upstreams that called functions instead.
+//! Converts an upstream's function calls back into calls of custom tools, which take plain text.
 
 use std::collections::BTreeMap;
 

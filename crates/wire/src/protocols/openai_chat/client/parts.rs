@@ -1,4 +1,4 @@
-//! The chunks that whole responses and chunks have in common.
+//! The parts that non-streamed responses and stream chunks have in common.
 
 use tidegate_json::Json;
 

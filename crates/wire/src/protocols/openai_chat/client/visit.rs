@@ -1,4 +1,4 @@
-//! Where the texts are in chat completions.
+//! Locates the text fields of chat completions.
 
 use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 

@@ -1,4 +1,4 @@
-//! A whole response.
+//! Writes a non-streamed response.
 
 use bytes::BytesMut;
 use tidegate_json::Json;

@@ -1,4 +1,4 @@
-//! A streamed response: chunks with chunks of text.
+//! Writes a streamed response as chunks of text.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 

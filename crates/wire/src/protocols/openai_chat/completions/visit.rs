@@ -1,4 +1,4 @@
-//! Where the texts are in legacy completions.
+//! Locates the text fields of legacy completions.
 
 use crate::model::visit::{Collector, Object, TextForm, TextRole};
 

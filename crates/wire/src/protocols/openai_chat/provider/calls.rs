@@ -1,4 +1,4 @@
-//! Calls of tools in the form that OpenAI's client libraries need: each has a number of its own, an id, a type, and arguments as text.
+//! Normalizes tool calls for OpenAI's client libraries: each call needs a unique index, an id, a type, and its arguments as a string.
 //!
 //! Hosts leave out one of these fields, give every call the number 0, write arguments as an object, or repeat id and name in each delta of a
 //! call, which the libraries would join.

@@ -1,7 +1,7 @@
 //! Splits a response or a chunk into deltas, for callers of other APIs.
 //!
-//! It is read after it was corrected for callers of chat completions: hosts differ in the names for thoughts, in how they number calls and in what
-//! they leave out, and it is enough if one place knows that.
+//! It is read after it was corrected for callers of chat completions: hosts differ in the field names for reasoning, in how they number
+//! calls and in what they leave out, and it is enough if one place knows that.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What a whole response and a chunk have in common: the fields at their top level, and how they are written with our identity.
+//! The top-level fields that a non-streamed response and a chunk share, and how they are rewritten with the gateway's identity.
 
 use bytes::BufMut;
 use smallvec::SmallVec;

@@ -1,4 +1,4 @@
-//! Chunks that need not be parsed.
+//! A fast path for stream chunks that need no parsing.
 //!
 //! Almost every chunk of a stream is the chunk before it with another text in the same place: content, reasoning, or a tool's arguments. So the
 //! reader remembers the bytes before and after the text, and what was written for that chunk. A chunk that matches both needs two comparisons, one

@@ -1,8 +1,8 @@
 //! The parts of earlier responses that callers send back, in the form that this vendor accepts.
 //!
-//! Clients append the message of a response to the conversation as it came, with fields that only its vendor or a gateway knows. The next turn may
-//! go to another vendor, and several of them answer an unknown field with 400. So fields that a vendor is known to refuse are removed, and
-//! thoughts are put into the field where the vendor reads them. Everything else in a message is forwarded as it came.
+//! Clients append the message of a response to the conversation as it came, with fields that only its vendor or a gateway knows. The next
+//! turn may go to another vendor, and several of them reject an unknown field with 400. So fields that a vendor is known to refuse are
+//! removed, and reasoning is put into the field where the vendor reads it. Everything else in a message is forwarded as it came.
 
 use serde::{Deserialize, de::IgnoredAny};
 use smallvec::SmallVec;

@@ -1,4 +1,4 @@
-//! How hard to think: translates the gateway's several spellings into that of the vendor.
+//! Translates the gateway's several forms of reasoning effort into the vendor's form.
 
 use smallvec::SmallVec;
 

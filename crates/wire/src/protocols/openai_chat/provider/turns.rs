@@ -1,4 +1,4 @@
-//! Conversations in which the user and the model alternate, for vendors that refuse all others.
+//! Makes user and assistant turns alternate, for vendors that reject any other conversation.
 
 use tidegate_json::{
     Edits,

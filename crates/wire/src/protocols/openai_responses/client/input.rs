@@ -1,7 +1,7 @@
 //! Reads the items of `input`, and writes them as the messages of a chat completion.
 //!
-//! In this API, a thought, a text and a call are separate items; in a chat completion they are one message of the assistant. So all items of the
-//! assistant that follow one another are joined, until somebody else speaks.
+//! In this API, reasoning, text and tool calls are separate items; in a chat completion they are one message of the assistant. So all items
+//! of the assistant that follow one another are joined, until somebody else speaks.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;

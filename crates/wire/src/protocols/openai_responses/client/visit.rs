@@ -1,4 +1,4 @@
-//! Where the texts are in the Responses API.
+//! Locates the text fields of the Responses API.
 
 use crate::model::visit::{Collector, Object, Signed, Signing, TextForm, TextRole};
 

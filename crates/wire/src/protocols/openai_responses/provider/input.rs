@@ -1,4 +1,4 @@
-//! Writes the conversation: messages, calls, their results and sealed thoughts, as one list of items.
+//! Writes the conversation as one list of items: messages, tool calls, their results and encrypted reasoning.
 
 use std::{borrow::Cow, collections::HashSet};
 

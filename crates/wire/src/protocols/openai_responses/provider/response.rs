@@ -1,4 +1,4 @@
-//! Reads a whole response.
+//! Reads a non-streamed response.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Where the texts are in the embeddings API. A response has none.
+//! Locates the text fields of the embeddings API. A response has none.
 
 use crate::model::visit::{Collector, Object, TextRole};
 

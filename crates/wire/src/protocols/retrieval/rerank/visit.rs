@@ -1,4 +1,4 @@
-//! Where the texts are in the rerank API.
+//! Locates the text fields of the rerank API.
 
 use crate::model::visit::{Collector, Node, Object, TextForm, TextRole};
 
