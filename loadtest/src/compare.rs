@@ -1,4 +1,4 @@
-//! The `compare` command: everything in one interleaved run, then tables, verdicts and an image.
+//! The `compare` command: measures everything in one interleaved run, then writes tables, verdicts and a chart.
 
 mod cases;
 mod certificate;

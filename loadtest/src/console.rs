@@ -1,4 +1,4 @@
-//! Words to the person who runs the tool: results on standard output, progress on standard error.
+//! Terminal output: results go to standard output, and progress to standard error.
 
 use std::io::Write;
 

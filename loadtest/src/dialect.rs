@@ -1,4 +1,4 @@
-//! The APIs that callers speak and that the mock answers in.
+//! The APIs that clients use and that the mock responds in.
 
 use crate::scenario::Scenario;
 

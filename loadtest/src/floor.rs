@@ -1,4 +1,4 @@
-//! The floor F: a relay of hyper and hyper-util's pooled client with no features.
+//! The baseline ("floor") F: a relay without features, built from hyper and hyper-util's pooled client.
 //!
 //! It shows what any gateway built on this stack pays before it does something useful. Every target that names F means `--model shared`.
 

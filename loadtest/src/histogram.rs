@@ -1,4 +1,4 @@
-//! Latency histograms: nanoseconds inside, microseconds outside.
+//! Latency histograms, which record nanoseconds and report microseconds.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Stopping on Ctrl-C and SIGTERM: long loops look here, return an error, and destructors end the processes they started.
+//! Handles Ctrl-C and SIGTERM. Long loops check for them here and return an error, and destructors stop the child processes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

@@ -1,4 +1,4 @@
-//! Targets on this machine only. A load generator that can be pointed at the world is a weapon.
+//! Restricts targets to this machine, so that the load generator cannot be used to attack other hosts.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 

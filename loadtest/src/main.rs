@@ -1,4 +1,4 @@
-//! Measures Tidegate from outside, next to programs that could be used in its place.
+//! Black-box benchmarks of Tidegate and of the programs that could replace it.
 //!
 //! One binary holds everything a measurement needs: the upstream (`mock`), two relays that mark what is possible (`floor`,
 //! `raw`), the load generator (`run`) and the whole comparison (`compare`). It runs Tidegate as a binary. Only `scale`, which plays

@@ -1,4 +1,4 @@
-//! The upstream: constant answers in four dialects, as cheap as they can be made.
+//! The mock upstream, which serves constant responses in 4 dialects as cheaply as possible.
 //!
 //! It parses the head, finds the model name in the body and writes bytes that were prepared before. It must never be the
 //! bottleneck, so it checks nothing and allocates little. Not a fake provider for tests of behaviour; that is `provider-sim`.

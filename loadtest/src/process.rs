@@ -1,4 +1,4 @@
-//! CPU time and memory of a process and everything below it, from the kernel's accounting in `/proc`.
+//! CPU time and memory of a process and its descendants, from the kernel's accounting in `/proc`.
 //!
 //! CPU per request is the steadiest figure on a small shared machine. It is user plus system time of all threads, of living
 //! descendants (nginx's workers) and of children already waited for. `stat` reports it in ticks of 10 ms, which is coarse at low

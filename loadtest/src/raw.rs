@@ -1,4 +1,4 @@
-//! A hand-written relay on tokio and httparse: what the machine allows when bytes are forwarded as they come.
+//! A minimal relay on tokio and httparse. It shows the machine's limit when bytes are forwarded unchanged.
 //!
 //! Heads are parsed only for the framing, bodies are never re-framed, upstream connections are pooled per thread. It has no
 //! features, checks nothing, and trusts both ends.

@@ -1,4 +1,4 @@
-//! Production size: simulated edges in 20 regions follow three real control nodes, and report health and usage. See `docs/scaling.md`.
+//! A production-scale test: simulated edges in 20 regions follow 3 real control nodes, and report health and usage. See `docs/scaling.md`.
 //!
 //! | file | job |
 //! |---|---|

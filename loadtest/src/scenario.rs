@@ -1,7 +1,7 @@
-//! What a mock answers, encoded in the name of the model.
+//! The mock's response scenario, encoded in the model name.
 //!
-//! Gateways forward the model name and little else, so one mock serves every scenario: the last segment of the name says what to
-//! answer. `bench/json` is one JSON object; `bench/sse-100-5` is a stream of 100 content chunks, one every 5 ms.
+//! Gateways forward the model name and little else, so one mock serves every scenario: the last segment of the name selects the response.
+//! `bench/json` is one JSON object; `bench/sse-100-5` is a stream of 100 content chunks, one every 5 ms.
 
 use std::fmt;
 use std::time::Duration;

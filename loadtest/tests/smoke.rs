@@ -1,4 +1,4 @@
-//! The binary against itself: mock, both floors and the raw relay, loaded for a moment over real sockets.
+//! Smoke tests of the binary against itself: a brief load over real sockets on the mock, both floors and the raw relay.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

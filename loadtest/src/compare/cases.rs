@@ -1,4 +1,5 @@
-//! Kinds of requests that stand for all that Tidegate serves, where a number of each is sent instead of measured for a time.
+//! Request types that represent all that Tidegate serves, for runs that send a fixed number of requests instead of running for a fixed
+//! time.
 
 use std::sync::Arc;
 use std::time::Duration;

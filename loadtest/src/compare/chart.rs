@@ -1,4 +1,4 @@
-//! An image of the main figures: panels of horizontal bars, medians with a whisker from least to greatest.
+//! A chart of the main figures: panels of horizontal bars that show medians, with whiskers from minimum to maximum.
 //!
 //! Written by hand as SVG, so that no drawing library is needed; it follows the reader's light or dark scheme.
 

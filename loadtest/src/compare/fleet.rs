@@ -1,4 +1,4 @@
-//! Who takes part: what each contender is, and how it is started.
+//! The contenders of a comparison, and how each is started.
 
 use std::cell::Cell;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Processes under test: started with their output in a file, ended with everything below them.
+//! Starts the processes under test with their output in a file, and stops them together with their descendants.
 
 use std::fs::File;
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! The scenario groups: which load goes to whom, in which order, and which numbers are kept.
+//! The scenario groups: which load each contender gets, in which order, and which figures are recorded.
 //!
 //! Within a scenario contenders take turns, round after round, so that a drift of the machine hits all of them alike.
 

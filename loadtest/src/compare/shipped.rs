@@ -1,8 +1,9 @@
-//! Building Tidegate as it is shipped: once to count which way requests take through the program, once more with that knowledge.
+//! Builds Tidegate as it is shipped, with profile-guided optimization (PGO): an instrumented build collects a profile, and a second build
+//! uses it.
 //!
-//! A request passes through some 300 KB of code, ten times what a core's first cache holds. The compiler cannot know which parts of it
-//! are taken; told by the counts, it puts those next to each other and the rest out of the way (profile-guided optimisation, chapter
-//! "Profile-guided Optimization" of the rustc book).
+//! A request runs through about 300 KB of code, 10 times the size of a core's L1 cache. The compiler cannot know which parts are hot. With
+//! the profile, it places those together and moves the rest out of the way (see the chapter "Profile-guided Optimization" of the rustc
+//! book).
 
 use std::cell::Cell;
 use std::ffi::OsString;

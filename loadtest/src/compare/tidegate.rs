@@ -1,4 +1,4 @@
-//! The configuration Tidegate is measured with: everything on.
+//! The configuration with which Tidegate is measured. All features are enabled.
 //!
 //! Key check, limits of the key and of its workspace, three endpoints behind three providers for every model, health, a journal of
 //! every generation, metrics on the operations port, an access log in a file. [`config`] is the only place that knows the file's format.

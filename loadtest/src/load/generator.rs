@@ -1,4 +1,4 @@
-//! One generator thread: its connections, the open loop's queue, and a watchman for streams that stopped.
+//! One generator thread: its connections, the open loop's queue, and a watchdog for stalled streams.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

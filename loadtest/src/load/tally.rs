@@ -1,4 +1,4 @@
-//! What the generator counts.
+//! The load generator's counters.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The same answers over HTTP/2, which is what an edge agrees on with a provider that offers it.
+//! Serves the mock's responses over HTTP/2, which an edge negotiates with any provider that offers it.
 
 use std::rc::Rc;
 

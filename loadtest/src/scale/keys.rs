@@ -1,5 +1,6 @@
-//! Many keys at once. The admin API commits one Raft entry per key, which takes hours for a million, so they are written into a backup instead.
-//! The control node verifies that file like any other.
+//! Creates API keys in bulk by writing them into a backup, which the control node verifies like any other.
+//!
+//! The admin API commits one Raft entry per key, which takes hours for a million.
 
 use anyhow::{Context, Result};
 use prost::Message;

@@ -1,4 +1,4 @@
-//! What a process asks of the kernel per request: system calls, switches of its threads, CPU time.
+//! Measures a process's kernel usage per request: system calls, context switches and CPU time.
 //!
 //! CPU time and switches come from one run without any tool, system calls from a second one under strace, which makes everything
 //! slower and is left out where it is not installed or not allowed to attach.
