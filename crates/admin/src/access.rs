@@ -29,7 +29,7 @@ impl Role {
     /// Every role.
     pub const ALL: [Role; 4] = [Role::Viewer, Role::Operator, Role::KeyAdmin, Role::SecretAdmin];
 
-    /// The name in configurations and answers.
+    /// The name in configurations and responses.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Viewer => "viewer",
