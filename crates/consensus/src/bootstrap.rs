@@ -261,7 +261,7 @@ impl Consensus {
 }
 
 impl Node {
-    /// Asks the node that answers at an address who it is.
+    /// Asks the node that responds at an address who it is.
     pub(crate) async fn identify(&self, address: &str) -> Result<v1::RaftIdentifyResponse, String> {
         let request = v1::RaftIdentifyRequest { uuid: Bytes::copy_from_slice(&self.instance.uuid.0) };
         let mut client = self.peer(address);

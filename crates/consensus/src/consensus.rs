@@ -35,7 +35,7 @@ pub struct Committed {
     pub index: u64,
     /// The term of the leader that proposed it.
     pub term: u64,
-    /// What the application answered.
+    /// The application's response.
     pub response: Bytes,
 }
 
@@ -149,7 +149,7 @@ impl Consensus {
         let running = self.node.running().ok_or_else(|| ReadError::Stopped(self.node.why_not()))?;
         let mut status = self.node.status.subscribe();
         // Both branches are cancel-safe: one only reads, the other waits for a state that lasts. The second one is needed because the leader still
-        // answers a node that has stopped or was removed, which would then wait for entries that it no longer applies.
+        // responds to a node that has stopped or was removed, which would then wait for entries that it no longer applies.
         tokio::select! {
             reached = self.reach(&running) => reached,
             _ = status.wait_for(|status| matches!(status.role, Role::Removed | Role::Stopped)) => Err(ReadError::Stopped(self.node.why_not())),
@@ -236,8 +236,8 @@ impl Consensus {
         self.member()?.promote(id, None, CATCH_UP).await
     }
 
-    /// Removes a member. A leader that is to remove itself hands over first and answers `NotLeader` with its successor; ask that one again. The
-    /// caller has to stop the process of the member.
+    /// Removes a member. A leader that is to remove itself hands over first and returns `NotLeader` with its successor; ask that one again.
+    /// The caller has to stop the process of the member.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -306,7 +306,7 @@ impl Consensus {
     }
 
     /// Whether a member implements the `Names` call of the Raft service, which tells apart the two releases that report no feature level.
-    /// `None` when it does not answer.
+    /// `None` when it does not respond.
     pub async fn implements_names(&self, member: u64) -> Option<bool> {
         crate::departure::implements_names(&*self.node.running()?, member).await
     }

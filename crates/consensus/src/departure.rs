@@ -74,7 +74,7 @@ async fn let_go(node: &Node, running: &Running, members: &[Seen], after: Duratio
     }
 }
 
-/// Whether a node names the member. `None` when it does not answer, or cannot tell.
+/// Whether a node names the member. `None` when it does not respond, or cannot tell.
 async fn ask(node: &Node, running: &Running, neighbour: u64, member: u64) -> Option<bool> {
     if neighbour == running.own.sender {
         return names(node, running, member).await;
@@ -82,11 +82,11 @@ async fn ask(node: &Node, running: &Running, neighbour: u64, member: u64) -> Opt
     let instance = running.member(neighbour)?.instance;
     let mut client = running.links.client(neighbour, &instance, Lane::Urgent);
     let request = RaftNamesRequest { hello: Some(running.links.hello(neighbour)), member };
-    // A version that does not know the question answers with an error: then nobody leaves.
+    // A version that does not know the question responds with an error: then nobody leaves.
     tokio::time::timeout(RESPONSE_TIMEOUT, client.names(request)).await.ok()?.ok()?.into_inner().named
 }
 
-/// Whether a member implements the `Names` call. `None` when it does not answer.
+/// Whether a member implements the `Names` call. `None` when it does not respond.
 pub(crate) async fn implements_names(running: &Running, member: u64) -> Option<bool> {
     let instance = running.member(member)?.instance;
     let mut client = running.links.client(member, &instance, Lane::Urgent);

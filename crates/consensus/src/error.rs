@@ -41,7 +41,7 @@ pub enum ReadError {
     /// No leader could confirm that it still leads.
     #[error("no leader has confirmed the read: {0}")]
     NoLeader(String),
-    /// The leader answered, but this node has not caught up in time.
+    /// The leader responded, but this node has not caught up in time.
     #[error("this node has applied index {applied} of {wanted}")]
     Behind {
         /// What this node has.

@@ -11,7 +11,7 @@ pub(crate) enum Bug {
     DoubleApply,
     /// Installs a snapshot whose digest does not match.
     SnapshotWithoutDigest,
-    /// Counts a follower for the quorum that has not answered.
+    /// Counts a follower for the quorum that has not responded.
     #[cfg_attr(not(test), expect(dead_code, reason = "lives in the transport of the simulator"))]
     WrongQuorum,
 }

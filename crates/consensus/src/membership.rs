@@ -147,8 +147,8 @@ impl Running {
         }
     }
 
-    /// The voters to lead next, the best first: those that have answered lately, of these those with most of the log, and of these those in
-    /// the first preferred region.
+    /// The voters to lead next, the best first: those that have responded lately, of these those with most of the log, and of these those
+    /// in the first preferred region.
     fn successors(&self, metrics: &RaftMetrics<Tokio>) -> Vec<u64> {
         let membership = metrics.membership_config.membership();
         let matched = |id: &u64| metrics.replication.as_ref().and_then(|replication| replication.get(id)).copied().flatten();
@@ -294,7 +294,7 @@ const PROMOTION: Duration = Duration::from_secs(10);
 const CHANGE: Duration = Duration::from_secs(15);
 /// Within how many heartbeats a successor takes over. It needs three round trips, each at most two thirds of a heartbeat, and two flushes.
 const TURN: u32 = 4;
-/// Within how many heartbeats a live voter has answered.
+/// Within how many heartbeats a live voter has responded.
 const LATELY: u32 = 4;
 /// Timeout with all successors: after that the ordinary election has begun anyway.
 const TRANSFER: Duration = Duration::from_secs(5);

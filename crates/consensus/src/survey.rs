@@ -72,7 +72,7 @@ impl Running {
         for (voter, response) in measured {
             let (sample, row) = response.unzip();
             survey.own.entry(voter).or_default().push(sample);
-            // The earlier measurements of a voter that does not answer are dropped, because they are too old.
+            // The earlier measurements of a voter that does not respond are dropped, because they are too old.
             survey.reported.insert(voter, row.unwrap_or_default());
         }
     }

@@ -27,7 +27,7 @@ async fn longest_gap(hosts: &Mutex<Vec<Consensus>>, done: &std::sync::atomic::At
     longest.max(last.elapsed())
 }
 
-/// Reads again and again. Gives how long the last read took, which the node has not answered because it stops.
+/// Reads again and again. Gives how long the last read took, which the node has not completed because it stops.
 async fn read_until_it_stops(node: Consensus) -> Duration {
     loop {
         let asked = Instant::now();

@@ -51,7 +51,7 @@ pub(crate) struct LogDatabase {
 impl LogDatabase {
     /// Opens or creates the log and checks every page and record in it. `tail_entries` and `tail_bytes` bound what is kept for the cache.
     pub(crate) fn open(backend: impl StorageBackend, tail_entries: usize, tail_bytes: usize) -> io::Result<(Self, Found)> {
-        // The library answers most damage with an error and some with a panic; for us both are a file that is not to be used.
+        // The library reports most damage with an error and some with a panic; for us both are a file that is not to be used.
         let opened = catch_unwind(AssertUnwindSafe(|| {
             let database = Database::builder()
                 .set_cache_size(CACHE)

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::links::Lane;
 
-/// How one member has answered lately.
+/// How one member has responded lately.
 #[derive(Debug, Default)]
 pub(super) struct Contact {
     silence: Option<Silence>,
@@ -18,7 +18,7 @@ struct Silence {
     since: Instant,
     /// The silence has been logged.
     logged: bool,
-    /// The last failure on each lane that has not answered since.
+    /// The last failure on each lane that has not responded since.
     failing: Vec<(Lane, Instant)>,
 }
 
@@ -36,7 +36,7 @@ impl Contact {
         Some(silent)
     }
 
-    /// Notes that a call was answered. Returns how long the member was silent, when its return is to be logged now.
+    /// Notes that a call got a response. Returns how long the member was silent, when its return is to be logged now.
     pub(super) fn record_response(&mut self, lane: Lane, now: Instant, timeout: Duration) -> Option<Duration> {
         let silence = self.silence.as_mut()?;
         // A lane that is in use and fails is tried again all the time. A lane that was not tried lately is no longer in use: this node may have led

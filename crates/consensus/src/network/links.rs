@@ -43,7 +43,7 @@ struct Shared {
     dial: Arc<dyn Dial>,
     timing: Timing,
     links: Mutex<HashMap<(u64, Lane), Link>>,
-    /// Whether each node answers, by its id.
+    /// Whether each node responds, by its id.
     contacts: Mutex<HashMap<u64, Contact>>,
     /// Snapshots on their way at the same time.
     snapshots: Semaphore,
@@ -57,7 +57,7 @@ pub(crate) type QuorumAge = Box<dyn Fn() -> Option<u64> + Send + Sync>;
 struct Link {
     node: Instance,
     channel: Channel,
-    /// Calls in a row that were not answered in time.
+    /// Calls in a row that got no response in time.
     timeouts: u32,
 }
 
@@ -159,7 +159,7 @@ impl Links {
     pub(crate) fn error(&self, target: u64, lane: Lane, status: &Status) -> RPCError<Tokio> {
         self.report(target, lane, Outcome::Failed(status.message()));
         match status.code() {
-            // The node is away, or another one has answered: trying again at once does not help.
+            // The node is away, or another one has responded: trying again at once does not help.
             Code::Unavailable | Code::FailedPrecondition | Code::PermissionDenied | Code::Unauthenticated => {
                 RPCError::Unreachable(Unreachable::from_string(status.message()))
             }

@@ -18,7 +18,7 @@ pub(crate) enum Operation {
     Delete,
 }
 
-/// What a register answers: what it held before, and whether it was changed.
+/// A register's response: what it held before, and whether it was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct CommandResult {
     pub(crate) before: Option<u64>,

@@ -124,7 +124,7 @@ impl RaftNetworkV2<Sim> for Link {
         Box::pin(async move {
             let connected = this.there().await;
             if on(Bug::WrongQuorum) && connected.is_none() {
-                // A node that does not answer counts as one that has agreed.
+                // A node that does not respond counts as one that has agreed.
                 let agreed = input.map(|request| Ok(Ok(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))));
                 return Ok(agreed.boxed());
             }
