@@ -159,7 +159,7 @@ impl Admin {
         Upgrades::new(self.parts.proposer.clone(), self.parts.published.clone(), self.parts.edges.clone())
     }
 
-    /// The state that a read may answer from.
+    /// The state that a read may be served from.
     async fn read(&self, consistency: Consistency) -> Result<Arc<State>, AdminError> {
         if let Some(index) = consistency.min_index
             && timeout(MIN_INDEX_TIMEOUT, self.parts.published.reached(index)).await.is_err()

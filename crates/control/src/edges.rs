@@ -37,17 +37,17 @@ pub struct Edges {
     discovered: Discovered,
 }
 
-/// Edges of all nodes that answered.
+/// Edges of all nodes that responded.
 #[derive(Debug, Default)]
 pub struct Gathered {
     /// By name.
     pub edges: Vec<EdgeStatus>,
-    /// Edges that have followed a node within the last day, did not say that they stop, and now follow none of the nodes that answered. Each with its
-    /// last known status.
+    /// Edges that have followed a node within the last day, did not say that they stop, and now follow none of the nodes that responded.
+    /// Each with its last known status.
     pub lost: Vec<EdgeStatus>,
     /// Names of control nodes that did not respond: their edges are not among `edges`.
     pub unreachable: Vec<String>,
-    /// The other control nodes that answered, by node id, with the highest feature level that each reports.
+    /// The other control nodes that responded, by node id, with the highest feature level that each reports.
     pub node_levels: BTreeMap<u64, Option<FeatureLevel>>,
     /// Whether the disks of the other nodes were nearly full when they last responded, by node id. Nodes before 0.3.0 do not say.
     pub disks_full: BTreeMap<u64, bool>,
@@ -62,7 +62,7 @@ pub struct Confirmed {
     pub missing: Vec<EdgeStatus>,
     /// Edges that were lost before they had.
     pub lost: Vec<EdgeStatus>,
-    /// Names of control nodes that did not answer.
+    /// Names of control nodes that did not respond.
     pub unreachable: Vec<String>,
 }
 

@@ -323,7 +323,7 @@ impl Node {
         for unfinished in [closed.0, closed.1].into_iter().filter_map(Result::err) {
             tracing::warn!(%unfinished, "some tasks had to be cut off");
         }
-        // The result does not matter: these tasks only answer probes.
+        // The result does not matter: these tasks only respond to probes.
         let _ = self.operations.close(Duration::from_secs(1)).await;
     }
 }

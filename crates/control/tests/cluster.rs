@@ -453,7 +453,7 @@ fn read_limits(kind: Kind, body: &[u8]) -> Declared {
     }
 }
 
-/// What the node that leads answers to one report of a region; asked of every node until one does.
+/// The leader's response to one report of a region; asked of every node until one responds.
 async fn share(nodes: &[Node], region: &str, limit: &LimitName, report: ShareReport) -> ShareAssign {
     let reports = ShareReports {
         region: region.into(),
@@ -539,7 +539,7 @@ async fn what_regions_were_allocated_and_hold_outlives_the_leader_and_reports_co
     assert!(kept.sequence > held.sequence, "newer than what the leader before told");
     let other = share(&nodes, "us", &rate, ShareReport { id: 301, demand: 10_000, ..ShareReport::default() }).await;
     assert_eq!(other.amount, 30, "its floor");
-    // Money that was lent stays lent.
+    // Money that was allocated stays allocated.
     let greedy = ShareReport { id: 302, demand: 1, wanted: 100 * BUDGET, ..ShareReport::default() };
     let rest = loop {
         let share = share(&nodes, "us", &budget, greedy.clone()).await;

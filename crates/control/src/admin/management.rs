@@ -53,7 +53,7 @@ struct Done {
 }
 
 impl Admin {
-    /// Answers a request that a management key sent through the edge `through`.
+    /// Handles a request that a management key sent through the edge `through`.
     pub(crate) async fn manage(&self, through: &str, asked: ManageRequest) -> ManageReply {
         let (operation, actor) = (asked.operation(), asked.public_id.clone());
         let outcome = self.managed(through, asked).await;
@@ -231,7 +231,7 @@ impl Managing<'_> {
         keys.filter_map(|(_, resource)| Key::decode(resource.body.clone()).ok()).filter(|key| self.reach.covers(key))
     }
 
-    /// The key that the request names. A key that this management key does not reach is answered as one that does not exist.
+    /// The key that the request names. A key that this management key does not reach is treated as one that does not exist.
     fn found(&self) -> Result<Key, AdminError> {
         let handle = &self.asked.handle;
         let by_id = self.state.get(Kind::Key, handle).and_then(|resource| Key::decode(resource.body.clone()).ok());

@@ -69,7 +69,7 @@ pub struct SyncParts {
     pub take_shares: TakeShares,
     /// See [`Staleness`].
     pub staleness: Staleness,
-    /// Answers what management keys ask through edges.
+    /// Handles the requests that management keys send through edges.
     pub admin: Admin,
     /// Bounds.
     pub limits: SyncLimits,

@@ -35,7 +35,7 @@ pub(super) struct EndpointState {
     probes: Probes,
     /// Its last responses to edges that trust themselves.
     responses: RecentResponses,
-    /// Whether its host answered an edge that asked it after the last of these responses.
+    /// Whether its host responded to an edge that asked it after the last of these responses.
     pub(super) host_answers: Option<bool>,
     /// The last observations, without those that [`EndpointState::observed`] adds because they are known at any time.
     seen_by: Observations,
@@ -449,7 +449,7 @@ pub(super) fn permille(ratio: f64) -> u32 {
 pub(super) const WINDOWS: usize = SHORTER.len() + 1;
 /// Edges say once a second that a breaker is open.
 const OPENING_LIFETIME: Duration = Duration::from_secs(3);
-/// An edge counts as a user of an endpoint for this long after its last report about it: as long as answers count.
+/// An edge counts as a user of an endpoint for this long after its last report about it: as long as responses count.
 const USED_LATELY: Duration = Duration::from_secs(60);
 /// An edge that did not use an endpoint for this long is not offered a token first.
 const REPORTER_FORGOTTEN: Duration = Duration::from_secs(600);

@@ -91,14 +91,14 @@ impl Guests {
         forwards
     }
 
-    /// The host has answered.
+    /// The host has responded.
     pub(super) fn heard(&mut self, region: &str, host: &str, number: u64) {
         if let Some(region) = self.regions.get_mut(region).filter(|region| region.host.as_deref() == Some(host)) {
             region.heard = number;
         }
     }
 
-    /// The host has not answered: the next node of the region is asked.
+    /// The host has not responded: the next node of the region is asked.
     pub(super) fn failed(&mut self, region: &str, host: &str, nodes: &[String]) {
         if let Some(region) = self.regions.get_mut(region).filter(|region| region.host.as_deref() == Some(host)) {
             let next = nodes.iter().position(|node| node == host).map_or(0, |at| (at + 1) % nodes.len());

@@ -56,7 +56,7 @@ impl CountRing {
         Some(sum)
     }
 
-    /// The sums of the [`SHORTER`] windows.
+    /// The totals of the [`SHORTER`] windows.
     pub(super) fn shorter(&self, now: Timestamp) -> [Counts; SHORTER.len()] {
         let (quarter, second) = (quarter_of(now), second_of(now));
         let mut sums = [Counts::default(); SHORTER.len()];

@@ -286,7 +286,7 @@ impl Follower {
         }
     }
 
-    /// Counts what it says its callers were answered.
+    /// Counts the responses that it reports having sent to callers.
     pub(crate) fn record_counts(&self, responses: RequestCounts, now_ms: u64) {
         let mut progress = self.progress.lock();
         progress.heard_ms = now_ms;
@@ -359,5 +359,5 @@ pub(crate) enum Ends {
 
 /// Assignments that wait for an edge that does not read.
 const SHARES_WAITING: usize = 2_000;
-/// Answers that wait for an edge that does not read.
+/// Responses that wait for an edge that does not read.
 const MAX_QUEUED_RESPONSES: usize = 16;

@@ -14,9 +14,9 @@ pub(super) struct ShareMetrics {
 /// What became of an edge's reports.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Passed {
-    /// Home answered.
+    /// The leader responded.
     Responded,
-    /// Nobody leads, or the leader did not answer; the edge reports again.
+    /// Nobody leads, or the leader did not respond; the edge reports again.
     NoResponse,
     /// Too many were on their way.
     Dropped,

@@ -50,7 +50,7 @@ pub struct ShareService {
 
 struct Inner {
     parts: ShareParts,
-    /// The books of the term that this node leads in.
+    /// The ledger of the term that this node leads in.
     table: Mutex<Option<(u64, ShareTable)>>,
     on_their_way: Arc<Semaphore>,
     metrics: ShareMetrics,
@@ -67,7 +67,7 @@ impl ShareService {
         Ok(Self { inner: Arc::new(Inner { parts, table: Mutex::new(None), on_their_way, metrics }) })
     }
 
-    /// Starts the task that keeps the books while this node leads, and gets grants agreed on. It ends with the stop of the tasks.
+    /// Starts the task that keeps the ledger while this node leads, and gets grants agreed on. It ends with the stop of the tasks.
     pub fn start(&self) {
         let inner = Arc::clone(&self.inner);
         let shutdown = inner.parts.tasks.shutdown().clone();
@@ -136,8 +136,8 @@ impl Inner {
         }
     }
 
-    /// The response of this node, if it leads, its books are open, and a quorum has said so lately. The status is read now, after the report came. An
-    /// assignment's lease runs from when the report was sent, which is earlier than this check.
+    /// The response of this node, if it leads, its ledger is open, and a quorum has said so lately. The status is read now, after the
+    /// report came. An assignment's lease runs from when the report was sent, which is earlier than this check.
     fn respond(&self, reports: &ShareReports) -> Option<Assign> {
         let status = self.parts.proposer.agreement().status();
         if !leads(&status, self.parts.lease) {
@@ -152,7 +152,7 @@ impl Inner {
         Some(table.report(&self.parts.published.load(), &Reporter::of(reports), &reports.reports, now, unix_us))
     }
 
-    /// Opens the books of a new term, closes them when this node does not lead, and gets grants agreed on.
+    /// Opens the ledger of a new term, closes it when this node does not lead, and gets grants agreed on.
     async fn lead(&self) {
         let status = self.parts.proposer.agreement().status();
         if status.role != RaftRole::Leader {
@@ -181,7 +181,7 @@ impl Inner {
 
     /// A new leader begins with everything that was agreed before it.
     async fn open(&self, status: &RaftStatus) {
-        // The time of the books begins now. When the barrier has passed, all grants of the previous leader are applied.
+        // The time of the ledger begins now. When the barrier has passed, all grants of the previous leader are applied.
         let now = self.parts.clock.micros();
         if let Err(error) = self.parts.proposer.agreement().read_barrier().await {
             return tracing::debug!(%error, "the ledger of global limits is waiting for the replicated state");
@@ -225,7 +225,7 @@ impl Shares for ShareService {
     }
 }
 
-/// At most four entries a second, and none while nothing is lent.
+/// At most four entries a second, and none while nothing is allocated.
 const TICK: Duration = Duration::from_millis(250);
 /// Longer than the longest round trip between regions; the edge has reported again by then.
 const TIMEOUT: Duration = Duration::from_secs(1);

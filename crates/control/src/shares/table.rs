@@ -21,7 +21,7 @@ pub struct Reporter {
     edge: Arc<str>,
 }
 
-/// The books of one term.
+/// The ledger of one term.
 pub struct ShareTable {
     read: ReadLimits,
     sequence: u64,
@@ -49,7 +49,7 @@ impl Reporter {
 }
 
 impl ShareTable {
-    /// Empty books for a term that this node began to lead at `now`; the previous leader may have continued for `overlap`.
+    /// An empty ledger for a term that this node began to lead at `now`; the previous leader may have continued for `overlap`.
     pub fn new(read: ReadLimits, term: u64, overlap: Micros, now: Micros) -> Self {
         Self {
             read,
@@ -64,7 +64,7 @@ impl ShareTable {
         }
     }
 
-    /// Takes reports in and answers them.
+    /// Receives reports and responds to them.
     pub fn report(&mut self, state: &State, who: &Reporter, reports: &[ShareReport], now: Micros, unix_us: u64) -> Assign {
         self.sweep(now);
         let regions = self.regions(state);
@@ -219,7 +219,7 @@ fn is_current(period: &Period, limit: &Limit, unix_us: u64) -> bool {
     *period == true_one && near
 }
 
-/// As many limits in use at once as a leader keeps books for; about 1 KiB each.
+/// As many limits in use at once as a leader tracks; about 1 KiB each.
 const MOST_LIMITS: usize = 200_000;
 /// The most reports of one edge at once.
 const MOST_REPORTS: usize = tidegate_quota::MOST_REPORTS;

@@ -9,7 +9,7 @@ use tidegate_proto::v1::ChangeRecord;
 
 use super::Id;
 
-/// Ids that are remembered; older ones are answered by a snapshot. 20,000 are hours of a busy control plane, and about 1 MiB.
+/// Ids that are remembered; older ones get a snapshot. 20,000 are hours of a busy control plane, and about 1 MiB.
 pub const REMEMBERED_CHANGES: usize = 20_000;
 
 /// Digests of both sides after an entry.

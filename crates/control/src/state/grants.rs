@@ -39,7 +39,7 @@ impl Grants {
         self.by_budget.len()
     }
 
-    /// Whether nothing is lent.
+    /// Whether nothing is allocated.
     pub fn is_empty(&self) -> bool {
         self.by_budget.is_empty()
     }
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(grants.of(&name).collect::<Vec<_>>(), [("eu", 60), ("us", 40)]);
         grants.apply(&GrantBatch { grants: vec![grant("eu", 10), grant("us", 95)] }, 2_000);
         assert_eq!((grants.total(&name, "eu"), grants.total(&name, "us")), (10, 90));
-        // A budget that was lowered below what is lent takes nothing back, and lends no more.
+        // A budget that was lowered below what is allocated takes nothing back, and allocates no more.
         grants.apply(&GrantBatch { grants: vec![Grant { amount: 50, ..grant("us", 99) }] }, 3_000);
         assert_eq!(grants.total(&name, "us"), 90);
     }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use imbl::{OrdMap, Vector};
 use tidegate_proto::v1::{AnsweredRequest, Reply};
 
-/// Answers that are kept.
+/// Responses that are kept.
 pub const REQUESTS_KEPT: usize = 10_000;
 
-/// Answers by request id, and their age.
+/// Responses by request id, and their age.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Requests {
     responses: OrdMap<Arc<str>, Arc<AnsweredRequest>>,

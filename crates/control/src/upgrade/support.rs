@@ -17,7 +17,7 @@ pub(super) struct Support {
 pub(super) struct NodeSupport {
     pub(super) id: u64,
     pub(super) name: String,
-    /// `None` when the node did not answer.
+    /// `None` when the node did not respond.
     pub(super) level: Option<FeatureLevel>,
 }
 
@@ -75,7 +75,7 @@ const NAMED_EDGES: usize = 5;
 mod tests {
     use super::*;
 
-    /// Levels as on the wire: 0 is a node that does not answer, or an edge that reports none.
+    /// Levels as on the wire: 0 is a node that does not respond, or an edge that reports none.
     fn support(nodes: &[u32], edges: &[u32]) -> Support {
         let node = |(id, level): (u64, &u32)| NodeSupport { id, name: format!("c{id}"), level: FeatureLevel::new(*level) };
         let edge = |(at, level): (usize, &u32)| EdgeStatus {

@@ -354,7 +354,7 @@ impl World {
         let cells = batch.regions.iter().map(|region| region.cells.len()).sum();
         self.entries.push(Entry { at_ms: self.now_ms, bytes: prost::Message::encoded_len(&batch), cells });
         self.proposing = true;
-        // A quorum answers after one round trip; the disk takes a few milliseconds.
+        // A quorum responds after one round trip; the disk takes a few milliseconds.
         let commit = if self.shape.regions > 1 { 2 * self.shape.far_ms + 5 } else { 2 * self.shape.near_ms + 5 };
         let leader_ms = UNIX_MS + self.now_ms;
         self.post(commit, Event::Committed(batch, leader_ms));

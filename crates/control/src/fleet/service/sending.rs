@@ -30,7 +30,7 @@ impl Inner {
         join_all(calls).await;
     }
 
-    /// Passes on what edges of other regions said, and tells them what their regions answer.
+    /// Passes on what edges of other regions said, and tells them their regions' responses.
     pub(super) async fn pass_on(&self, clients: &mut Clients) {
         let forwards = self.guests.lock().forwards(self.node_id, |region| (self.peers.nodes_of)(region), self.now());
         let calls = forwards.into_iter().map(|Forward { region, host, others, exchange }| {
@@ -38,7 +38,7 @@ impl Inner {
                 let (mut client, exchange) = (clients.get(&host, &self.peers.dial), exchange.clone());
                 async move { client.exchange(exchange).await }
             };
-            // Only the host answers for the guests.
+            // Only the host responds for the guests.
             let without_guests = FleetExchange { guests: Vec::new(), ..exchange };
             let to_others: Vec<_> = others.iter().map(|address| (clients.get(address, &self.peers.dial), without_guests.clone())).collect();
             async move {

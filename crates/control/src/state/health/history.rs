@@ -41,7 +41,7 @@ pub struct UptimeCounts {
     pub ok: u64,
     /// Failed.
     pub failed: u64,
-    /// Seconds in which it answered.
+    /// Seconds in which it responded.
     pub up: u64,
     /// Seconds in which a request had no fair chance.
     pub down: u64,
