@@ -29,7 +29,7 @@ pub(crate) const ERRORS_PATH: &str = "/docs/errors";
 /// In a message, this comes before the words of an external service, which may repeat the prompt and are not kept.
 pub(crate) const QUOTE: &str = ". Its service says: ";
 
-/// Why a request was not answered as asked.
+/// Why a request was not served as asked.
 #[derive(Debug)]
 pub(crate) enum EdgeError {
     /// No acceptable key.
@@ -47,7 +47,7 @@ pub(crate) enum EdgeError {
     NoSuchRoute {
         method: String,
         path: String,
-        /// The path that answers, if only the version is wrong.
+        /// The correct path, if only the version is wrong.
         meant: Option<String>,
     },
     /// An SDK knows the path, and this gateway does not have it.
@@ -105,7 +105,7 @@ pub(crate) enum EdgeError {
         reason: &'static str,
         message: String,
     },
-    /// The ledger's sums cannot be read at the moment.
+    /// The ledger's usage totals cannot be read at the moment.
     TotalsUnavailable,
     /// Nothing may serve the request.
     NoRoute {
@@ -404,5 +404,5 @@ fn listed(models: &[String]) -> String {
 
 /// An edge that lost the control plane tries to find it again every few seconds.
 const UNDECIDED_WAIT: Duration = Duration::from_secs(5);
-/// The store of sums is usually back by then.
+/// The store of usage totals is usually back by then.
 const TOTALS_RETRY: Duration = Duration::from_secs(2);

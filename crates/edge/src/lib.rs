@@ -16,7 +16,7 @@
 //! | `mcp` | the MCP gateway |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
 //! | `providers` | tokens, discovery, probes and webhooks, outside of requests |
-//! | `pipeline` | one request, from its admission to the end of its answer |
+//! | `pipeline` | one request, from its admission to the end of its response |
 //! | `records` | what is kept of requests that have ended |
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |

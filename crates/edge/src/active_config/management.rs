@@ -67,7 +67,7 @@ impl Management {
     /// Asks the control node. When it has changed something, returns once this edge has taken that in, or after two seconds.
     ///
     /// # Errors
-    /// When no control node answers.
+    /// When no control node responds.
     pub(crate) async fn ask(&self, request: ManageRequest) -> Result<ManageReply, ManageError> {
         self.follows()?;
         let channel = self.channel.load_full().ok_or(ManageError::Away)?;

@@ -23,7 +23,7 @@ impl Sample {
 
 /// Microseconds: two responses a second. The rate of bad calls needs a few hundred in two hours, and what is sampled holds a copy of its tools.
 const INTERVAL: u64 = 500_000;
-/// Answers at once, so that an endpoint with little traffic has all of them judged.
+/// Burst size in responses, so that an endpoint with little traffic has all of them judged.
 const BURST: u64 = 20;
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ impl Service for Worker {
     }
 }
 
-/// Answers one request; errors end here.
+/// Handles one request; errors end here.
 pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mut request: Request) -> Reply {
     let shared = &worker.shared;
     let called = detect_api::api_of(&request.head);
@@ -120,7 +120,7 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let from_a_page = request.head.fields.get("origin").is_some();
     let mut reply =
         respond(worker, connection, arrived, request).await.unwrap_or_else(|error| refusal(shared, called, &error, &id, created_ms));
-    // Not where callers need no key: there, any web page that somebody visits could read answers.
+    // Not where callers need no key: there, any web page that somebody visits could read responses.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
         reply.headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED));
@@ -265,7 +265,7 @@ fn find<'a>(method: &Method, path: &str, below: &'a str) -> Result<(Action, Vec<
     }
 }
 
-/// The methods that a path answers; `None` when there is no such path.
+/// The methods that a path accepts; `None` when there is no such path.
 fn allowed(path: &str) -> Option<&'static str> {
     let has = |method| ROUTES.iter().any(|route| route.method == method && matched(route.path, path).is_some());
     match (has(Method::GET), has(Method::POST), has(Method::PATCH)) {
@@ -291,7 +291,7 @@ fn no_route(method: &Method, path: &str) -> EdgeError {
     }
 }
 
-/// The path that answers, where only the version is wrong: clients add it to a base address that has it already, or to one that lacks it.
+/// The correct path, where only the version is wrong: clients add it to a base address that has it already, or to one that lacks it.
 fn meant(path: &str) -> Option<String> {
     let mut rest = path.trim_end_matches('/');
     while let Some(shorter) = ["/api", "/v1"].iter().find_map(|prefix| rest.strip_prefix(prefix).filter(|rest| rest.starts_with('/'))) {
@@ -300,8 +300,8 @@ fn meant(path: &str) -> Option<String> {
     allowed(rest).map(|_| format!("/v1{rest}"))
 }
 
-/// Public answers need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is wrong, it
-/// answers all the same.
+/// Public routes need no key, but a wrong key is refused: people test their keys this way. While the edge cannot tell whether a key is
+/// wrong, it responds anyway.
 fn check_key(reading: &Reading<'_>) -> Result<Option<Arc<Caller>>, EdgeError> {
     match authenticate(reading.shared, reading.connection, reading.fields, reading.now()) {
         Ok(caller) => Ok(Some(caller)),

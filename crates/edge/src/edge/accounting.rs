@@ -77,10 +77,10 @@ impl Accounting {
         settling.spawn("quota", async move { gate_worker.run(stopped.requested()).await });
         if remote {
             // Only a store that outlived the process still has reservations. The counters of a store in this process are new, and restored from
-            // sums that include what an earlier process left.
+            // usage totals that include what an earlier process left.
             let mut left = unfinished.settlements().collect::<Vec<_>>();
-            // Settled before counters are raised to those sums, and before the sums are passed on: later, it could count twice. A store that is
-            // away does not hold up the start.
+            // Settled before counters are raised to those usage totals, and before the usage totals are passed on: later, it could count
+            // twice. A store that is away does not hold up the start.
             let settled = tokio::time::timeout(SETTLED_AT_START, settle_all(&gate, &mut left)).await;
             if !matches!(settled, Ok(Ok(()))) {
                 settling.spawn("settle-unfinished", settle_unfinished(Arc::clone(&gate), left));
@@ -130,7 +130,8 @@ fn reporting(config: &EdgeConfig, edge: &str, level: &Arc<ClusterLevel>) -> Repo
     }
 }
 
-/// Settles what an earlier process left with the store that outlived it; retries until the store answers, or the reservations have expired.
+/// Settles what an earlier process left with the store that outlived it; retries until the store responds, or the reservations have
+/// expired.
 async fn settle_unfinished(gate: Arc<Gate>, mut left: Vec<Settlement>) {
     for _ in 0..UNFINISHED_TRIES {
         match settle_all(&gate, &mut left).await {

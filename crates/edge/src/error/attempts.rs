@@ -97,7 +97,7 @@ impl FailedAttempts {
 impl FailedAttempts {
     pub(super) fn fault(&self, raw: bool) -> Fault {
         let Some(last) = self.tried.last() else { return self.nothing_tried() };
-        // If a provider of this model refused the request itself, the caller learns that, whatever another provider answered.
+        // If a provider of this model refused the request itself, the caller learns that, whatever another provider returned.
         let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());
         let last = refused.filter(|_| !self.is_final).unwrap_or(last);
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();

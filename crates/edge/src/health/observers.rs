@@ -47,7 +47,7 @@ impl Observers {
         }
     }
 
-    /// Notes whether the host of an endpoint that gets no requests answers.
+    /// Notes whether the host of an endpoint that gets no requests responds.
     pub(crate) fn host_probed(&self, endpoint: EndpointId, is_reachable: bool) {
         if let Some(observer) = self.known.lock().get_mut(&endpoint) {
             observer.host_probed(is_reachable);

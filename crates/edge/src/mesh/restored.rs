@@ -92,7 +92,7 @@ impl Counters {
         let spent = Spent { own: &shared.ledger.shared_totals(), region: shared.totals.region(), retention, state: &state, probing, users };
         let (gate, now) = (shared.quotas.gate(), shared.clock.unix_micros());
         let (mut due, mut restored) = budgets(&keys, &spent, &self.restored, now);
-        // What these sums include must be settled with the store first, or it would count twice.
+        // What these usage totals include must be settled with the store first, or it would count twice.
         let settled = if after_a_loss { gate.all_settled_after_loss(SETTLED_WITHIN).await } else { gate.all_settled(SETTLED_WITHIN).await };
         let is_everything = self.restored.is_empty();
         let lacked_mesh = std::mem::take(&mut self.lack_mesh);
@@ -100,7 +100,7 @@ impl Counters {
             let shares_counters = shared.config.quota.is_shared();
             let waits_for_flux = shares_counters && self.in_flux_since.is_none_or(|since| since.elapsed() < FLUX_ENDS_WITHIN);
             let mesh = MeshRegion { totals, region: &shared.region, shares_counters, waits_for_flux };
-            // Counters in memory are this edge's alone, and its own sums open them without waiting for anybody.
+            // Counters in memory are this edge's alone, and its own usage totals open them without waiting for anybody.
             if !shares_counters && !lacked_mesh {
                 restore(gate.store().as_ref(), budgets(&keys, &spent, &self.restored, now).0, &spent, now).await;
             }
@@ -139,8 +139,9 @@ impl Counters {
     }
 }
 
-/// When the store gets the sums. After a loss it gets them several times, because the other edges of the region fill its ledger again meanwhile;
-/// further doubts during that time add no rounds. It also gets them once an hour, in case something was lost without a notice.
+/// When the store gets the usage totals. After a loss it gets them several times, because the other edges of the region fill its ledger
+/// again meanwhile; further doubts during that time add no rounds. It also gets them once an hour, in case something was lost without a
+/// notice.
 #[derive(Debug, Default, PartialEq)]
 struct Rounds {
     next: Option<(usize, Duration)>,

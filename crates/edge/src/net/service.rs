@@ -9,7 +9,7 @@ use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::net::unreadable::Unreadable;
 
-/// Answers requests, whichever version of HTTP brings them.
+/// Handles requests, whichever version of HTTP brings them.
 pub(crate) trait Service: Send + Sync + 'static {
     /// Limits of connections and of what is read from them.
     fn limits(&self) -> &Limits;
@@ -23,9 +23,9 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// A TLS handshake at this listener has ended: `full`, `resumed`, `failed` or `timeout`.
     fn count_handshake(&self, listener: &str, end: &'static str);
 
-    /// Answers a request.
+    /// Handles a request.
     fn respond(self: &Arc<Self>, connection: &ConnectionInfo, request: Request) -> impl Future<Output = Reply> + Send;
 
-    /// Answers what came in place of a request.
+    /// Responds to input that is not a valid request.
     fn refuse(&self, error: Unreadable) -> Reply;
 }

@@ -1,8 +1,8 @@
 //! The edge's ledger: one crash-safe record per generation, and the usage totals.
 //!
 //! A request writes its record itself, into the batch of its thread; one thread fetches the batches every few milliseconds, adds them to the
-//! sums and, where there is a directory, appends them to the journal. What a request has reserved is settled with the counting store after
-//! its record was written, so that a crash in between is settled by the next start and not forgotten.
+//! totals and, where there is a directory, appends them to the journal. What a request has reserved is settled with the counting store
+//! after its record was written, so that a crash in between is settled by the next start and not forgotten.
 //!
 //! When the disk takes nothing, up to 16 MiB of entries wait in memory and are tried again; then the batches fill (65 536 notes in all), then
 //! notes are lost and counted in `tidegate_ledger_dropped_total`. No request waits or is refused because of this. Reservations are settled all
@@ -183,12 +183,12 @@ impl Ledger {
         }
     }
 
-    /// The sums of this edge.
+    /// The totals of this edge.
     pub(crate) fn rollups(&self) -> MappedMutexGuard<'_, Rollups> {
         MutexGuard::map(self.totals.lock(), RunningTotals::rollups)
     }
 
-    /// The sums of this edge, to be shared.
+    /// The totals of this edge, to be shared.
     pub(crate) fn shared_totals(&self) -> Arc<Mutex<RunningTotals>> {
         Arc::clone(&self.totals)
     }

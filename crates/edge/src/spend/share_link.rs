@@ -29,7 +29,7 @@ impl ShareLink {
         }
     }
 
-    /// Home has answered.
+    /// The leader has responded.
     pub(crate) fn heard(&self, shares: &Shares, assign: Assign) {
         let mut incoming = self.incoming.lock();
         if incoming.len() < MAX_RESPONSES {
@@ -51,7 +51,7 @@ impl ShareLink {
         self.ready.notify_one();
     }
 
-    /// What home has answered since this was last asked.
+    /// The leader's responses since this was last asked.
     pub(crate) fn responses(&self) -> Vec<Assign> {
         std::mem::take(&mut self.incoming.lock())
     }

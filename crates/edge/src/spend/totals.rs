@@ -25,7 +25,7 @@ pub(crate) struct Totals {
     pub(crate) scope: UsageScope,
 }
 
-/// The sums that an edge has without control nodes.
+/// The totals that an edge has without control nodes.
 pub(crate) enum TotalsSource {
     /// One edge by itself: everything it served.
     Local(Arc<Ledger>),

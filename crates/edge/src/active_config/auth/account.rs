@@ -70,7 +70,7 @@ pub(crate) struct Account {
     pub(crate) fee: Fee,
     /// Limits of the key, its workspace and its organisation; `None` without any.
     pub(crate) limits: Option<Arc<LimitSet>>,
-    /// Credits that its organisation has bought, micro-dollars; `None` when nothing is prepaid.
+    /// Credits that its organisation has purchased, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
     /// The models and providers that it may use.
     pub(crate) restrictions: Arc<Restrictions>,

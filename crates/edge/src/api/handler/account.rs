@@ -30,7 +30,7 @@ pub(super) enum Account {
     Generation,
 }
 
-/// Answers one of these questions.
+/// Handles one of these queries.
 pub(super) async fn respond(account: Account, reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let caller = authenticate(reading.shared, reading.connection, reading.fields, reading.now())?;
     caller.resolve(&reading.state.owners);
@@ -42,7 +42,7 @@ pub(super) async fn respond(account: Account, reading: &Reading<'_>) -> Result<R
     }
 }
 
-/// What the organisation has bought and used; a key without one has bought nothing.
+/// What the organisation has purchased and used; a key without one has purchased nothing.
 async fn credits(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result<Reply, EdgeError> {
     let filter = match &caller.account().organisation {
         Some(organisation) => Filter { organisation: Some(organisation.to_string()), ..Filter::default() },

@@ -29,7 +29,7 @@ use crate::pipeline::authentication::authenticate;
 use crate::pipeline::intake::read_body;
 use crate::shared::Shared;
 
-/// Passes what a management key asks on to the control plane, and answers in OpenRouter's shape.
+/// Passes what a management key asks on to the control plane, and responds in OpenRouter's shape.
 pub(super) async fn respond(
     operation: ManageOperation,
     handle: String,

@@ -37,7 +37,7 @@ pub(super) enum Action {
     CountTokens,
     Account(Account),
     Stored(Stored),
-    /// For management keys; the control plane answers.
+    /// For management keys; the control plane responds.
     Keys(ManageOperation),
     Preflight(&'static str),
     Read(fn(&Reading<'_>) -> Result<Reply, EdgeError>),

@@ -379,7 +379,7 @@ impl Link {
         }
     }
 
-    /// Reports how many requests were answered, and how many of them failed.
+    /// Reports how many requests were served, and how many of them failed.
     fn send_request_counts(&mut self) {
         if self.stream.is_none() || Instant::now() < self.tell_at {
             return;

@@ -37,8 +37,8 @@ pub(super) async fn ask(shared: &Shared, state: &RoutingState, pool: &Arc<Pool>,
     }
 }
 
-/// Whether the host answers. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this machine
-/// could not ask.
+/// Whether the host responds. What it says does not matter: also a host that refuses us, or has no such list, is there. `None` if this
+/// machine could not ask.
 async fn probe_host(pool: &Arc<Pool>, origin: &Arc<Origin>) -> Option<bool> {
     let Ok(uri) = Uri::try_from(format!("{}/models", origin.base_path)) else { return Some(false) };
     let headers = vec![

@@ -24,7 +24,7 @@ impl Turns {
         is_due
     }
 
-    /// The endpoint has answered. It is taken back after several answers in a row, so the next probe need not wait for callers.
+    /// The endpoint has responded. It is taken back after several responses in a row, so the next probe need not wait for callers.
     pub(super) fn at_once(&mut self, endpoint: EndpointId, now: Timestamp) {
         self.0.insert(endpoint, now);
     }

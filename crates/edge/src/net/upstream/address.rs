@@ -1,6 +1,6 @@
 //! Which addresses a provider may resolve to (SSRF hygiene).
 //!
-//! The check runs on the resolved address that is then connected to, so there is no second look-up that could answer differently.
+//! The check runs on the resolved address that is then connected to, so there is no second look-up that could return another address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -67,7 +67,7 @@ pub(super) struct Body {
     first: Bytes,
     keep_alive: bool,
     delays_acks: bool,
-    /// The provider began to answer before it had everything.
+    /// The provider began to respond before it had everything.
     unsent: Option<Box<Message>>,
 }
 

@@ -27,7 +27,7 @@ pub(super) struct Batches {
     lanes: [Mutex<Lane>; LANES],
     /// Most notes in a batch.
     most: usize,
-    /// A journal or the reports to control nodes need the records; otherwise only the sums do.
+    /// A journal or the reports to control nodes need the records; otherwise only the totals do.
     journalled: bool,
     writer: OnceLock<Thread>,
     stopping: AtomicBool,
@@ -59,7 +59,7 @@ pub(super) struct Batch {
     pub(super) unsettled: Vec<Range<usize>>,
     /// Number of records by [`Ending::ALL`].
     pub(super) endings: [u64; Ending::ALL.len()],
-    /// The sums of these records.
+    /// The totals of these records.
     pub(super) totals: RecentTotals,
     /// Pending settlements, to be settled once the records are written.
     pub(super) owed: Vec<PendingSettlement>,

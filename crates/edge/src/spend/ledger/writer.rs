@@ -60,7 +60,7 @@ pub(super) struct Writer {
     after: Vec<PendingSettlement>,
     checked: Instant,
     summed: Instant,
-    /// Something was counted since the file of sums was written.
+    /// Something was counted since the checkpoint file was written.
     changed: bool,
 }
 
@@ -369,7 +369,7 @@ impl Writer {
         }
     }
 
-    /// Hands the sums over to be written, when everything that they count is written.
+    /// Hands the totals over to be written, when everything that they count is written.
     fn write_checkpoint(&mut self) {
         self.summed = Instant::now();
         let now_ms = self.clock.unix_millis();
@@ -503,7 +503,7 @@ const SETTLE_ANYWAY: Duration = Duration::from_secs(1);
 /// A reservation is settled with the store within this time after its record was written. If the store is away for longer, the journal forgets
 /// the reservation, which then expires as consumed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(60);
-/// How often the sums are written. A start reads at most this much time of the journal again.
+/// How often the totals are written. A start reads at most this much time of the journal again.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(10);
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ impl Outputs {
         Self { cells: (0..CELLS).map(|_| AtomicU32::new(0)).collect() }
     }
 
-    /// Tokens that 19 of 20 answers stay below; `None` when nothing is known.
+    /// The p95 of output tokens per response; `None` when nothing is known.
     pub(super) fn expected(&self, salt: u64, model: ModelIndex) -> Option<u32> {
         match self.cell(salt, model).load(Ordering::Relaxed) {
             0 => None,
@@ -26,7 +26,7 @@ impl Outputs {
     }
 
     /// Takes a response into account. The estimate rises by a twentieth of itself and falls by a 380th, so that it rests where one in twenty
-    /// answers is longer (stochastic approximation of a quantile).
+    /// responses is longer (stochastic approximation of a quantile).
     pub(super) fn record_output(&self, salt: u64, model: ModelIndex, tokens: u64) {
         let cell = self.cell(salt, model);
         let tokens = u32::try_from(tokens).unwrap_or(u32::MAX).min(MOST_TOKENS) * UNIT;
@@ -39,7 +39,7 @@ impl Outputs {
         } else {
             before.saturating_sub((before / 380).max(1)).max(1)
         };
-        // Lost updates of parallel answers only make it learn more slowly.
+        // Lost updates of parallel responses only make it learn more slowly.
         cell.store(after.min(MOST_TOKENS * UNIT), Ordering::Relaxed);
     }
 

@@ -20,7 +20,7 @@ use crate::spend::ledger::micro_dollars;
 use crate::spend::mesh_totals::MeshTotals;
 
 /// Opens the store; true when it outlives this process. A store in memory keeps its rates in the directory of the ledger, which only one process
-/// uses at a time. The edge starts even when Redis does not answer now.
+/// uses at a time. The edge starts even when Redis does not respond now.
 ///
 /// # Errors
 /// An address or a certificate that cannot be understood.
@@ -42,7 +42,7 @@ pub(crate) struct Spent<'a> {
     pub(crate) own: &'a parking_lot::Mutex<RunningTotals>,
     /// By every edge of the region, where there is such a ledger.
     pub(crate) region: Option<&'a RegionLedger>,
-    /// How far back the region's sums go.
+    /// How far back the region's totals go.
     pub(crate) retention: Retention,
     /// The owners of limits, and what models and providers are called and cost.
     pub(crate) state: &'a RoutingState,
@@ -52,10 +52,11 @@ pub(crate) struct Spent<'a> {
     pub(crate) users: Vec<(Arc<str>, Arc<Account>)>,
 }
 
-/// Raises the counters of these budgets to what the ledger's sums say, and opens organisations with prepaid credits. Never lowers one, so that it
-/// may be done at any time: after a start, when a new configuration declares new limits, and after the store may have lost something. Whatever
-/// `due` includes must be settled with the store already, or it counts twice. An organisation whose sums cannot be read stays as it is. Returns the
-/// counters that were not raised.
+/// Raises the counters of these budgets to what the ledger's totals say, and opens organisations with prepaid credits. Never lowers one, so
+/// that it may be done at any time: after a start, when a new configuration declares new limits, and after the store may have lost
+/// something. Whatever `due` includes must be settled with the store already, or it counts twice. An organisation whose totals cannot be
+/// read stays as it is.
+/// Returns the counters that were not raised.
 pub(crate) async fn restore(store: &dyn QuotaStore, due: Budgets, spent: &Spent<'_>, now_us: u64) -> Vec<Arc<str>> {
     let mut failed = Vec::new();
     for (organisation, due) in due.0 {
@@ -83,7 +84,7 @@ pub(crate) async fn restore(store: &dyn QuotaStore, due: Budgets, spent: &Spent<
 #[derive(Default)]
 pub(crate) struct Budgets(BTreeMap<Arc<str>, Vec<Due>>);
 
-/// A counter, and which sums say what it should be.
+/// A counter, and which totals say what it should be.
 struct Due {
     entry: SpentEntry,
     window: Window,
@@ -91,13 +92,13 @@ struct Due {
     parts: Vec<Part>,
 }
 
-/// Some sums, and their owner in the region's ledger.
+/// Some totals, and their owner in the region's ledger.
 struct Part {
     owner: String,
     filter: Filter,
 }
 
-/// The budgets whose counters are not among `restored`, with what this edge's sums say; and the counters of all budgets.
+/// The budgets whose counters are not among `restored`, with what this edge's totals say; and the counters of all budgets.
 pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &HashSet<Arc<str>>, now_us: u64) -> (Budgets, HashSet<Arc<str>>) {
     let (mut all, mut seen) = (Budgets::default(), HashSet::new());
     let probing = spent.probing.iter().map(|caller| (caller, caller.resolve(&spent.state.owners)));
@@ -215,9 +216,9 @@ pub(crate) struct MeshRegion<'a> {
 
 const ASKED_AT_ONCE: usize = 200;
 
-/// The entries of these counters, raised to what the region's sums say where that is more.
+/// The entries of these counters, raised to what the region's totals say where that is more.
 async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: u64) -> Result<Vec<SpentEntry>, StoreError> {
-    // Limits of one organisation read the same sums.
+    // Limits of one organisation read the same totals.
     let mut read: HashMap<(String, SumPeriod, SumPeriod), Vec<Row>> = HashMap::new();
     let mut entries = Vec::with_capacity(due.len());
     for Due { mut entry, window, parts } in due {
@@ -239,8 +240,8 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
     Ok(entries)
 }
 
-/// The first and the last of the sums that a limit's period is made of. Days where they fit; a day that begins at another hour is put together
-/// from hours. A total of one model, provider or end user goes back as far as days are kept.
+/// The first and the last of the totals that a limit's period is made of. Days where they fit; a day that begins at another hour is put
+/// together from hours. A total of one model, provider or end user goes back as far as days are kept.
 fn periods_of(entry: &SpentEntry, window: Window, filter: &Filter, retention: Retention, now_us: u64) -> (SumPeriod, SumPeriod) {
     let limit = &entry.bucket.limit;
     let now_ms = now_us / 1_000;
@@ -261,7 +262,7 @@ fn periods_of(entry: &SpentEntry, window: Window, filter: &Filter, retention: Re
     }
 }
 
-/// What was used of a limit in its period by the sums of this edge.
+/// What was used of a limit in its period by the totals of this edge.
 fn used_of(rollups: &Rollups, filter: &Filter, counted: &Counted<'_>, bucket: &Bucket, window: Window, period: Period) -> u64 {
     let filter = filter.clone();
     if window == Window::Total && counted.is_everything() {
@@ -280,7 +281,7 @@ fn used_of(rollups: &Rollups, filter: &Filter, counted: &Counted<'_>, bucket: &B
     counted.sum(rows.iter())
 }
 
-/// What a budget counts of the sums.
+/// What a budget counts of the totals.
 struct Counted<'a> {
     limit: &'a Limit,
     /// The providers that it counts, as records call them; `None` for all.

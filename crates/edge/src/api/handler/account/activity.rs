@@ -1,4 +1,4 @@
-//! `GET /activity`: sums by day, model and endpoint.
+//! `GET /activity`: usage totals by day, model and endpoint.
 
 use std::sync::Arc;
 
