@@ -15,7 +15,7 @@ use tidegate_proto::v1::{Begun, Delivered, GenerationRecord, Holding, JournalPos
 use crate::frame::{self, Frame};
 use crate::segment::Position;
 
-/// What a file of sums says.
+/// What a checkpoint file says.
 #[derive(Debug, Default)]
 pub struct Checkpoint {
     /// As of which place in the journal.
@@ -30,7 +30,7 @@ pub struct Checkpoint {
     pub unsettled: Vec<GenerationRecord>,
 }
 
-/// Requests that are not done at the place of a file of sums.
+/// Requests that are not done at the place of a checkpoint file.
 #[derive(Debug, Default)]
 pub struct Requests {
     /// Begun and not ended.
@@ -43,7 +43,7 @@ pub struct Requests {
     pub unsettled: Vec<GenerationRecord>,
 }
 
-/// The bytes of a file of sums.
+/// The bytes of a checkpoint file.
 pub fn encode(rollups: &Rollups, requests: Requests, position: Position, now_ms: u64) -> Vec<u8> {
     let mut out = Vec::with_capacity(64 + rollups.len() * 200);
     let head = RollupHead {

@@ -39,7 +39,7 @@ pub struct Disk {
 /// What the syncing thread does, in order.
 enum Job {
     Sync(File),
-    /// First the journal that the sums refer to, then the sums.
+    /// First the journal that the totals refer to, then the totals.
     Checkpoint(File, Vec<u8>),
 }
 
@@ -177,7 +177,7 @@ impl Disk {
         self.file.sync_data()
     }
 
-    /// Hands the sums over; false when the thread is busy with the last ones.
+    /// Hands the totals over; false when the thread is busy with the last ones.
     pub fn write_checkpoint(&mut self, bytes: Vec<u8>) -> bool {
         let Ok(file) = self.file.try_clone() else { return false };
         self.jobs.try_send(Job::Checkpoint(file, bytes)).is_ok()

@@ -35,7 +35,7 @@ pub struct RegionLedger {
     lost: Notify,
 }
 
-/// The two sets of sums. The region's totals are both together.
+/// The two sets of totals. The region's totals are both together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Series {
     /// Usage that no edge reports to control nodes.
@@ -62,14 +62,14 @@ impl RegionLedger {
         Ok(GenerationRecord::decode(bytes).ok().and_then(|record| Generation::try_from(record).ok()))
     }
 
-    /// Sums of an owner by day.
+    /// Totals of an owner by day.
     pub async fn days(&self, owner: &str, filter: &Filter) -> Result<Vec<Row>, StoreError> {
         let until = if filter.until == 0 { filter.from.saturating_add(MOST_DAYS) } else { filter.until };
         let days: Vec<Period> = (filter.from..until.min(filter.from.saturating_add(MOST_DAYS))).map(Period::Day).collect();
         Ok(self.rows(&Series::BOTH, owner, &days).await?.into_iter().filter(|row| filter.wants(row)).collect())
     }
 
-    /// Sums of an owner of every hour or every day from the first to the last, both included; or those since the beginning.
+    /// Totals of an owner of every hour or every day from the first to the last, both included; or those since the beginning.
     pub async fn between(&self, owner: &str, first: Period, last: Period) -> Result<Vec<Row>, StoreError> {
         let periods: Vec<Period> = match (first, last) {
             (Period::Day(first), Period::Day(last)) => (first..=last).map(Period::Day).collect(),
@@ -79,7 +79,7 @@ impl RegionLedger {
         self.rows(&Series::BOTH, owner, &periods).await
     }
 
-    /// Sums of every owner that the filter leaves, of each of the periods.
+    /// Totals of every owner that the filter leaves, of each of the periods.
     pub async fn everybody(&self, filter: &Filter, periods: &[Period]) -> Result<Vec<Row>, StoreError> {
         let mut rows = Vec::new();
         for series in Series::BOTH {
@@ -99,7 +99,7 @@ impl RegionLedger {
         self.lost.notified().await;
     }
 
-    /// Sums of an owner since the beginning.
+    /// Totals of an owner since the beginning.
     pub async fn total(&self, owner: &str, filter: &Filter) -> Result<UsageTotals, StoreError> {
         let rows = self.rows(&Series::BOTH, owner, &[Period::Total]).await?;
         Ok(Row::sum(rows.iter().filter(|row| filter.wants(row))))
@@ -153,7 +153,7 @@ impl RegionLedger {
         }
     }
 
-    /// The key of the set of all owners that have sums.
+    /// The key of the set of all owners that have totals.
     fn owners_key(&self, series: Series) -> String {
         format!("{}:{}owners", self.prefix, series.infix())
     }
@@ -187,7 +187,7 @@ fn parsed<T: FromRedisValue>(operation: &'static str, response: Value) -> Result
     redis::from_redis_value(response).map_err(|error| StoreError::Protocol { operation, detail: error.to_string() })
 }
 
-/// The owner under whose name sums are kept: the organisation, or the key when it has none. A caller may ask about one owner only.
+/// The owner under whose name totals are kept: the organisation, or the key when it has none. A caller may ask about one owner only.
 pub fn owner_of(organisation: Option<&Arc<str>>, key: &str) -> String {
     organisation.map_or_else(|| format!("key:{key}"), |organisation| format!("organisation:{organisation}"))
 }

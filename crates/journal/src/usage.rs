@@ -1,8 +1,8 @@
 //! Prepares an edge's usage reports for the control nodes, which keep the totals of the mesh.
 //!
-//! A thread ([`Collector`]) adds up the journal's records, and seals the sums as numbered batches every 2 s. A batch is in the [`outbox`] before
-//! it is sent and never changes, so sending it again is harmless. While batches wait for their acknowledgement, later records are added up and not
-//! sealed: a slow control plane gets fewer, larger batches. The edge does the sending.
+//! A thread ([`Collector`]) adds up the journal's records, and seals the totals as numbered batches every 2 s. A batch is in the [`outbox`]
+//! before it is sent and never changes, so sending it again is harmless. While batches wait for their acknowledgement, later records are
+//! added up and not sealed: a slow control plane gets fewer, larger batches. The edge does the sending.
 
 mod collector;
 pub mod outbox;

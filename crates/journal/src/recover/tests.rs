@@ -64,7 +64,7 @@ fn what_attempts_hold_is_known_for_as_long_as_their_request_is_open() {
     let found = recover(directory.path()).unwrap();
     let of = |id: &str| found.holding.get(id).into_iter().flatten().map(|held| held.provider_name.as_str()).collect::<Vec<_>>();
     assert_eq!((of("a"), found.holding.len()), (vec!["x", "y"], 1));
-    // The file of sums keeps them too.
+    // The checkpoint file keeps them too.
     let requests = Requests { open: vec![found.open[0].0.clone()], holding: found.holding["a"].clone(), ..Requests::default() };
     checkpoint::replace(directory.path(), &checkpoint::encode(&found.rollups, requests, found.end, 0)).unwrap();
     let again = recover(directory.path()).unwrap();
@@ -128,7 +128,7 @@ fn totals_and_the_journal_after_them_are_the_whole() {
     assert_eq!(found.rollups.total(&Filter::default()), from_scratch.rollups.total(&Filter::default()));
     assert_eq!(Row::sum(&found.rollups.days(&Filter::default())).requests, 4);
     assert_eq!((ids(&found.open), found.unsettled.len()), (vec!["e"], 4));
-    // A file of sums that does not verify is not used.
+    // A checkpoint file that does not verify is not used.
     std::fs::write(segment::path(directory.path(), 1), text).unwrap();
     let path = directory.path().join("sums.tgr");
     let mut damaged = std::fs::read(&path).unwrap();

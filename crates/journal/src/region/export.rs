@@ -40,7 +40,7 @@ pub struct Export {
     pub progress: Arc<Progress>,
     /// What is counted of it.
     pub metrics: LedgerMetrics,
-    /// How long sums are kept.
+    /// How long totals are kept.
     pub retention: Retention,
     /// How long single records are kept.
     pub keep: Duration,
@@ -50,7 +50,7 @@ pub struct Export {
     pub gate: Arc<Gate>,
     /// What goes to control nodes; `None` on a standalone edge.
     pub unsent: Option<Arc<Unsent>>,
-    /// The journal had no record when the process started, and no sums were passed on since.
+    /// The journal had no record when the process started, and no totals were passed on since.
     pub is_new: bool,
 }
 
@@ -62,9 +62,9 @@ struct Next {
 }
 
 enum Source {
-    /// Sums as of a place of the journal, and how many of them are passed on.
+    /// Totals as of a place of the journal, and how many of them are passed on.
     Totals { until: Position, rows: Vec<Row>, passed: usize },
-    /// The journal, whose sums are passed on up to `summed`.
+    /// The journal, whose totals are passed on up to `summed`.
     Journal { tail: Tail, summed: Position },
 }
 
@@ -162,7 +162,7 @@ impl Export {
     }
 
     /// The part of the journal that another version has passed on since this one last ran, if an import will read this Redis. 0.1.0 knows no
-    /// outbox, and adds to the original sums after a rollback.
+    /// outbox, and adds to the original totals after a rollback.
     async fn passed_by_older_version(&self) -> Result<Range<Position>, StoreError> {
         if !outbox::exists(&self.directory) || !self.region.saw_handover().await? {
             return Ok(Range::default());
@@ -231,11 +231,11 @@ impl Export {
         };
         let first = Position::default();
         Ok(match (totals, place) {
-            // When there are no sums, the journal has everything.
+            // When there are no totals, the journal has everything.
             (None, Passed::Nothing) => self.journal_from(first, first),
             (Some((until, rows)), Passed::Nothing) => {
                 if !rows.is_empty() {
-                    // Also at a start: counters were raised without these sums, if they were raised at all.
+                    // Also at a start: counters were raised without these totals, if they were raised at all.
                     self.region.lost.notify_one();
                 }
                 Source::Totals { until, rows, passed: 0 }
@@ -340,7 +340,7 @@ impl Export {
     }
 }
 
-/// Up to where the sums of a journal with this place are in the region's ledger.
+/// Up to where the totals of a journal with this place are in the region's ledger.
 fn summed_until(place: &str) -> Position {
     match place.parse() {
         Ok(Passed::Records { read, summed }) => read.max(summed),
@@ -359,8 +359,8 @@ fn unreadable(detail: String) -> StoreError {
     StoreError::Unavailable { operation: "read the journal", detail }
 }
 
-/// The next records, without those whose sums the region has and that are `oldest` or older: nobody could look them up any more. True when the
-/// journal has no more for now.
+/// The next records, without those whose totals the region has and that are `oldest` or older: nobody could look them up any more. True
+/// when the journal has no more for now.
 fn read_batch(mut tail: Tail, summed: Position, oldest: u64) -> std::io::Result<(Tail, Batch, bool)> {
     let mut batch = Batch::default();
     for _ in 0..READ_AT_ONCE {
@@ -439,16 +439,16 @@ const READER: &str = "region";
 const STREAM: u64 = 100_000;
 /// Records of one step: a few milliseconds of the server's time.
 const AT_ONCE: usize = 120;
-/// Rows of sums of one step, which take as long.
+/// Rows of totals of one step, which take as long.
 const ROWS_AT_ONCE: usize = 360;
 // A command has 14 fixed words, 8 for each row, 1 for each owner, and 3 for each record, which makes up to 3 rows.
 const _: () = assert!(14 + AT_ONCE * (3 * 8 + 1 + 3) <= MOST_REDIS_ARGUMENTS && 14 + ROWS_AT_ONCE * (8 + 1) <= MOST_REDIS_ARGUMENTS);
 /// Entries of the journal that are read in one go, also when none of them is passed on.
 const READ_AT_ONCE: usize = 20_000;
-/// When an owner's sums of one period have more fields than this, some 1 300 rows, applications are no longer counted separately, because callers
-/// choose their names. Every question about usage reads all of these fields.
+/// When an owner's totals of one period have more fields than this, some 1 300 rows, applications are no longer counted separately, because
+/// callers choose their names. Every question about usage reads all of these fields.
 const MOST_FIELDS: u64 = 16_000;
-/// `GET /generation` answers on another edge within this and a round trip.
+/// `GET /generation` works on another edge within this and a round trip.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How often an idle edge looks whether the region's ledger still has what was passed on.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! Reads the original sums for control nodes, a few rows at a time.
+//! Reads the original totals for control nodes, a few rows at a time.
 //!
 //! Redis does not say whether an import is due: a restored cluster lacks what an earlier one has acknowledged. The edge compares
 //! [`Originals::requests`] with what the cluster has.
@@ -12,10 +12,10 @@ use tidegate_quota::StoreError;
 
 use super::{RegionLedger, Series, parsed};
 
-/// The original sums at one moment.
+/// The original totals at one moment.
 #[derive(Debug)]
 pub struct Originals {
-    /// Whose sums there are.
+    /// Whose totals there are.
     pub owners: BTreeSet<String>,
     /// The requests in all of them. It grows with every record that is added.
     pub requests: u64,
@@ -30,7 +30,7 @@ pub struct OriginalRows<'a> {
 }
 
 impl RegionLedger {
-    /// Reads one row for each key that has original sums.
+    /// Reads one row for each key that has original totals.
     pub async fn originals(&self) -> Result<Originals, StoreError> {
         let (owners, mut requests) = (self.owners(Series::Original).await?, 0);
         let keys: Vec<_> = owners.iter().map(|owner| (Period::Total, self.totals_key(Series::Original, owner, Period::Total))).collect();
@@ -60,7 +60,7 @@ impl RegionLedger {
         self.link.run("imported", cmd("HSETNX").arg(self.handover_key()).arg("imported").arg(0)).await.map(drop)
     }
 
-    /// Notes that an edge adds nothing more to the original sums.
+    /// Notes that an edge adds nothing more to the original totals.
     pub(super) async fn handed_over(&self) -> Result<(), StoreError> {
         self.link.run("handover", cmd("HINCRBY").arg(self.handover_key()).arg("edges").arg(1)).await.map(drop)
     }

@@ -10,9 +10,9 @@ use crate::segment::Position;
 pub(super) enum Passed {
     /// Nothing of it: it is new, or the region's ledger is.
     Nothing,
-    /// So many rows of the sums as of `until`. Only these sums have what is older than the journal.
+    /// So many rows of the totals as of `until`. Only these totals have what is older than the journal.
     Totals { until: Position, rows: usize },
-    /// Its records up to `read`, and its sums up to there or to `summed`, whichever is further.
+    /// Its records up to `read`, and its totals up to there or to `summed`, whichever is further.
     Records { read: Position, summed: Position },
 }
 

@@ -56,7 +56,7 @@ pub(super) fn counters(totals: &UsageTotals) -> Vec<(String, i64)> {
     counters
 }
 
-/// The sums of one hash.
+/// The totals of one hash.
 pub(super) fn rows_of(period: Period, fields: &HashMap<Vec<u8>, Vec<u8>>) -> Vec<Row> {
     let mut rows = Vec::new();
     for (prefix, over) in fields.iter().filter(|(field, _)| !field.contains(&b':') && !field.contains(&b'$')) {
