@@ -44,7 +44,7 @@ pub struct Generation {
     pub api_type: ApiType,
     /// API of the caller's request, such as `chat` or `responses`; empty if it was not recorded.
     pub api: Cow<'static, str>,
-    /// Answered as a stream.
+    /// Served as a stream.
     pub streamed: bool,
     /// How it ended.
     pub ending: Ending,

@@ -23,7 +23,7 @@ pub enum Period {
     Hour(u32),
     /// One day of UTC, by its number since the epoch.
     Day(u32),
-    /// All time; such sums exist only per key, workspace and organisation.
+    /// All time; such totals exist only per key, workspace and organisation.
     Total,
 }
 
@@ -50,7 +50,7 @@ pub struct Facets {
     pub user: Arc<str>,
 }
 
-/// One name that sums can be grouped by.
+/// One name that totals can be grouped by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Facet {
     /// Model that served.
@@ -73,18 +73,18 @@ pub enum Facet {
     User,
 }
 
-/// How long sums are kept.
+/// How long totals are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// Hours that hourly sums are kept.
+    /// Hours that hourly totals are kept.
     pub hours: u32,
-    /// Days that daily sums are kept.
+    /// Days that daily totals are kept.
     pub days: u32,
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        // 14 days of hourly sums show two weeks next to each other; 400 days compare a month with the same month of the year before.
+        // 14 days of hourly totals show two weeks next to each other; 400 days compare a month with the same month of the year before.
         Self { hours: 14 * 24, days: 400 }
     }
 }
@@ -100,7 +100,7 @@ pub struct Row {
     pub totals: UsageTotals,
 }
 
-/// Which sums are wanted; a field that is not set matches everything.
+/// Which totals are wanted; a field that is not set matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     /// Only this key.
@@ -119,7 +119,7 @@ pub struct Filter {
     pub until: u32,
 }
 
-/// All sums of one edge, or of one region.
+/// All totals of one edge, or of one region.
 #[derive(Debug, Clone, Default)]
 pub struct Rollups {
     hours: BTreeMap<u32, Bucket>,
@@ -218,7 +218,7 @@ impl Facet {
         Facet::User,
     ];
 
-    /// The name in commands and answers.
+    /// The name in commands and responses.
     pub fn as_str(self) -> &'static str {
         match self {
             Facet::Model => "model",
@@ -307,7 +307,7 @@ impl Rollups {
         self.put_all(Facets::of(one), one.created_ms, UsageTotals::of(one));
     }
 
-    /// Adds the sums of several generations with the same names and in the same hour.
+    /// Adds the totals of several generations with the same names and in the same hour.
     fn put_all(&mut self, facets: Facets, created_ms: u64, totals: UsageTotals) {
         *self.totals.entry(facets.owner()).or_default() += totals;
         let (hour, day) = (Period::hour_of(created_ms).number(), Period::day_of(created_ms).number());
@@ -324,7 +324,7 @@ impl Rollups {
         }
     }
 
-    /// Removes sums that are older than `kept` at `now_ms`, in milliseconds of Unix time. Totals are never removed.
+    /// Removes hourly and daily totals older than `kept` at `now_ms`, in milliseconds of Unix time. All-time totals are never removed.
     pub fn expire(&mut self, kept: Retention, now_ms: u64) {
         let (hour, day) = (Period::hour_of(now_ms).number(), Period::day_of(now_ms).number());
         self.hours = self.hours.split_off(&hour.saturating_sub(kept.hours));
@@ -346,12 +346,12 @@ impl Rollups {
         hours.chain(days).chain(self.totals.iter().map(move |entry| row(Period::Total, entry)))
     }
 
-    /// Daily sums that match the filter, in no particular order.
+    /// Daily totals that match the filter, in no particular order.
     pub fn days(&self, filter: &Filter) -> Vec<Row> {
         wanted(&self.days, filter, Period::Day)
     }
 
-    /// Hourly sums that match the filter, in no particular order.
+    /// Hourly totals that match the filter, in no particular order.
     pub fn hours(&self, filter: &Filter) -> Vec<Row> {
         wanted(&self.hours, filter, Period::Hour)
     }
@@ -361,7 +361,7 @@ impl Rollups {
         sum(self.totals.iter().filter(|(facets, _)| filter.wants_facets(facets)).map(|(_, totals)| *totals))
     }
 
-    /// Number of sums.
+    /// Number of totals.
     pub fn len(&self) -> usize {
         self.hours.values().chain(self.days.values()).map(HashMap::len).sum::<usize>() + self.totals.len()
     }

@@ -7,7 +7,7 @@ use crate::generation::Generation;
 use crate::money::Money;
 use crate::usage::Usage;
 
-/// What one generation adds to sums, and the names that say to which sums.
+/// What one generation adds to totals, and the names that say to which totals.
 #[derive(Debug, Clone, Copy)]
 pub struct Addend<'a> {
     /// When the request arrived, milliseconds of Unix time.

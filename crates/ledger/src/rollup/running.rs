@@ -2,7 +2,7 @@
 //!
 //! On a busy edge, the same key uses the same endpoint again and again, and each record counts in an hour, a day and a total: these are three
 //! rows, each found by eight names. Here a record is found by the addresses of its names, and is added only once. The three rows are searched only
-//! when the sums are read, or when the table is full.
+//! when the totals are read, or when the table is full.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use hashbrown::hash_table::Entry;
 
 use super::{Addend, Facets, Period, Rollups, UsageTotals};
 
-/// All sums, and what was not yet added to them.
+/// All totals, and what was not yet added to them.
 #[derive(Debug, Default)]
 pub struct RunningTotals {
     rollups: Rollups,
@@ -49,7 +49,7 @@ struct TotalsKey {
 }
 
 impl RunningTotals {
-    /// Starts with these sums.
+    /// Starts with these totals.
     pub fn new(rollups: Rollups) -> Self {
         Self { rollups, ..Self::default() }
     }
@@ -68,7 +68,7 @@ impl RunningTotals {
         self.keep_small();
     }
 
-    /// All sums, after the recent entries were added to them.
+    /// All totals, after the recent entries were added to them.
     pub fn rollups(&mut self) -> &mut Rollups {
         for Fresh { facets, totals, created_ms, .. } in self.fresh.rows.drain() {
             self.rollups.put_all(facets, created_ms, totals);

@@ -141,7 +141,7 @@ proptest! {
         prop_assert_eq!(Row::sum(&rollups.days(&Filter::default())), exact);
         prop_assert_eq!(rollups.total(&Filter::default()), exact);
         prop_assert_eq!(Row::sum(&Row::grouped(rollups.days(&Filter::default()), &[Facet::Key])), exact);
-        // Rows that are written out and read back give the same sums.
+        // Rows that are written out and read back give the same totals.
         let mut again = Rollups::default();
         for row in rollups.rows() {
             again.merge(row);
