@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::request::Tool;
 
-/// What one turn answers.
+/// The response of one turn.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Turn {

@@ -200,7 +200,7 @@ impl Exchange {
         (Events::Made(due.collect()), end)
     }
 
-    /// Answers with an error of the dialect.
+    /// Responds with an error of the dialect.
     pub(crate) fn refuse(
         mut self,
         error: &ApiError,
@@ -220,7 +220,7 @@ impl Exchange {
         respond(error.status, headers, SimBody::whole(Bytes::from(text), self.serving))
     }
 
-    /// Answers an account that is no longer served.
+    /// Responds to an account that is no longer served.
     pub(crate) fn turn_away(mut self, account: &DeadAccount) -> Response<SimBody> {
         let headers = self.head(account.status, "application/json", None);
         respond(account.status, headers, SimBody::whole(Bytes::from(account.body.to_string()), self.serving))

@@ -44,7 +44,7 @@ pub(crate) enum OtherService {
 }
 
 impl Exchange {
-    /// Answers, breaks the connection, or does not answer at all.
+    /// Responds, breaks the connection, or does not respond at all.
     pub(crate) async fn respond(
         mut self,
         path_model: Option<String>,

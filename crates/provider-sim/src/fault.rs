@@ -21,7 +21,7 @@ pub enum Fault {
     Refuse,
     /// The connection is reset instead of a response.
     Reset,
-    /// The request is taken and never answered.
+    /// The request is accepted and never gets a response.
     Hang,
     /// The stream falls silent after so many events, and stays open.
     Stall {

@@ -23,11 +23,11 @@ pub(crate) struct ChatRequest {
     pub(crate) parallel_calls: bool,
     pub(crate) format: Format,
     pub(crate) reasoning: bool,
-    /// The thoughts come back as text.
+    /// The reasoning comes back as text.
     pub(crate) reasoning_shown: bool,
     /// They come back sealed too, to be given back in the next turn.
     pub(crate) reasoning_sealed: bool,
-    /// What a strict vendor signs thoughts with, to know them again.
+    /// What a strict vendor signs reasoning with, to recognize it again.
     pub(crate) signature: Option<String>,
     /// The caller marked what to cache, for the dialect that caches only then.
     pub(crate) cache_marked: bool,

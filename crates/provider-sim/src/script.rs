@@ -22,7 +22,7 @@ pub struct Script {
     pub tokens_per_second: Option<f64>,
     /// The response's text, instead of a written one. The textual form of a script cannot set this.
     pub text: Option<String>,
-    /// Answer with the request as it arrived.
+    /// Respond with the request as it arrived.
     pub echo: bool,
 }
 

@@ -12,7 +12,7 @@ use crate::rate_limit::RateLimitSpec;
 use crate::rates::RateCard;
 use crate::vendor::Vendor;
 
-/// A simulated provider. The default answers any model for anyone, at once, without a fault.
+/// A simulated provider. The default serves any model for anyone, at once, without a fault.
 #[derive(Debug, Clone)]
 pub struct SimSpec {
     /// Where to listen; port 0 picks a free one.
@@ -88,7 +88,7 @@ pub struct FixedResponse {
     pub pace: Duration,
 }
 
-/// How fast answers come.
+/// How fast responses come.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Timing {
     /// Median time to the first token.

@@ -26,9 +26,9 @@ use crate::vendor::{Refusal, Refused, Vendor};
 pub struct Stats {
     /// Requests whose head arrived.
     pub requests: u64,
-    /// Answers by status, counted when the head is sent.
+    /// Responses by status, counted when the head is sent.
     pub by_status: BTreeMap<u16, u64>,
-    /// Requests that are neither answered in full nor given up.
+    /// Requests that are neither completed nor abandoned.
     pub active_requests: u64,
     /// Streams that are running.
     pub active_streams: u64,

@@ -16,7 +16,7 @@ pub(crate) fn response_words(seed: u64, question: &str) -> Vec<String> {
     tokens(&text)
 }
 
-/// Thoughts that come before a response.
+/// Reasoning that comes before a response.
 pub(crate) fn reasoning(seed: u64, question: &str) -> Vec<String> {
     let mut random = generator(seed ^ 0x7e_a50, question);
     let mut text = format!("The question is about \"{}\".", beginning(question));

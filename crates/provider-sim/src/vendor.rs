@@ -30,7 +30,7 @@ pub struct Vendor {
     /// Models that think although nobody asked them to.
     #[serde(default)]
     thinkers: Vec<String>,
-    /// Models that show their thoughts only to those who ask for them.
+    /// Models that show their reasoning only to those who ask for it.
     #[serde(default)]
     reticent: Vec<String>,
     /// Body of an error where it is not the dialect's own; texts such as `$message` are replaced. A text alone is sent as plain text.
@@ -43,7 +43,7 @@ pub struct Vendor {
     rules: Vec<Rule>,
 }
 
-/// What a vendor answers to an account that it no longer serves, whatever is asked.
+/// A vendor's response to an account that it no longer serves, whatever is asked.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeadAccount {
@@ -96,7 +96,7 @@ impl Vendor {
         self.name
     }
 
-    /// How it answers an account in a state such as `spent`, `disabled`, `suspended`, `leaked` or `region`.
+    /// How it responds to an account in a state such as `spent`, `disabled`, `suspended`, `leaked` or `region`.
     pub fn dead_account(&self, state: &str) -> Option<&DeadAccount> {
         self.accounts.get(state).or_else(|| self.model_vendor()?.dead_account(state))
     }

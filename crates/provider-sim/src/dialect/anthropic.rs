@@ -81,7 +81,7 @@ fn tool_choice(choice: Option<&Value>) -> ToolChoice {
     }
 }
 
-/// The signature of thoughts that follow so many messages. It changes with everything that comes before the thoughts.
+/// The signature of reasoning that follows so many messages. It changes with everything that comes before the reasoning.
 pub(crate) fn signed_prefix(body: &Value, messages: usize) -> String {
     format!("{SIGNATURE}{:016x}", prompt_blocks(body, messages).last().map_or(0, |block| block.prefix.hash))
 }
@@ -269,7 +269,7 @@ fn rfc3339(unix_seconds: u64) -> String {
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-/// How the signature of a thinking block begins. By such signatures, real providers recognise their own thoughts.
+/// How the signature of a thinking block begins. By such signatures, real providers recognise their own reasoning.
 const SIGNATURE: &str = "c2ltdWxhdGVkIHNpZ25hdHVyZQ==";
 
 #[cfg(test)]

@@ -157,7 +157,7 @@ fn response(reply: &Reply<'_>, parts: Vec<Value>, finish: Option<Finish>, usage:
     })
 }
 
-/// The first call carries the signature of the thoughts that led to it.
+/// The first call carries the signature of the reasoning that led to it.
 fn calls(reply: &Reply<'_>) -> Vec<Value> {
     let mut calls: Vec<Value> = reply.response.calls.iter().map(call).collect();
     if let (Some(first), Some(signature)) = (calls.first_mut(), &reply.ask.signature) {
@@ -179,7 +179,7 @@ fn finish_reason(finish: Finish) -> &'static str {
     }
 }
 
-/// Thoughts are not among the candidates' tokens.
+/// Reasoning tokens are not among the candidates' tokens.
 fn usage_object(usage: &Usage) -> Value {
     let mut object = json!({
         "promptTokenCount": usage.prompt,
