@@ -27,7 +27,7 @@ pub enum Decision {
 pub enum Mode {
     /// By the store.
     Exact,
-    /// From a slice that was bought before.
+    /// From a slice that was reserved before.
     Slice,
     /// By this edge alone, while the store is away.
     Local,

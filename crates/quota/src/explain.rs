@@ -28,7 +28,7 @@ pub struct Topology {
 pub struct Bound {
     /// The limit.
     pub bucket: Arc<Bucket>,
-    /// Admitted per window at most while the store answers; a rate's burst comes on top once.
+    /// Admitted per window at most while the store responds; a rate's burst comes on top once.
     pub store_up: u64,
     /// Admitted at most in one window during which the store is away; `None` when nothing bounds it (`open`, or a shadow limit).
     pub store_down: Option<u64>,

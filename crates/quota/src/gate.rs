@@ -50,19 +50,19 @@ pub struct Gate {
     down: AtomicBool,
     /// A call of [`QuotaStore::tend`] is under way.
     tending: AtomicBool,
-    /// How often [`QuotaStore::tend`] was called and the store answered.
+    /// How often [`QuotaStore::tend`] was called and the store responded.
     tended: watch::Sender<u64>,
     /// The store may not know what was spent.
     doubt: Notify,
     pending: Arc<PendingSettlements>,
-    /// The store answers again: settlements in back-off are sent at once.
+    /// The store responds again: settlements in back-off are sent at once.
     back: Notify,
 }
 
 /// How a gate is set up.
 #[derive(Debug, Clone, Copy)]
 pub struct GateOptions {
-    /// Buy slices for hot keys. Pointless for a store in the same process, whose answers cost less than a slice.
+    /// Reserve slices for hot keys. Pointless for a store in the same process, whose responses cost less than a slice.
     pub slices: bool,
     /// How many edges there are at least, whatever the store and the control plane know of.
     pub least_edges: u32,
@@ -86,7 +86,7 @@ pub enum GateError {
 const QUEUE: usize = 65_536;
 /// How long a request waits for a larger share: a report to home, an agreement over three regions and the way back take half of it.
 const SHARE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long a caller is told to wait while home has not answered.
+/// How long a caller is told to wait while the leader has not responded.
 const LEADER_WAIT: Duration = Duration::from_secs(2);
 /// After a failed call a key is decided locally for this long.
 const LOCAL_FOR: Micros = 1_000_000;
@@ -124,8 +124,9 @@ impl Gate {
         Ok((gate.clone(), GateWorker::new(gate, queue)))
     }
 
-    /// Waits until the store may not know what was spent: it said so, it answers again after it was away, or another server answers. Its spend
-    /// counters must then be restored from the ledger. Only one task may wait here. Doubts that arise while no task waits are kept, as one.
+    /// Waits until the store may not know what was spent: it said so, it responds again after it was away, or another server responds. Its
+    /// spend counters must then be restored from the ledger. Only one task may wait here. Doubts that arise while no task waits are kept,
+    /// as one.
     pub async fn spend_in_doubt(&self) {
         self.doubt.notified().await;
     }
@@ -303,7 +304,7 @@ impl Gate {
     /// Settles what the journal of an earlier process contains. Merge the settlements of one reservation first ([`Settlement::merge`]).
     ///
     /// # Errors
-    /// When the store does not answer; the settlement may be sent again.
+    /// When the store does not respond; the settlement may be sent again.
     pub async fn settle_journalled(&self, settlement: &Settlement) -> Result<crate::Settled, StoreError> {
         let age = self.now().saturating_sub(settlement.reservation.id.timestamp_ms().saturating_mul(1_000));
         self.timed("settle", self.store.settle(&settlement.repeated(age))).await
@@ -312,12 +313,12 @@ impl Gate {
     /// What is used and left, as the store counts. All that slices hold counts as used.
     ///
     /// # Errors
-    /// When the store does not answer.
+    /// When the store does not respond.
     pub async fn snapshot(&self, limits: &LimitSet, selection: Selection) -> Result<Snapshot, StoreError> {
         self.timed("snapshot", self.store.snapshot(limits, selection)).await
     }
 
-    /// Whether the last call to the store was answered.
+    /// Whether the last call to the store got a response.
     pub fn is_store_up(&self) -> bool {
         !self.down.load(Ordering::Relaxed)
     }
@@ -414,7 +415,7 @@ impl Gate {
         };
         let guard = Abandoned { gate: self, blank: || Ask::slice(&request, now).blank(now), armed: true };
         let response = self.timed("buy_slice", self.store.reserve_slice(&request)).await;
-        // Without a response the slice may have been bought all the same; it is then given back, because it will never be spent.
+        // Without a response the slice may have been reserved all the same; it is then given back, because it will never be spent.
         if response.is_ok() {
             guard.disarm();
         }
@@ -428,7 +429,7 @@ impl Gate {
         tracing::debug!(%error, "decided by this edge alone");
         let decision = self.local.reserve(request, now, self.edges.known());
         if matches!(decision, Decision::Refused(_)) {
-            // The store may have made the reservation although it did not answer.
+            // The store may have made the reservation although it did not respond.
             self.send(self.telling(Settlement::nothing(Ask::reserve(request, now, 1).blank(now))));
         }
         decision
@@ -472,7 +473,7 @@ impl Gate {
                     tracing::info!("the quota store responds again");
                 }
             }
-            // It answered; only this organisation's spend is unknown.
+            // It responded; only this organisation's spend is unknown.
             Err(StoreError::SpendUnknown { organisation }) => {
                 self.doubt.notify_one();
                 tracing::debug!(%organisation, "credits stay shut until the spend is restored from the ledger");
@@ -520,7 +521,7 @@ fn missing(refusal: &Refusal, share: &Share, usage: &Usage) -> u64 {
     usage.amount(share.name().dimension).saturating_sub(u64::try_from(refusal.remaining).unwrap_or(0))
 }
 
-/// Gives back what the store may have reserved for a caller who left before the store answered.
+/// Gives back what the store may have reserved for a caller who left before the store responded.
 struct Abandoned<'a, F: Fn() -> Reservation> {
     gate: &'a Gate,
     /// The reservation as the store would know it, but holding nothing.

@@ -11,7 +11,7 @@ use crate::pattern::is_in_group;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(C)]
 pub struct Limit {
-    /// How much: requests, tokens, slots, or micro-dollars, by the dimension. For a prepaid balance the sum of all credits ever bought.
+    /// How much: requests, tokens, slots, or micro-dollars, by the dimension. For a prepaid balance the sum of all credits ever purchased.
     pub amount: u64,
     /// What is counted.
     pub dimension: Dimension,

@@ -24,7 +24,7 @@ use crate::store::ReserveRequest;
 #[derive(Debug)]
 pub(crate) struct Local {
     shards: Vec<Mutex<Cells>>,
-    /// Budgets that were already exceeded when the store last answered: the end of their period, and by how much they were exceeded.
+    /// Budgets that were already exceeded when the store last responded: the end of their period, and by how much they were exceeded.
     outrun: Mutex<HashMap<Arc<str>, (Micros, u64)>>,
     hasher: std::collections::hash_map::RandomState,
 }

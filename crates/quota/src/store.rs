@@ -47,8 +47,8 @@ pub trait QuotaStore: Send + Sync + 'static {
     /// What is used and left of the selected limits.
     fn snapshot<'a>(&'a self, limits: &'a LimitSet, selection: Selection) -> Pending<'a, Snapshot>;
 
-    /// Maintains the store's connections. The gate's worker calls it twice a second. True, once, when a different server answers than before, which
-    /// may have lost something.
+    /// Maintains the store's connections. The gate's worker calls it twice a second. True, once, when a different server responds than
+    /// before, which may have lost something.
     fn tend(&self) -> Pending<'_, bool> {
         Box::pin(std::future::ready(Ok(false)))
     }

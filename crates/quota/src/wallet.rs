@@ -1,9 +1,9 @@
 //! Slices: quota that is reserved in advance for busy API keys, and spent from memory.
 //!
-//! A slice is a reservation for many requests. It is bought before it is spent, so no limit is exceeded. The cost is the quota that lies idle in a
-//! slice. So a slice is small (at most two seconds of traffic, a twentieth of the limit, and a part of what is left), it is given back after two idle
-//! seconds, and none is bought when little is left. Every request taken from a slice carries the slice's id, and the slice is settled with the sum of
-//! what they used: exactly once, also by a journal after a crash ([`Settlement::merge`]).
+//! A slice is a reservation for many requests. It is acquired before it is spent, so no limit is exceeded. The cost is the quota that lies
+//! idle in a slice. So a slice is small (at most two seconds of traffic, a twentieth of the limit, and a part of what is left), it is given
+//! back after two idle seconds, and none is acquired when little is left. Every request taken from a slice carries the slice's id, and the
+//! slice is settled with the sum of what they used: exactly once, also by a journal after a crash ([`Settlement::merge`]).
 
 mod pace;
 mod slice;
@@ -85,7 +85,7 @@ const HOT: f64 = 5.0;
 const IDLE: Micros = 2_000_000;
 /// How long a slice pays for new requests. Its reservation lasts longer, by the time that these requests may run.
 pub(crate) const SPENDABLE: Micros = 60_000_000;
-/// When less than this part of a limit is left, a twentieth, nothing is bought in advance.
+/// When less than this part of a limit is left, a twentieth, nothing is reserved in advance.
 const EXACT_PART: i64 = 20;
 /// How long exact mode holds before it is looked at again.
 const EXACT_FOR: Micros = 1_000_000;
@@ -180,7 +180,7 @@ impl Wallets {
     }
 
     /// A request that was paid from a slice has ended. Returns what the slice has to tell the store, if it is over. `Err` when the slice is not known
-    /// here: another process has bought it, and the store settles it by its id.
+    /// here: another process has reserved it, and the store settles it by its id.
     pub(crate) fn settle(&self, owner: &Owner, settlement: &Settlement) -> Result<Option<Duty>, ()> {
         let mut shard = self.shard(owner).lock();
         let wallet = shard.get_mut(owner).ok_or(())?;

@@ -35,7 +35,7 @@ pub(super) enum Work {
     Tend,
 }
 
-/// A slice to be bought.
+/// A slice to be reserved.
 #[derive(Debug)]
 pub(super) struct Refill {
     owner: Owner,

@@ -82,7 +82,7 @@ const SWEEP_EVERY: Micros = 30_000_000;
 /// Expired state is kept for this much longer, so that it is still there when the clock is set back.
 const CLOCK_BACK: Micros = 600_000_000;
 /// How long a settled request is remembered. Redis remembers it until it can no longer be settled. That is not needed here, because a settlement that
-/// was answered is never repeated, and at thousands of requests per second it would take too much memory.
+/// was acknowledged is never repeated, and at thousands of requests per second it would take too much memory.
 const REMEMBER: Micros = 60_000_000;
 /// How long a budget's counter outlives its period.
 const PERIOD_SLACK: Micros = 3 * 86_400 * 1_000_000;

@@ -144,7 +144,8 @@ impl Lines {
         }
     }
 
-    /// Replaces dead connections and checks which server answers. True from when the server has changed until [`Lines::replayed`] is called.
+    /// Replaces dead connections and checks which server responds. True from when the server has changed until [`Lines::replayed`] is
+    /// called.
     pub(super) async fn tend(&self) -> RedisResult<bool> {
         for line in self.lines.iter().chain([&self.slow]) {
             self.link_with_retries(line).await?;

@@ -29,7 +29,7 @@ const FLOOR_PART: u64 = 10;
 /// The shortest time between two computations of the shares.
 const ALLOT_EVERY: Micros = 2_000_000;
 /// All shares stay as they are unless one would change by more than this part, a twentieth: a slice can be spent only while the share stays that it
-/// was bought under.
+/// was reserved under.
 const STEADY_PART: u64 = 20;
 
 /// What an edge tells about one limit.
@@ -51,10 +51,10 @@ pub struct ShareReport {
     pub wanted: u64,
 }
 
-/// What home answers.
+/// The leader's response.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assign {
-    /// The report it answers.
+    /// The report that it responds to.
     pub report: u64,
     /// Larger is newer.
     pub sequence: u64,
@@ -157,7 +157,7 @@ impl Allocator {
         if regions.iter().any(|one| **one == *region) { amount / FLOOR_PART / regions.len() as u64 } else { 0 }
     }
 
-    /// Takes in a report and answers it.
+    /// Receives a report and responds to it.
     pub fn report(&mut self, member: &Member<'_>, report: &ShareReport, now: Micros) -> Assign {
         self.sequence = self.sequence.max(report.holding);
         let is_new = !self.cells.contains_key(member.cell);

@@ -83,7 +83,7 @@ impl BudgetAllocator {
         self.amount = amount;
     }
 
-    /// Takes in a report and answers it.
+    /// Receives a report and responds to it.
     pub fn report(&mut self, member: &Member<'_>, report: &ShareReport, now: Micros) -> Assign {
         self.sequence = self.sequence.max(report.holding);
         let cell = self.cells.entry(member.cell.clone()).or_default();
@@ -93,7 +93,7 @@ impl BudgetAllocator {
         cell.forget_lost(now);
         self.decide(member.cell);
         if self.cells.get(member.cell).is_some_and(|cell| cell.sequence < report.holding) {
-            // Another home has answered since; what this home answers must have a newer sequence.
+            // Another leader has responded since; this leader's response must have a newer sequence.
             self.sequence += 1;
             let sequence = self.sequence;
             if let Some(cell) = self.cells.get_mut(member.cell) {

@@ -49,7 +49,7 @@ pub struct Share {
 /// What all shares of an edge know of home.
 #[derive(Debug, Default)]
 pub struct LeaderLink {
-    /// When home last answered, by [`monotonic`]; 0 before it ever did.
+    /// When the leader last responded, by [`monotonic`]; 0 before it ever did.
     heard: AtomicU64,
     /// There is a connection to home.
     linked: AtomicBool,
@@ -83,11 +83,11 @@ pub struct ShareView {
     pub age: Option<Micros>,
     /// For a budget: what home could still grant.
     pub left: u64,
-    /// Home has not answered for a while.
+    /// The leader has not responded for a while.
     pub away: bool,
 }
 
-/// Home is away when it has not answered for this long: the lease of a share of a rate.
+/// The leader is away when it has not responded for this long: the lease of a share of a rate.
 const AWAY: Micros = super::allocator::SHARE_LEASE;
 
 impl LeaderLink {
@@ -99,18 +99,18 @@ impl LeaderLink {
         }
     }
 
-    /// Home has answered.
+    /// The leader has responded.
     pub fn heard(&self, now: Micros) {
         self.heard.fetch_max(now.max(1), Ordering::Relaxed);
     }
 
-    /// Microseconds since home answered; `None` when it never did.
+    /// Microseconds since the leader responded; `None` when it never did.
     pub fn age(&self, now: Micros) -> Option<Micros> {
         let heard = self.heard.load(Ordering::Relaxed);
         (heard > 0).then(|| now.saturating_sub(heard))
     }
 
-    /// Whether home has not answered for 15 s.
+    /// Whether the leader has not responded for 15 s.
     pub fn is_away(&self, now: Micros) -> bool {
         now >= self.heard.load(Ordering::Relaxed).saturating_add(AWAY)
     }
@@ -250,8 +250,8 @@ impl Share {
         }
     }
 
-    /// Whether the budget may have enough left although `missing` units caused a refusal: home is away, has not answered about this period, or has
-    /// enough that is not granted.
+    /// Whether the budget may have enough left although `missing` units caused a refusal: the leader is away, has not responded about this
+    /// period, or has enough that is not granted.
     pub(crate) fn is_unknown(&self, period_start: Micros, missing: u64) -> bool {
         let lacks = || self.is_of_period(period_start) && self.left.load(Ordering::Relaxed) < missing;
         self.kind == Shared::Budget && (self.leader.is_away(monotonic()) || !lacks())

@@ -12,7 +12,7 @@ use crate::share::Share;
 /// The state of one limit on one edge.
 #[derive(Debug, Default)]
 pub struct Holder {
-    /// Reports that may still be answered, with their sending times.
+    /// Reports that may still get a response, with their sending times.
     sent: VecDeque<(u64, Micros)>,
     sequence: u64,
     /// The sequence of the newest assignment for which no decision uses an older one any more.
@@ -35,7 +35,7 @@ pub enum Taken {
     Less,
 }
 
-/// Answers to older reports are worth nothing: their leases are over.
+/// Responses to older reports are worth nothing: their leases are over.
 const REPORTS: usize = 64;
 /// After this time, decisions that began under a larger share have reached the store: it is ten times what a call may take.
 pub(super) const CONFIRM_AFTER: Micros = 500_000;

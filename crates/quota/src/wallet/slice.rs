@@ -54,7 +54,7 @@ impl Slice {
 
     /// Pays a request, if everything it needs is here.
     pub(super) fn take(&mut self, ask: &Ask<'_>, now: Micros) -> Option<Reservation> {
-        // A slice cannot pay for a limit that has changed since it was bought.
+        // A slice cannot pay for a limit that has changed since it was reserved.
         let pays =
             !self.closed
                 && now < self.spend_until

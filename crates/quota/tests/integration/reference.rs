@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidegate_quota::{Dimension, Limit, Settlement, TokenKind, Usage, Window};
 use ulid::Ulid;
 
-/// What a store should answer.
+/// The expected response of a store.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ExpectedDecision {
     Allowed(Vec<(u64, i64)>),

@@ -22,7 +22,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server that keeps every write on disk before it answers, with more arguments of `redis-server`.
+    /// A server that keeps every write on disk before it responds, with more arguments of `redis-server`.
     pub fn start(arguments: &[&str]) -> Self {
         Self::start_on(free_port(), arguments)
     }

@@ -331,7 +331,7 @@ fn shares_never_exceed_the_limit_and_follow_demand_when_the_faults_end() {
     println!("{changes} changes of home; {prolonged} reports were answered with what the edge already held");
 }
 
-/// Two regions with one edge each, and a home that always answers.
+/// Two regions with one edge each, and a leader that always responds.
 struct Pair {
     leader: Allocator,
     holders: [Holder; 2],
@@ -468,7 +468,7 @@ fn grants_never_exceed_the_budget_whatever_is_spent_where() {
 #[test]
 fn what_one_region_does_not_use_comes_to_the_one_that_needs_it() {
     let names: [Arc<str>; 2] = ["a".into(), "b".into()];
-    // A dollar: the first region is lent all of it.
+    // A dollar: the first region is allocated all of it.
     let mut leader = BudgetAllocator::new(1_000_000, true, [], 0);
     let mut holders = [Holder::new(), Holder::new()];
     let mut spent = [0_u64; 2];

@@ -184,7 +184,7 @@ async fn a_request_that_was_refused_alone_is_not_asked_again_when_its_share_grow
         let mut reporter = ShareReporter::new(Arc::clone(&shares), 1);
         let mut served = Vec::new();
         let mut ask = async |request: &ReserveRequest<'_>| {
-            // As an edge asks: what needs no waiting is answered at once.
+            // As an edge asks: what needs no waiting is decided at once.
             let decision = match bench.gate.reserve_now(request) {
                 Some(decision) => decision,
                 None => bench.gate.reserve(request).await,
@@ -196,8 +196,8 @@ async fn a_request_that_was_refused_alone_is_not_asked_again_when_its_share_grow
             allowed
         };
 
-        // Nothing is lent to the region yet. The store does not answer and the edge refuses what is more than its part of a twentieth; the store, which may have heard of the request,
-        // is told that it holds nothing. Only then home lends something.
+        // Nothing is allocated to the region yet. The store does not respond and the edge refuses what is more than its part of a
+        // twentieth; the store, which may have heard of the request, is told that it holds nothing. Only then home lends something.
         bench.remote.away.store(true, Ordering::SeqCst);
         let request = bench.request(&limits, usage(30_000));
         let (allowed, ()) = tokio::join!(ask(&request), async {

@@ -379,7 +379,7 @@ async fn after_a_crash_the_journal_settles_what_was_taken_from_slices() {
                 bench.remote.settle(settlement).await.unwrap();
             }
         }
-        // One that was bought and never spent from may still stand: it expires as consumed.
+        // One that was reserved and never spent from may still stand: it expires as consumed.
         let used = bench.used(&limits).await[0];
         assert!(used >= spent && used <= spent + 1_000_000, "{used} for {spent}");
     })
