@@ -56,7 +56,7 @@ pub enum Exclusion {
     Refusing,
     /// Others support the tools, output format or verbosity asked for; this one does not.
     Steering,
-    /// Prompt and answer together may be longer than the context, and other endpoints have room for both.
+    /// Prompt and response together may be longer than the context, and other endpoints have room for both.
     TightContext,
 }
 

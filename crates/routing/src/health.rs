@@ -247,7 +247,8 @@ impl Health {
             || self.scopes(endpoint).is_some_and(|scopes| scopes.both().iter().any(|scope| scope.awaits_probe(scopes.group, now)))
     }
 
-    /// Records whether the endpoint's host answered when it was probed. Only the region uses this: it is no attempt, and no breaker learns of it.
+    /// Records whether the endpoint's host responded when it was probed. Only the region uses this: it is no attempt, and no breaker learns
+    /// of it.
     pub fn host_probed(&self, endpoint: EndpointIndex, is_reachable: bool) {
         if let Some(cell) = self.endpoints.get(endpoint.get()) {
             cell.with(|state| state.measured.get_or_insert_default().pending.host(is_reachable));

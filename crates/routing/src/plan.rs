@@ -74,7 +74,7 @@ pub struct Plan {
 pub struct AttemptPlan {
     /// 1 for the first.
     pub number: u8,
-    /// The model that will answer.
+    /// The model that will serve the request.
     pub model: ModelIndex,
     /// Where to.
     pub endpoint: EndpointIndex,

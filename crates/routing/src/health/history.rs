@@ -21,7 +21,7 @@ pub(crate) struct History {
     month: Ring<Tally, 30>,
     /// All attempts since the beginning; wraps around.
     total: ResponseCounts,
-    /// Answers whose tool calls were judged; those with valid calls count as successes. The length of a slot is a setting.
+    /// Responses whose tool calls were judged; those with valid calls count as successes. The length of a slot is a setting.
     tools: Ring<Tally, TOOL_SLOTS>,
 }
 

@@ -88,9 +88,9 @@ pub struct Increment {
     pub probe_ok: u32,
     /// Probes under the region's token that failed; in `failed` as well.
     pub probe_failed: u32,
-    /// How often the endpoint's host answered when it was probed. These are no attempts.
+    /// How often the endpoint's host responded when it was probed. These are no attempts.
     pub host_ok: u32,
-    /// How often the host did not answer.
+    /// How often the host did not respond.
     pub host_failed: u32,
     /// Milliseconds to the first token.
     pub first_token: Histogram,
@@ -185,7 +185,7 @@ impl Pending {
         }
     }
 
-    /// Counts a probe of the host, and whether it answered.
+    /// Counts a probe of the host, and whether it responded.
     pub(crate) fn host(&mut self, is_reachable: bool) {
         let count = if is_reachable { &mut self.counts.host_ok } else { &mut self.counts.host_failed };
         *count = count.saturating_add(1);

@@ -20,9 +20,9 @@ use super::verdict::RegionVerdict;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ObservedState {
-    /// It answers.
+    /// It responds.
     Up,
-    /// It answers, but a request fails there more often than it should.
+    /// It responds, but a request fails there more often than it should.
     Degraded,
     /// Hardly any request would succeed.
     Down,
@@ -140,7 +140,7 @@ pub struct Observations {
     pub responses: ResponseCounts,
     /// Failures since the last success at any edge.
     pub failures_in_a_row: u32,
-    /// Whether its host answered a probe after the last of these failures; `None` without a probe.
+    /// Whether its host responded to a probe after the last of these failures; `None` without a probe.
     pub host_answers: Option<bool>,
 }
 
@@ -156,7 +156,7 @@ impl Observations {
             return ObservedState::Drained;
         }
         if self.is_out || self.verdict.is_out() || every_breaker_is_open || nearly_all_fail {
-            // A host that answers does not prove that the model works.
+            // A host that responds does not prove that the model works.
             return ObservedState::Down;
         }
         let many_fail = failed >= LEAST_FAILURES && failed_share >= DEGRADED_SHARE;

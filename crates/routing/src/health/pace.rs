@@ -11,7 +11,7 @@ use crate::{Settings, Timestamp};
 pub(crate) struct Pace {
     /// Tokens by slot of ten seconds.
     used: [Slot; SLOTS],
-    /// Answers and refusals of the present five seconds.
+    /// Responses and refusals of the present five seconds.
     burst: Burst,
     /// Tokens per minute, and when it last changed.
     cap: Option<(f64, Timestamp)>,

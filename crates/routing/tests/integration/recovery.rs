@@ -54,7 +54,7 @@ impl Simulation {
         Simulation { snapshot, health, now: Timestamp(0), requests: 0 }
     }
 
-    /// Twenty requests per second for so long; `broken` is the endpoint that answers 500.
+    /// Twenty requests per second for so long; `broken` is the endpoint that returns 500.
     fn run(&mut self, time: Duration, broken: Option<usize>) -> Tally {
         let mut tally = Tally::default();
         for _ in 0..time.as_millis() / STEP.as_millis() {

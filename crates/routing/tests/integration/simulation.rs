@@ -24,7 +24,7 @@ const OUTAGES: [Scenario; 7] = [
 ];
 const NO_OUTAGES: [Scenario; 4] = [Scenario::Healthy, Scenario::ShortTimeouts, Scenario::HugeRequests, Scenario::AllSlow];
 
-/// Sums over the runs of one scenario.
+/// Totals over the runs of one scenario.
 #[derive(Debug, Default)]
 struct Totals {
     affected: usize,

@@ -66,7 +66,7 @@ impl Observer {
         }
     }
 
-    /// A probe has shown whether the endpoint's host answers. The result counts until the next request has ended.
+    /// A probe has shown whether the endpoint's host responds. The result counts until the next request has ended.
     pub fn host_probed(&mut self, host_answers: bool) {
         self.host_answers = Some(host_answers);
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::Timestamp;
 
-/// Successful answers, and failures by the endpoint's fault. Results that say nothing about the endpoint (a 429, a caller's mistake) are in
-/// neither.
+/// Successful responses, and failures by the endpoint's fault. Results that say nothing about the endpoint (a 429, a caller's mistake) are
+/// in neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseCounts {
     /// Worked.
@@ -16,7 +16,7 @@ pub struct ResponseCounts {
 }
 
 impl ResponseCounts {
-    /// Share of failures, 0 to 1; 0 without answers.
+    /// Share of failures, 0 to 1; 0 without responses.
     #[must_use]
     pub fn failed_share(&self) -> f64 {
         let all = f64::from(self.ok) + f64::from(self.failed);
@@ -39,7 +39,7 @@ impl ResponseCounts {
     }
 }
 
-/// Answers by second. Seconds that are no longer needed are dropped.
+/// Responses by second. Seconds that are no longer needed are dropped.
 #[derive(Clone, Debug, Default)]
 pub struct RecentResponses {
     seconds: VecDeque<(u64, ResponseCounts)>,
@@ -54,7 +54,7 @@ impl RecentResponses {
         if responses == ResponseCounts::default() {
             return;
         }
-        // Answers that are added together have no order: if one of them succeeded, we assume that it was the last.
+        // Responses that are added together have no order: if one of them succeeded, we assume that it was the last.
         if responses.ok > 0 {
             (self.failures_in_a_row, self.worked) = (0, now);
         } else {
@@ -106,5 +106,5 @@ impl RecentResponses {
 const CHANCE: Duration = Duration::from_secs(1);
 /// If there are this many newer responses, older ones say nothing about the present.
 const ENOUGH: u32 = 20;
-/// Older answers say nothing about the present. Longer than the wait between two attempts at an endpoint that is down.
+/// Older responses say nothing about the present. Longer than the wait between two attempts at an endpoint that is down.
 const MEMORY_SECONDS: u64 = 60;

@@ -38,7 +38,7 @@ impl UptimeWindow {
 /// Uptime and downtime. Time in which the endpoint was drained or its state unknown is in neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UpTime {
-    /// Time in which it answered.
+    /// Time in which it responded.
     pub up: Duration,
     /// Time in which hardly any request would have succeeded.
     pub down: Duration,
