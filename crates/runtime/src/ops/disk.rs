@@ -34,7 +34,7 @@ impl Collector for Disks {
         self.free.reset();
         self.size.reset();
         for (holds, folder) in &self.folders {
-            // A disk that does not answer has no figures; the code that writes to it reports the error.
+            // A disk that does not respond has no figures; the code that writes to it reports the error.
             let Ok(disk) = rustix::fs::statvfs(folder) else { continue };
             // Sizes of disks are far below 2^53.
             let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize) as f64;

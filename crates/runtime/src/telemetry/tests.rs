@@ -15,7 +15,7 @@ use super::*;
 
 const LONG: Duration = Duration::from_secs(30);
 
-/// A collector that passes on the body of every export request, undecoded, and answers with success.
+/// A collector that passes on the body of every export request, undecoded, and responds with success.
 async fn collector(tasks: &Tasks) -> (SocketAddr, mpsc::Receiver<Bytes>) {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -15,7 +15,7 @@ use crate::mesh::{PlainDialer, PlainListener, Role};
 
 const LONG: Duration = Duration::from_secs(30);
 
-/// Answers every call with who called and what was said.
+/// Responds to every call with who called and what was sent.
 #[derive(Clone)]
 struct Echo;
 
