@@ -30,7 +30,7 @@ struct CannedResponse {
 }
 
 impl Canned {
-    /// Starts a provider that answers with this status, such as `404 Not Found`, and this body.
+    /// Starts a provider that responds with this status, such as `404 Not Found`, and this body.
     pub async fn start(status: &str, body: &str) -> Self {
         let upstream = RawUpstream::bind().await;
         let url = upstream.url();
@@ -53,12 +53,12 @@ impl Canned {
         &self.url
     }
 
-    /// Answers with this from now on. `headers` are whole lines, such as `retry-after: 5\r\n`.
+    /// Responds with this from now on. `headers` are whole lines, such as `retry-after: 5\r\n`.
     pub fn set(&self, status: &str, headers: &str, body: &str) {
         *self.response.lock() = CannedResponse { status: status.to_owned(), headers: headers.to_owned(), body: body.to_owned() };
     }
 
-    /// Requests answered so far.
+    /// Requests served so far.
     #[must_use]
     pub fn hits(&self) -> u64 {
         self.hits.load(Ordering::SeqCst)

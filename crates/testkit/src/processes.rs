@@ -55,9 +55,9 @@ struct Process {
 /// A response as it came over the wire.
 #[derive(Debug, Clone)]
 pub struct Raw {
-    /// Status; 0 when nobody answered.
+    /// Status; 0 when nobody responded.
     pub status: u16,
-    /// Head and body; the reason when nobody answered.
+    /// Head and body; the reason when nobody responded.
     pub text: String,
 }
 

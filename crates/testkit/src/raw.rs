@@ -12,7 +12,7 @@ pub struct RawUpstream {
     listener: TcpListener,
 }
 
-/// One request that has arrived, and the connection to answer it on.
+/// One request that has arrived, and the connection to respond on.
 pub struct RawExchange {
     /// Request line and headers, as they came.
     pub head: String,

@@ -42,7 +42,7 @@ pub struct Topology {
     pub organisations: Vec<OrganisationConfig>,
     /// Parts of organisations.
     pub workspaces: Vec<WorkspaceConfig>,
-    /// Records and sums.
+    /// Records and usage totals.
     pub ledger: LedgerConfig,
     /// Where use is counted against limits.
     pub quota: QuotaConfig,

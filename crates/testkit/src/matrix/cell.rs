@@ -35,13 +35,13 @@ pub enum Outcome {
     Nearest(String),
     /// Refused by the edge, which named the field.
     Refused,
-    /// Answered, but nobody has looked up what this vendor refuses.
+    /// Served, but nobody has looked up what this vendor refuses.
     Unknown,
     /// The model lacks an option of its vendor's own API, and the client got the vendor's 400.
     PassedOn,
     /// The vendor refused what the edge sent.
     VendorRefused(String),
-    /// Answered without what was asked for, and the caller was not told.
+    /// Served without what was asked for, and the caller was not told.
     Silent(String),
     /// Dropped or rejected by the edge, although the vendor offers it.
     Withheld(String),

@@ -16,13 +16,13 @@ pub struct Feature {
     pub body: Value,
     /// How to see that it was done.
     pub kept: Expectation,
-    /// What follows in a second request. Before it, the response is sent back with its thoughts, and with a result for each call.
+    /// What follows in a second request. Before it, the response is sent back with its reasoning, and with a result for each call.
     pub then: Option<Value>,
     /// The request is sent a second time, unchanged.
     pub repeated: bool,
     /// The provider has no capacity in its premium tiers.
     pub congested: bool,
-    /// The field is in the vendor's own API and is passed on. A model that lacks it answers 400, as it would without an edge.
+    /// The field is in the vendor's own API and is passed on. A model that lacks it returns 400, as it would without an edge.
     pub passed_on: bool,
     /// Whether it is also tried with a stream.
     pub streams: bool,

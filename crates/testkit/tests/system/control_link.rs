@@ -24,7 +24,7 @@ async fn ask(edge: &FollowingEdge) -> u16 {
     edge.post("/v1/chat/completions", &chat("m", "hello")).await.status
 }
 
-/// What a caller with another key is answered.
+/// The status that a caller with another key gets.
 async fn ask_with(edge: &FollowingEdge, key: &str) -> u16 {
     edge.caller().with_key(key).post("/v1/chat/completions", &chat("m", "hello")).await.status
 }

@@ -18,7 +18,7 @@ const DOWN: Fault = Fault::Status { status: 500, retry_after: None };
 /// Less than an edge waits for word from its control node, and than an attempt waits for its first byte.
 const LEAP: Duration = Duration::from_secs(4);
 
-/// Providers that answer at once, all for the same price.
+/// Providers that respond at once, all for the same price.
 fn topology(providers: &[&str]) -> Topology {
     providers.iter().fold(Topology::new(), |topology, slug| topology.provider(slug, |draft| draft.sim.timing = Timing::instant()))
 }

@@ -29,7 +29,7 @@ enum PutBehavior {
     Refuses,
     /// 403, as for a key that was taken away.
     Forbids,
-    /// Never answers.
+    /// Never responds.
     Hangs,
 }
 

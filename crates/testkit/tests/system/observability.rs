@@ -180,7 +180,7 @@ async fn the_figures_add_up() {
     mesh.edge.shutdown().await;
 }
 
-/// An edge without a region: its own breaker says that a provider is down, and a host that answers does not change that.
+/// An edge without a region: its own breaker says that a provider is down, and a host that responds does not change that.
 #[tokio::test]
 async fn a_provider_that_nobody_asks_for_stays_down_although_its_host_responds() {
     let soon = |topology: &mut Topology| topology.settings.breaker_open = Duration::from_secs(1);
@@ -488,7 +488,7 @@ async fn spans_reach_a_collector() {
 
 #[tokio::test]
 async fn a_collector_that_hangs_holds_nobody_up() {
-    // Connections are accepted by the kernel and never answered.
+    // Connections are accepted by the kernel and never get a response.
     let hanging = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free loopback port");
     let tasks = Tasks::new();
     let services = exporting(hanging.local_addr().expect("a bound socket"), 4, &tasks);

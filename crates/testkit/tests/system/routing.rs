@@ -43,7 +43,7 @@ fn asking(provider: &Value) -> Value {
     request
 }
 
-/// Sends a request that must be answered, and says by whom.
+/// Sends a request that must be served, and says by whom.
 async fn served_by(mesh: &Mesh, request: &Value) -> String {
     let response = mesh.post(CHAT, request).await;
     assert_eq!(response.status, 200, "{}", response.text());

@@ -58,7 +58,7 @@ impl Redis {
 
     fn store(&self) -> StoreConfig {
         let options = RedisOptions::new(RedisTopology::Single(format!("127.0.0.1:{}", self.port)));
-        // A machine that builds and tests at once answers late; what is tested here is not patience.
+        // A machine that builds and tests at once responds late; what is tested here is not the timeout.
         StoreConfig::Redis(Box::new(RedisOptions { call_timeout: Duration::from_secs(5), ..options }))
     }
 }
@@ -182,7 +182,7 @@ impl World {
     }
 }
 
-/// Requests let in, by region, counted as they are answered.
+/// Requests let in, by region, counted as they complete.
 #[derive(Default)]
 struct Admitted {
     by_region: [AtomicU64; 2],
@@ -259,7 +259,7 @@ async fn two_regions_under_overload_never_let_in_more_than_the_limit_also_while_
         println!("{name}: {:.0} + {:.0} of {PER_MINUTE} per minute", rate(from, to, 0), rate(from, to, 1));
     }
     println!("refused {}; shown of the region that is cut off: {}", admitted.refused.load(Ordering::SeqCst), shown["limits"]);
-    // Every window of the run: the rate, ten seconds' worth at once, and what was answered a sample later than it was let in.
+    // Every window of the run: the rate, ten seconds' worth at once, and what completed a sample later than it was let in.
     let burst = PER_MINUTE / 6 + 8;
     let mut tightest = f64::MAX;
     for (index, a) in samples.iter().enumerate() {
@@ -421,7 +421,7 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
         let (body, status) = (response.json(), response.status);
         (status, body["error"]["metadata"]["reason"].clone(), body["usage"]["cost"].as_f64().unwrap_or(0.0))
     };
-    // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is lent elsewhere and comes back.
+    // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is allocated elsewhere and comes back.
     let is_spent = async || matches!(ask(8).await, (402, reason, _) if reason != "local_part_exhausted");
     let mut spent = 0.0;
     loop {

@@ -13,7 +13,7 @@ fn wan() -> Wan {
     Wan::open(&["here", "there"], Duration::from_millis(40)).expect("this test needs root, for network namespaces")
 }
 
-/// Answers every connection with what it sends first, until the test is over.
+/// Responds to every connection with what it sends first, until the test is over.
 fn echo(wan: &Wan) -> SocketAddr {
     let listener = wan.inside("there", || TcpListener::bind((wan.address("there", 2), 0))).unwrap().unwrap();
     let address = listener.local_addr().unwrap();
@@ -47,7 +47,7 @@ fn a_path_takes_its_time_and_can_be_cut_one_way() {
     let time = round_trip(&wan, address).unwrap();
     assert!((Duration::from_millis(80)..Duration::from_millis(500)).contains(&time), "{time:?}");
 
-    // Requests arrive, answers do not.
+    // Requests arrive, responses do not.
     wan.set("there", "here", |path| path.cut = true);
     assert!(round_trip(&wan, address).is_err());
     wan.set("there", "here", |path| path.cut = false);

@@ -9,7 +9,7 @@ use super::{DIALECTS, events, mesh_of, ok};
 const PATCH: &str = "*** Begin Patch\n*** Add File: \"a\\b\"\n+é 🦀\n*** End Patch\n";
 const GRAMMAR: &str = "start: begin hunk+ end";
 
-/// What the simulated providers answer, turn by turn.
+/// The responses of the simulated providers, turn by turn.
 fn question() -> String {
     let turns = json!([{ "call": { "tool": "apply_patch", "arguments": { "input": PATCH } } }, { "say": "It is corrected." }]);
     format!("Correct the file. <sim-answers>{turns}</sim-answers>")

@@ -24,7 +24,7 @@ fn placeholder(sent: &str) -> &str {
 async fn a_masked_value_comes_back_in_text_and_tool_calls_of_every_api_and_dialect() {
     let world = World::new();
     let edge = world.edge(guarded("mask")).await;
-    // The simulator repeats what it got, so it answers with the placeholder.
+    // The simulator repeats what it got, so it responds with the placeholder.
     let turns = [json!([{ "say": format!("Sent to {MAIL}") }]), json!([{ "call": { "tool": "send", "arguments": { "to": MAIL } } }])];
     for ((slug, ..), turn, stream) in
         PROVIDERS.iter().flat_map(|provider| turns.iter().flat_map(move |turn| [(provider, turn, false), (provider, turn, true)]))

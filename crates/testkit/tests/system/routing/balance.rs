@@ -22,7 +22,7 @@ async fn a_recent_outage_goes_last_until_it_is_a_small_part_of_what_was_seen() {
     // Still the fallback: when the other one fails, it serves.
     mesh.sim("b").push_script("status=500".parse().expect("a script"));
     assert_eq!(served_by(&mesh, &plain()).await, "a");
-    // Thirty answers later its one failure, and that of the other, are below five percent.
+    // Thirty responses later its one failure, and that of the other, are below five percent.
     request["provider"] = json!({ "only": ["a"] });
     for _ in 0..30 {
         assert_eq!(served_by(&mesh, &request).await, "a");

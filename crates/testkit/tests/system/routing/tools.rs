@@ -9,7 +9,7 @@ use super::{CHAT, costs, explained, plain, served_by, shares, topology};
 
 const JUDGED: &str = "tidegate_edge_tool_answers_total";
 
-/// A request that is answered by a call.
+/// A request that gets a tool call in response.
 fn calling() -> Value {
     let mut request = plain();
     let port = json!({ "type": "object", "required": ["port"], "properties": { "port": { "type": "string" } } });
