@@ -62,7 +62,7 @@ fn is_well(row: &Value) -> bool {
     }
 }
 
-/// The state, with its reason and with whether the host answered a probe.
+/// The state, with its reason and with whether the host responded to a probe.
 fn state(row: &Value) -> String {
     let state = row["state"].as_str().unwrap_or("-");
     let reason = row["reason"].as_str().map(|reason| reason.replace('_', " "));

@@ -72,7 +72,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
     Ok(ExitCode::SUCCESS)
 }
 
-/// A warning if the store does not answer now, so that each edge decides alone; otherwise empty.
+/// A warning if the store does not respond now, so that each edge decides alone; otherwise empty.
 fn store_now(now: &Value) -> &'static str {
     if now["store_answers"] == false { "The quota store is not responding: each edge decides alone.\n" } else { "" }
 }

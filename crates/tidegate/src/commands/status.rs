@@ -91,7 +91,7 @@ struct ControlPlane {
     feature_level: Value,
 }
 
-/// Success when every edge answers and nothing is wrong with any.
+/// Success when every edge responds and nothing is wrong with any.
 pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let began = Instant::now();
     let (found, is_good) = loop {

@@ -71,7 +71,7 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
         if status != http::StatusCode::OK {
             bail!("the edge at {url} returned {status}: {text}");
         }
-        // Where a region has a ledger, all its edges give the same sums: only the first response counts.
+        // Where a region has a ledger, all its edges give the same usage totals: only the first response counts.
         if region_of(&text).is_none_or(|region| regions.insert(region)) {
             let report = serde_json::from_str(&text).context("the response is not JSON");
             report.and_then(|report| rows.add(&report, args)).with_context(|| format!("read the response of {url}"))?;
@@ -80,7 +80,7 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
     Ok(rows)
 }
 
-/// The region whose sums these are; `None` for those of a single edge.
+/// The region whose usage totals these are; `None` for those of a single edge.
 fn region_of(text: &str) -> Option<String> {
     let response: Value = serde_json::from_str(text).ok()?;
     (response["scope"] == "region").then(|| response["region"].as_str().map(str::to_owned))?

@@ -235,7 +235,7 @@ fn stalled(edge: &Edge, sim: &SimHandle, events: u64) -> TcpStream {
     open
 }
 
-/// Records, sums, counters and the provider tell the same.
+/// Records, usage totals, counters and the provider tell the same.
 fn agrees(edge: &Edge, sim: &SimHandle, requests: u64, rate: Rate) {
     let total = edge.total(requests);
     assert_eq!(total["requests"], requests, "every request once");

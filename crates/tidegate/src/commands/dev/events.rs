@@ -15,12 +15,12 @@ pub(super) fn line(since: Duration, what: &str) -> String {
 pub(super) struct EventLog {
     before: EdgeSample,
     down: BTreeSet<String>,
-    /// Providers that went down or were avoided, and have not answered since.
+    /// Providers that went down or were avoided, and have not responded since.
     missed: BTreeSet<String>,
     /// When a provider last went down, or was avoided for another reason, and what the counters were.
     began: Duration,
     at_beginning: EdgeSample,
-    /// The story has told since then that another provider answered after a failed attempt.
+    /// The story has told since then that another provider responded after a failed attempt.
     rescue_shown: bool,
 }
 
@@ -63,7 +63,7 @@ impl EventLog {
         self.rescue_shown = false;
     }
 
-    /// Who answers instead: the two that answered most since the beginning.
+    /// The providers that serve instead: the two that served most since the beginning.
     fn others(&self, provider: &str, pulse: &EdgeSample) -> String {
         let before = |name: &str| self.at_beginning.providers.get(name).map_or(0, |standing| standing.succeeded);
         let mut others: Vec<(u64, &str)> =

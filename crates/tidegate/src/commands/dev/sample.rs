@@ -11,7 +11,7 @@ pub(super) struct EdgeSample {
     pub(super) requests: u64,
     /// Requests that got a response with a status from 500 on.
     pub(super) failed: u64,
-    /// Requests that a later attempt than the first answered.
+    /// Requests that a later attempt than the first served.
     pub(super) failovers: u64,
     pub(super) providers: BTreeMap<String, ProviderSample>,
 }

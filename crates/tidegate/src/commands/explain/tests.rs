@@ -3,7 +3,7 @@ use std::net::TcpListener;
 
 use super::*;
 
-/// Answers one request with fixed bytes.
+/// Responds to one request with fixed bytes.
 fn operations_port(response: &'static str) -> (String, std::thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

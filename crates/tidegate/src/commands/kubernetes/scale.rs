@@ -33,7 +33,7 @@ fn has_no_place(ordinal: u64, set: &Value) -> bool {
     !goes && replicas > 0 && !(first..first + replicas).contains(&ordinal)
 }
 
-/// Longest wait for the API server, which behind a network policy does not answer at all. It is only a part of the pod's grace period.
+/// Longest wait for the API server, which behind a network policy does not respond at all. It is only a part of the pod's grace period.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]

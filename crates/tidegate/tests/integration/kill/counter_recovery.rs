@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use super::redis_down::{self, ask};
 use super::{Edge, KEY, agrees, config, free_port, get, json, money, redis, stalled, wait_for};
 
-/// Requests that were paid from what an edge had bought in advance.
+/// Requests that were paid from what an edge had reserved in advance.
 const SLICED: &str = r#"tidegate_quota_decisions_total{decision="allowed",kind="all",mode="slice",region="local"}"#;
 
 /// A provider, and what it runs on.
@@ -75,7 +75,7 @@ fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_m
         let (status, response) = ask(&killed, "budget");
         assert_eq!(status, 200, "{response}");
         charged += response["usage"]["cost"].as_f64().unwrap();
-        // Bought for the next requests, and not yet spent.
+        // Reserved for the next requests, and not yet spent.
         (used(&other, "budget", "spend_total")[0] > charged + 1e-9 && killed.metric(SLICED) > 0.0).then_some(())
     });
     killed.process.kill();

@@ -109,7 +109,7 @@ impl Mesh {
         key.trim().to_owned()
     }
 
-    /// Starts a control node or an edge, and waits until it answers.
+    /// Starts a control node or an edge, and waits until it responds.
     pub(crate) fn start(&self, name: &str, binary: &Path) {
         self.spawn(name, binary);
         until(format_args!("{name} to answer"), || {

@@ -60,7 +60,7 @@ impl Watch {
         Ok(Self { observers: nodes.map(observer).collect::<anyhow::Result<_>>()? })
     }
 
-    /// Prints what has changed since the last look. For a node that does not answer, nothing has changed.
+    /// Prints what has changed since the last look. For a node that does not respond, nothing has changed.
     pub(super) fn look(&mut self, story: &Timeline) {
         for Observer { region: observer, client, unwell } in &mut self.observers {
             let Ok(table) = client.get("/health") else { continue };
