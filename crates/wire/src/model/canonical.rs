@@ -183,7 +183,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller wants thoughts left out of the response.
+    /// Whether the caller wants reasoning left out of the response.
     pub(crate) fn hides_reasoning(&self) -> bool {
         match self.reasoning.as_ref().and_then(|reasoning| reasoning.exclude) {
             Some(exclude) => exclude,
@@ -191,7 +191,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether the caller expects thoughts in the response: a caller who only says how hard to think is used to answers without them.
+    /// Whether the caller expects reasoning in the response: a caller who only says how hard to think is used to responses without it.
     pub(crate) fn asks_for_reasoning(&self) -> bool {
         !self.hides_reasoning() && (self.reasoning.is_some() || self.include_reasoning == Some(true))
     }
@@ -228,7 +228,8 @@ impl<'a> Request<'a> {
         self.messages.iter().enumerate().skip(self.first_turn())
     }
 
-    /// The index of the first turn. A model must have something to answer, so a request with only system messages has them as its turns.
+    /// The index of the first turn. A model must have something to respond to, so a request with only system messages has them as its
+    /// turns.
     pub(crate) fn first_turn(&self) -> usize {
         self.messages.iter().position(|message| !message.role.is_system()).unwrap_or(0)
     }

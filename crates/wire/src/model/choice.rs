@@ -16,7 +16,7 @@ use crate::model::{
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Choice<'a> {
     pub(crate) text: Vec<Fragment<'a>>,
-    /// Every block of thought; the readable ones also make up `reasoning`.
+    /// Every reasoning block; the readable ones also make up `reasoning`.
     pub(crate) details: Vec<Detail<'a>>,
     pub(crate) calls: Vec<Call<'a>>,
     pub(crate) media: Vec<Media<'a>>,

@@ -65,7 +65,7 @@ impl<'a> Fragment<'a> {
     }
 }
 
-/// One block of thought.
+/// One reasoning block.
 #[derive(Clone, Debug)]
 pub(crate) struct Detail<'a> {
     pub(crate) body: DetailBody<'a>,
@@ -78,11 +78,11 @@ pub(crate) struct Detail<'a> {
 /// What a reasoning block holds.
 #[derive(Clone, Debug)]
 pub(crate) enum DetailBody<'a> {
-    /// Readable thoughts, and the signature that lets the vendor recognise them.
+    /// Readable reasoning, and the signature that lets the vendor recognise it.
     Text { text: Option<JsonStr<'a>>, signature: Option<JsonStr<'a>> },
-    /// A summary by the vendor, which does not show the thoughts themselves.
+    /// A summary by the vendor, which does not show the reasoning itself.
     Summary { text: JsonStr<'a> },
-    /// Thoughts that only the vendor can read; `id` connects them to a tool call.
+    /// Reasoning that only the vendor can read; `id` connects it to a tool call.
     Encrypted { data: JsonStr<'a>, id: Option<Cow<'a, str>> },
 }
 

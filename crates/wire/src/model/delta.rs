@@ -17,7 +17,7 @@ pub(crate) enum Delta<'d> {
     Text(Fragment<'d>),
     /// A part of the text in which the model refuses.
     Refusal(JsonStr<'d>),
-    /// A part of a thought, readable or not, or a signature; `None` if the caller does not want to read it.
+    /// A part of a reasoning block, readable or not, or a signature; `None` if the caller does not want to read it.
     Reasoning(Option<&'d Detail<'d>>),
     /// The beginning of a call whose arguments follow.
     CallBegins {
@@ -121,7 +121,7 @@ impl Position<'_> {
         self.write(&Delta::Refusal(text));
     }
 
-    /// Writes a part of a thought. Only readable ones count as the beginning of a response.
+    /// Writes a part of a reasoning block. Only readable ones count as the beginning of a response.
     pub(crate) fn detail(&mut self, detail: &Detail<'_>) {
         if let Some(text) = detail.text() {
             self.note(text.inner().len());

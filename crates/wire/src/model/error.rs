@@ -8,7 +8,7 @@ use tidegate_json::Json;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RequestError {
-    /// HTTP status to answer with.
+    /// HTTP status to respond with.
     pub status: u16,
     /// The error type that callers see.
     pub error_type: ErrorType,

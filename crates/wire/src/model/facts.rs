@@ -10,7 +10,7 @@ use tidegate_ledger::{Metered, Usage};
 pub struct Stamp {
     /// Our generation id (`gen-…`), which replaces the upstream's `id`.
     pub generation_id: Arc<str>,
-    /// The slug of the model that answers.
+    /// The slug of the model that responds.
     pub model: Arc<str>,
     /// The provider's display name.
     pub provider: Arc<str>,

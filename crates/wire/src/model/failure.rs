@@ -67,7 +67,7 @@ pub enum FailureKind {
     ContextLength,
     /// The provider's content policy refused.
     ContentPolicy,
-    /// The request contains earlier thoughts of the model that belong to another account. Without them it may be served.
+    /// The request contains earlier reasoning of the model that belongs to another account. It may succeed without it.
     ForeignReasoning,
     /// The request itself is wrong.
     InvalidRequest,

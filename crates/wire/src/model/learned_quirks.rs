@@ -16,7 +16,7 @@ const KEYS: usize = 3;
 const MEMORY: u64 = 3600;
 /// Seconds for which a lesson holds.
 const DAY: u64 = 24 * 3600;
-/// Number of fields per endpoint that are watched at the same time, so that answers with many names cost nothing.
+/// Number of fields per endpoint that are watched at the same time, so that responses with many names cost nothing.
 const WATCHED: usize = 8;
 
 /// Fields that can be left out: the response is still useful without them.

@@ -38,7 +38,7 @@ pub struct ProviderInfo {
     /// Environment variables that customarily hold a key, most usual first.
     #[serde(default)]
     pub key_env: Vec<String>,
-    /// Which rate-limit headers it answers with.
+    /// Which rate-limit headers it responds with.
     #[serde(default)]
     pub rate_limits: RateLimitScheme,
     /// Whether closing a stream stops generation and billing.

@@ -7,10 +7,10 @@
 /// Whether the client receives the model's reasoning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum ReasoningVisibility {
-    /// Thoughts are shown next to the response.
+    /// Reasoning is shown next to the response.
     #[default]
     Shown,
-    /// Readable thoughts are removed: some upstreams can be asked not to send them, and many send them anyway. Chunks are still sent while the
+    /// Readable reasoning is removed: some upstreams can be asked not to send it, and many send it anyway. Chunks are still sent while the
     /// model thinks, and signatures are kept, because a vendor wants them back with the results of its calls.
     Hidden,
 }

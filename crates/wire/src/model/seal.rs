@@ -12,11 +12,11 @@ use crate::model::content::{Detail, DetailBody};
 pub(crate) const MARK: &str = "tidegate1|";
 /// The seal is the signature of a text that can be read.
 const SIGNATURE: &str = "s";
-/// The seal is the whole thought, in encrypted form.
+/// The seal is the whole reasoning block, in encrypted form.
 const ENCRYPTED: &str = "e";
 /// The formats, which say whose seal it is.
 const FORMATS: [&str; 3] = ["anthropic-claude-v1", "google-gemini-v1", "openai-responses-v1"];
-/// The format of a thought that no vendor has to recognise.
+/// The format of a reasoning block that no vendor has to recognise.
 const UNKNOWN: &str = "unknown";
 
 /// The format of our own signature, which holds the text of hidden reasoning. It is encoded, not encrypted.
@@ -32,7 +32,7 @@ pub(crate) fn hide(text: &str) -> String {
     format!("\"{}\"", URL_SAFE_NO_PAD.encode(text))
 }
 
-/// The format with this name. An upstream may forward the thoughts of several vendors.
+/// The format with this name. An upstream may forward the reasoning of several vendors.
 pub(crate) fn format_of(name: &str) -> &'static str {
     FORMATS.into_iter().find(|format| *format == name).unwrap_or(UNKNOWN)
 }
@@ -63,8 +63,8 @@ pub(crate) fn is_marked(seal: &str) -> bool {
     seal.trim_start_matches('"').starts_with(MARK)
 }
 
-/// Writes the entries of `reasoning_details` for a thought with a marked `seal`; `text` is the readable part of the thought. Returns false if the
-/// seal has no mark.
+/// Writes the entries of `reasoning_details` for a reasoning block with a marked `seal`; `text` is the readable part of the reasoning
+/// block. Returns false if the seal has no mark.
 pub(crate) fn give_back(seal: JsonStr<'_>, text: &[JsonStr<'_>], index: usize, json: &mut Json<'_>) -> bool {
     let Some(rest) = seal.inner().strip_prefix(MARK) else { return false };
     let mut parts = rest.splitn(4, '|');
@@ -99,7 +99,7 @@ pub(crate) fn give_back(seal: JsonStr<'_>, text: &[JsonStr<'_>], index: usize, j
     true
 }
 
-/// Writes a thought without a seal.
+/// Writes a reasoning block without a seal.
 pub(crate) fn unsealed(text: &[JsonStr<'_>], index: usize, json: &mut Json<'_>) {
     json.open_object();
     json.string_at("type", "reasoning.text");
@@ -108,7 +108,7 @@ pub(crate) fn unsealed(text: &[JsonStr<'_>], index: usize, json: &mut Json<'_>) 
     end(UNKNOWN, index, json);
 }
 
-/// Writes the readable part of a thought whose seal follows.
+/// Writes the readable part of a reasoning block whose seal follows.
 pub(crate) fn summary(text: &[JsonStr<'_>], format: &'static str, index: usize, json: &mut Json<'_>) {
     json.open_object();
     json.string_at("type", "reasoning.summary");

@@ -24,7 +24,7 @@ pub struct Target<'a> {
     pub quirks: &'a Quirks,
     /// Whether the endpoint supports a request parameter, by its OpenAI/OpenRouter name.
     pub supports: &'a dyn Fn(&str) -> bool,
-    /// Longest prompt and answer together, tokens.
+    /// Longest prompt and response together, tokens.
     pub context_length: Option<u32>,
     /// Most tokens that this response may have. A higher limit of the caller is lowered to it, and dialects that require a limit fall back to it.
     pub max_output: Option<u32>,

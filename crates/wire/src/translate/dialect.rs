@@ -107,7 +107,7 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
     }
 }
 
-/// Reads a whole response. `call` is the request that it answers, if it is still available.
+/// Reads a whole response. `call` is the request that it responds to, if it is still available.
 pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<&Call>, stamp: &Stamp) -> Result<Completion, Failure> {
     match call {
         Some(Call::Embeddings(call)) => return embeddings::read_response(body, call, stamp),

@@ -48,7 +48,7 @@ impl DeltaWriter<StreamWriter> {
 }
 
 impl StreamWriter {
-    /// A writer for an upstream that answers in this dialect.
+    /// A writer for an upstream that responds in this dialect.
     fn new(wanted: &ResponseOptions, dialect: Dialect) -> Self {
         match (wanted.api, dialect) {
             (Api::Chat | Api::Embeddings | Api::Rerank | Api::Mcp | Api::Media(_), _) => Self::Chat(chat::StreamWriter::new(wanted)),

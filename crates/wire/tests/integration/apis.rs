@@ -48,7 +48,7 @@ fn ask(api: Api) -> Call {
     }
 }
 
-/// A request to Google's API, whose path says the rest, by a caller who wants to read thoughts.
+/// A request to Google's API, whose path says the rest, by a caller who wants to read reasoning.
 fn ask_google(framing: Framing) -> Call {
     let request =
         json!({ "contents": [{ "parts": [{ "text": "x" }] }], "generationConfig": { "thinkingConfig": { "includeThoughts": true } } });
@@ -211,7 +211,7 @@ fn relay_to<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a 
     if call.api() == Api::Gemini { parse_chunks(&text) } else { events(&text) }
 }
 
-/// The bytes that answer `call`.
+/// The bytes of the response to `call`.
 fn written<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8]>) -> String {
     let mut reader = StreamReader::for_call(call, dialect, stamp());
     let mut out = BytesMut::new();

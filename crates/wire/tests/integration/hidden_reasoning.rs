@@ -10,7 +10,8 @@ use tidegate_wire::{Api, Call, Closing, Dialect, ReadLimits, Stamp, StreamReader
 const REASONING: &str = "a secret thought";
 const SIGNATURE: &str = "c2lnbmF0dXJl";
 
-/// A response with a thought, as each dialect writes it: whole, and as the events of a stream. The last one's thought is not signed.
+/// A response with a reasoning block, as each dialect writes it: whole, and as the events of a stream. The last one's reasoning block is
+/// not signed.
 fn responses() -> Vec<(Dialect, Value, Vec<Value>, bool)> {
     let chat = |part: &str, detail: Value| {
         let part_with_reasoning = json!({"role": "assistant", "content": "hello", "reasoning": REASONING, "reasoning_details": [detail]});

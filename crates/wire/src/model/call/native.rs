@@ -44,7 +44,7 @@ impl Untranslatable {
         }
     }
 
-    /// Notes something that other upstreams cannot do, and without which the request cannot be answered.
+    /// Notes something that other upstreams cannot do, and without which the request cannot be served.
     pub(crate) fn need(&mut self, param: impl Into<String>, message: &str) {
         self.needed.get_or_insert_with(|| Box::new(RequestError::invalid(param, message)));
     }

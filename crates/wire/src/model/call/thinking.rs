@@ -31,7 +31,7 @@ impl RequestFacts {
             (Some(0), _) => Thinking::Off,
             (Some(tokens), _) => Thinking::Budget(tokens),
             (None, Some(true)) => Thinking::Effort(Effort::Medium),
-            // `include_reasoning` says whether thoughts are shown, not whether the model thinks.
+            // `include_reasoning` says whether reasoning is shown, not whether the model thinks.
             (None, _) => Thinking::Unset,
         }
     }

@@ -262,7 +262,7 @@ fn wrap(json: &str) -> Cow<'static, str> {
     Cow::Owned(format!("{{\"arguments\":{json}}}"))
 }
 
-/// One block of earlier reasoning that the caller sends back, so that the upstream can continue its thought.
+/// One block of earlier reasoning that the caller sends back, so that the upstream can continue its reasoning.
 #[derive(Debug, serde::Deserialize)]
 pub(crate) struct ReasoningDetail<'a> {
     #[serde(borrow, default, rename = "type")]

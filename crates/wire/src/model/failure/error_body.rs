@@ -18,7 +18,7 @@ impl ErrorFields {
         let mut said = Self::default();
         match tidegate_json::from_slice(body) {
             Ok(value) => said.value(&value, 0),
-            // Ollama and some proxies answer with plain text; an HTML page says nothing useful.
+            // Ollama and some proxies respond with plain text; an HTML page says nothing useful.
             Err(_) => {
                 let text = String::from_utf8_lossy(body);
                 let text = text.trim();

@@ -121,7 +121,7 @@ fn the_names_of_accounts_do_not_get_out() {
     }
 }
 
-/// What vendors answer, and with which status, when an account has no money left, is closed, has lost its key or is in a place that is not
+/// What vendors return, and with which status, when an account has no money left, is closed, has lost its key or is in a place that is not
 /// served.
 #[test]
 fn an_accounts_fault_is_told_from_a_requests() {

@@ -96,7 +96,7 @@ fn takes_user(target: &Target<'_>) -> bool {
     target.quirks.user && !rejects(target, Field::User.name())
 }
 
-/// Whether the upstream answers this field with an error.
+/// Whether the upstream rejects this field with an error.
 pub(crate) fn rejects(target: &Target<'_>, name: &str) -> bool {
     target.quirks.rejects.iter().any(|known| known == name)
 }

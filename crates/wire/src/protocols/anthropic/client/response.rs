@@ -45,7 +45,7 @@ pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, wanted: &ResponseOpti
     out.into()
 }
 
-/// Writes the thoughts. A seal that came as a block of its own belongs to the summary before it.
+/// Writes the reasoning. A seal that came as a block of its own belongs to the summary before it.
 fn write_reasoning(details: &[Detail<'_>], reasoning_visibility: ReasoningVisibility, json: &mut Json<'_>) {
     let mut text: Vec<JsonStr<'_>> = Vec::new();
     for detail in details.iter().filter_map(|detail| detail.as_seen(reasoning_visibility)) {

@@ -34,7 +34,7 @@ enum Open {
     #[default]
     Nothing,
     Text,
-    /// The number of the thought's block at the vendor. A thought with another number becomes another block here.
+    /// The number of the reasoning block at the vendor. A block with another number becomes another block here.
     Reasoning(u32),
     /// The number of the call in the upstream's deltas.
     Call(u32),
@@ -73,7 +73,7 @@ impl StreamWriter {
                 }
                 self.end_block(out);
             }
-            // This API has no place for images or probabilities, and the caller does not want to read a hidden thought.
+            // This API has no place for images or probabilities, and the caller does not want to read a hidden reasoning block.
             Delta::Reasoning(None) | Delta::Media { .. } | Delta::Logprobs(_) => {}
         }
     }

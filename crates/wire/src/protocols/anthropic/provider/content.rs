@@ -171,7 +171,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
         }
     }
 
-    /// Thoughts first, then text, then calls: the order in which the API produces them.
+    /// Thinking blocks first, then text, then calls: the order in which the API produces them.
     fn assistant(&mut self, index: usize, message: &Message<'_>, is_last: bool) -> Result<(), RequestError> {
         self.write_thinking_blocks(message.reasoning_details());
         let calls = message.tool_calls();
@@ -214,8 +214,8 @@ impl<'j, 'b> Conversation<'j, 'b> {
         }
     }
 
-    /// Sends back the blocks of thought that this API has signed. A caller who streams may return a block in the deltas in which it came; deltas
-    /// with the same index are joined, up to the signature that ends the block.
+    /// Sends back the thinking blocks that this API has signed. A caller who streams may return a block in the deltas in which it came;
+    /// deltas with the same index are joined, up to the signature that ends the block.
     fn write_thinking_blocks(&mut self, details: &[ReasoningDetail<'_>]) {
         let mut chunks: Vec<JsonStr<'_>> = Vec::new();
         let mut index = None;

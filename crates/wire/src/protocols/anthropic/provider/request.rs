@@ -25,7 +25,7 @@ use crate::model::{
 /// Version of the API, unless the provider's fixed headers name one. It is the oldest version that every host understands.
 const DEFAULT_VERSION: &str = "2023-06-01";
 
-/// Needed to tell the API what to do with thoughts that do not fit the conversation.
+/// Needed to tell the API what to do with thinking blocks that do not fit the conversation.
 const THINKING_BINDING_BETA: HeaderValue = HeaderValue::from_static("thinking-binding-controls-2026-08-01");
 
 /// Needed to refer to files stored at the upstream.
@@ -79,8 +79,8 @@ pub(super) struct Encoder<'r, 'a> {
     pub(super) target: &'r Target<'r>,
     pub(super) parameters: Parameters<'r>,
     pub(super) plan: Plan,
-    /// Whether the caller sends signed thoughts back to a model that refuses those that do not fit the conversation. The model must then be told
-    /// to drop them.
+    /// Whether the caller sends signed thinking blocks back to a model that refuses those that do not fit the conversation. The model must
+    /// then be told to drop them.
     pub(super) binds_thoughts: bool,
     pub(super) tools: &'r [Tool<'a>],
     /// Whether the caller offers no tools, and the tools that were written are only those of earlier calls. They must not be called again.
@@ -234,7 +234,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         }
     }
 
-    /// Asks the API to drop thoughts that no longer fit. A thought is signed together with the text before it, and callers edit their
+    /// Asks the API to drop thinking blocks that no longer fit. A block is signed together with the text before it, and callers edit their
     /// conversations.
     fn write_binding(&self, json: &mut Json<'_>) {
         if self.binds_thoughts {

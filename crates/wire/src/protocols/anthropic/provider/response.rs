@@ -207,7 +207,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// A model that "called" the tool for structured output has simply answered. Some copies of the API end tool calls with `end_turn`.
+/// A model that "called" the tool for structured output has simply responded. Some copies of the API end tool calls with `end_turn`.
 pub(super) fn normal_finish(native: JsonStr<'_>, has_output: bool, has_calls: bool) -> FinishReason {
     match finish_reason(native.inner()) {
         FinishReason::ToolCalls if has_output => FinishReason::Stop,

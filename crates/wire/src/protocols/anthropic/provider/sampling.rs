@@ -5,7 +5,7 @@ use tidegate_json::Json;
 use super::request::{Encoder, fixed_version};
 use crate::model::error::RequestError;
 
-/// From this version on, the API answers sampling parameters with 400. Versions are dates, so they can be compared as text.
+/// From this version on, the API rejects sampling parameters with 400. Versions are dates, so they can be compared as text.
 const VERSION_WITHOUT_SAMPLING: &str = "2026-10-21";
 
 /// While the model thinks, the API refuses a lower `top_p`.

@@ -28,7 +28,7 @@ pub(crate) struct EventDecoder {
     block: Open,
     /// Number of calls that have begun, which is the index of the next one.
     calls: u32,
-    /// Number of blocks of thought that have begun.
+    /// Number of thinking blocks that have begun.
     details: u32,
     /// Whether the tool for structured output was "called".
     has_output: bool,
@@ -41,7 +41,7 @@ enum Open {
     /// Text, or a block that is not needed.
     #[default]
     Plain,
-    /// A thought with this index.
+    /// A thinking block with this index.
     Reasoning(u32),
     /// A call, or the structured response if `index` is `None`. `whole` is written at the end if no delta of the arguments came: a call without
     /// arguments still has `{}`, and some vendors send all arguments at the start.

@@ -19,7 +19,7 @@ pub(super) struct Plan {
     pub(super) mode: Mode,
     pub(super) max_tokens: u32,
     pub(super) effort: Option<Effort>,
-    /// Whether the caller asked for thoughts and gets none.
+    /// Whether the caller asked for reasoning and gets none.
     pub(super) dropped: bool,
     /// Whether the model thinks more or less than the caller asked for.
     pub(super) changed: bool,
@@ -30,7 +30,7 @@ pub(super) struct Plan {
 pub(super) struct Room {
     /// Most tokens that the endpoint writes.
     pub(super) most: Option<u32>,
-    /// Tokens that the prompt leaves in the context, if prompt and answer must fit into it together.
+    /// Tokens that the prompt leaves in the context, if prompt and response must fit into it together.
     pub(super) left: Option<u32>,
 }
 
@@ -110,8 +110,8 @@ fn with_budget(budget: u32, stated: Option<u32>, cap: Option<u32>) -> Plan {
     Plan { mode: Mode::Enabled { budget: budget.min(most) }, max_tokens, effort: None, dropped: false, changed: false }
 }
 
-/// Whether the model may think in the rest of the current turn. With a budget, the API demands that a turn with tool calls begins with the thought
-/// that led to them. If the caller did not send it back, the model must not think until the next turn.
+/// Whether the model may think in the rest of the current turn. With a budget, the API demands that a turn with tool calls begins with the
+/// thinking block that led to them. If the caller did not send it back, the model must not think until the next turn.
 fn continues_reasoning(request: &Request<'_>) -> bool {
     let mut calls = false;
     for message in request.messages.iter().rev() {
@@ -125,7 +125,7 @@ fn continues_reasoning(request: &Request<'_>) -> bool {
     !calls
 }
 
-/// Whether the caller sends back a signed thought.
+/// Whether the caller sends back a signed thinking block.
 pub(super) fn has_signed_reasoning(request: &Request<'_>) -> bool {
     request.messages.iter().any(has_reasoning)
 }

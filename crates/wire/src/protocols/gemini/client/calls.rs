@@ -69,7 +69,7 @@ fn output<'a>(raw: Checked<'a>, at: &At<'_>) -> Result<Fragment<'a>, RequestErro
     Ok(text.map_or(Fragment::Json(raw.get()), Fragment::Literal))
 }
 
-/// The calls of the model's latest turn, which the following results answer.
+/// The calls of the model's latest turn, which the following results belong to.
 #[derive(Default)]
 pub(super) struct OpenCalls<'a> {
     calls: Vec<Call<'a>>,

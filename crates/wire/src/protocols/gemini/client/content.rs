@@ -52,7 +52,7 @@ struct Turn<'a> {
     has_begun: bool,
     text: Vec<JsonStr<'a>>,
     reasoning_blocks: Vec<Reasoning<'a>>,
-    /// Thoughts for which a signature may still follow.
+    /// Reasoning for which a signature may still follow.
     thinking: Vec<JsonStr<'a>>,
     calls: Vec<Call<'a>>,
 }
@@ -301,7 +301,7 @@ impl<'a> Messages<'_, '_, 'a> {
 }
 
 impl Reasoning<'_> {
-    /// Writes the entries of `reasoning_details` for this thought.
+    /// Writes the entries of `reasoning_details` for this reasoning block.
     fn write(&self, index: usize, json: &mut Json<'_>) {
         let Some(signature) = self.signature else { return seal::unsealed(&self.text, index, json) };
         if let Some(marked) = signature::marked(signature) {

@@ -16,7 +16,7 @@ pub(super) fn text(chunks: &[Fragment<'_>], json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// A chunk of thought.
+/// A chunk of reasoning.
 pub(super) fn write_reasoning(text: JsonStr<'_>, json: &mut Json<'_>) {
     json.open_object();
     json.literal_at("text", text);
@@ -144,7 +144,7 @@ pub(super) fn logprobs(chat: &BytesMut, json: &mut Json<'_>) {
     json.close_object();
 }
 
-/// Ends the `candidates`, and writes the fields that say who answers.
+/// Ends the `candidates`, and writes the fields that identify the responder.
 pub(super) fn identity(stamp: &Stamp, json: &mut Json<'_>) {
     json.string_at("modelVersion", &stamp.model);
     json.string_at("responseId", &stamp.generation_id);

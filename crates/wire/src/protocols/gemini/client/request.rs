@@ -240,7 +240,7 @@ impl<'a> Writer<'_, 'a> {
         Ok(())
     }
 
-    /// Writes whether and how hard the model thinks, and whether its thoughts are shown.
+    /// Writes whether and how hard the model thinks, and whether its reasoning is shown.
     fn thinking(&mut self, raw: Checked<'_>, at: &At<'_>) -> Result<(), RequestError> {
         let (mut budget, mut level) = (None, None);
         for (name, value) in fields(raw, at)? {

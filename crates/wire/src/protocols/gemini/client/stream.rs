@@ -85,7 +85,7 @@ impl StreamWriter {
                 candidate.ended.get_or_insert_with(|| (*reason, native.decode().into_owned()));
                 candidate.message = candidate.message.take().or_else(|| refusal.map(|refusal| refusal.literal().to_owned()));
             }
-            // The caller does not want to read this thought.
+            // The caller does not want to read this reasoning block.
             Delta::Reasoning(None) => {}
         }
     }
@@ -168,7 +168,7 @@ impl StreamWriter {
         self.frames.end(out);
     }
 
-    /// Writes a thought. If its text can be read, its seal comes with it; a seal without text is kept for a call.
+    /// Writes a reasoning block. If its text can be read, its seal comes with it; a seal without text is kept for a call.
     fn write_reasoning(&mut self, stamp: &Stamp, choice: u32, detail: &Detail<'_>, out: &mut BytesMut) {
         if let Some(text) = detail.text().filter(|text| !text.is_empty()) {
             self.part(stamp, choice, out, |json| parts::write_reasoning(text, json));

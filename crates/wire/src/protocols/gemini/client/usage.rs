@@ -25,7 +25,7 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Op
     }
 }
 
-/// Writes the object without its closing brace. This API counts thoughts separately from the candidates.
+/// Writes the object without its closing brace. This API counts reasoning separately from the candidates.
 fn write_counts(out: &mut Vec<u8>, usage: &Usage) {
     out.push(b'{');
     let mut fields = Json::new(out);

@@ -33,7 +33,7 @@ struct ChoiceState {
     calls: u32,
     images: usize,
     details: u32,
-    /// Whether the last part was a readable thought, which the next one continues.
+    /// Whether the last part was a readable reasoning block, which the next one continues.
     in_reasoning: bool,
     finished: bool,
 }

@@ -94,8 +94,8 @@ pub(crate) fn fitted(own: &str, call: &RequestFacts, target: &Target<'_>) -> Res
     Ok(Fitted::Changed(out))
 }
 
-/// The configuration for what the caller wants; `Err` if the caller asked for thoughts that the model cannot have. `able` is false if the endpoint
-/// does not reason.
+/// The configuration for what the caller wants; `Err` if the caller asked for reasoning that the model cannot have. `able` is false if the
+/// endpoint does not reason.
 pub(super) fn config(
     request: &Request<'_>,
     wish: Thinking,

@@ -12,7 +12,7 @@ use crate::model::{
     response_options::ResponseOptions,
 };
 
-/// The fields that say who answers, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
+/// The fields that identify the provider and the model, without the object's opening brace: `"id":…,"provider":…,"model":…,"object":…`.
 pub(crate) fn preamble(stamp: &Stamp, object: &str, out: &mut Vec<u8>) {
     let mut fields = Json::new(out);
     fields.string_at("id", &stamp.generation_id);

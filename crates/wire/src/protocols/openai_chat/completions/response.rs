@@ -45,7 +45,7 @@ pub(crate) fn write_response(stamp: &Stamp, wanted: &ResponseOptions, choices: &
     out.into()
 }
 
-/// The fields that say who answers.
+/// The fields that identify the provider and the model.
 pub(super) fn begin(stamp: &Stamp, json: &mut Json<'_>) {
     json.string_at("id", &stamp.generation_id);
     json.string_at("object", OBJECT);

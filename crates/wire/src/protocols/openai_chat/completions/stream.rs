@@ -33,7 +33,7 @@ impl StreamWriter {
     }
 
     pub(crate) fn write(&mut self, stamp: &Stamp, choice: u32, delta: &Delta<'_>, out: &mut BytesMut) {
-        // This API has no place for thoughts, or for anything else but text.
+        // This API has no place for reasoning, or for anything else but text.
         if !matches!(delta, Delta::Text(_) | Delta::Refusal(_) | Delta::Logprobs(_) | Delta::Finish { .. }) {
             return;
         }

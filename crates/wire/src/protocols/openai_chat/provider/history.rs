@@ -26,7 +26,7 @@ const REASONING: &str = "reasoning";
 const REASONING_CONTENT: &str = "reasoning_content";
 const REASONING_DETAILS: &str = "reasoning_details";
 
-/// The thoughts for a message that has none, for vendors that demand some: they refuse an empty text as well.
+/// The reasoning for a message that has none, for vendors that demand some: they refuse an empty text as well.
 const NO_REASONING: &str = " ";
 
 /// Edits the messages and tools of `call` for a vendor with these `quirks`. It can only fail for a body that was never checked.
@@ -263,7 +263,7 @@ impl History<'_> {
         Ok(())
     }
 
-    /// Puts the thoughts under the one name that the vendor reads, wherever the caller had them.
+    /// Puts the reasoning under the one name that the vendor reads, wherever the caller had it.
     fn move_reasoning(&mut self, fields: &[JsonField], removed: &mut Removed) {
         let (wanted, other) = match self.quirks.thoughts {
             ReasoningField::AsSent => return,
@@ -364,7 +364,7 @@ fn nine_digits(mut hash: u64) -> String {
     (0..9).map(|_| digit()).collect()
 }
 
-/// The readable thoughts of `reasoning_details`.
+/// The readable reasoning of `reasoning_details`.
 fn reasoning_of(details: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Detail {

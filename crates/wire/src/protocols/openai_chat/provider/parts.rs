@@ -55,7 +55,7 @@ impl Parts {
         Ok(())
     }
 
-    /// Number of bytes of text and thoughts, and whether there is anything at all.
+    /// Number of bytes of text and reasoning, and whether there is anything at all.
     pub(super) fn amount(&self) -> (usize, bool) {
         let bytes = self.text.len() + self.reasoning.len();
         (bytes, bytes > 0 || !self.images.is_empty())

@@ -32,7 +32,7 @@ pub(crate) struct EventDecoder {
     done: bool,
     begun: StartedCalls,
     created: Option<u64>,
-    /// `data: {` and the fields that say who answers.
+    /// `data: {` and the fields that identify the provider and the model.
     preamble: Vec<u8>,
     form: Form,
     usage: Option<RawUsage>,

@@ -33,7 +33,7 @@ use crate::{
     protocols::openai_responses::provider::{LEAST_OUTPUT, path},
 };
 
-/// Asks the vendor to seal its thoughts, so that they can be sent back to it in the next turn.
+/// Asks the vendor to seal its reasoning, so that it can be sent back to it in the next turn.
 const SEALED: &str = "reasoning.encrypted_content";
 
 /// Writes the caller's own request for an upstream that speaks the same API.
@@ -131,7 +131,7 @@ impl Writer<'_> {
             appended.string_at("user", user);
         }
         if self.able && !includes {
-            // The vendor stores nothing, so a thought without a seal could not be sent back to it.
+            // The vendor stores nothing, so a reasoning item without a seal could not be sent back to it.
             appended.raw_at("include", format!("[\"{SEALED}\"]").as_bytes());
         }
         if let (Some(last), false) = (fields.last(), self.appended.is_empty()) {
@@ -206,7 +206,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Removes the thoughts that the vendor could not read: those of other vendors, and those without a seal.
+    /// Removes the reasoning items that the vendor could not read: those of other vendors, and those without a seal.
     fn input(&mut self, span: Span) -> Result<(), ScanError> {
         let body = &self.source.body;
         let reads = self.able && (self.target.supports)("reasoning_details");
@@ -227,7 +227,7 @@ impl Writer<'_> {
                 kept = Some(end);
                 continue;
             }
-            // Also remove the comma before the thought, or, if no item before it is kept, the comma after it.
+            // Also remove the comma before the reasoning item, or, if no item before it is kept, the comma after it.
             match (kept, starts.get(at + 1)) {
                 (Some(before), _) => {
                     self.edits.remove(Span { start: before, end });

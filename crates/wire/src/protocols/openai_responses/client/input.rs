@@ -79,7 +79,7 @@ struct Item<'a> {
     author: Option<JsonStr<'a>>,
 }
 
-/// A part of a message, of a result or of a thought.
+/// A part of a message, of a result or of a reasoning block.
 #[derive(Default, Deserialize)]
 struct Part<'a> {
     #[serde(borrow, default, rename = "type")]

@@ -79,7 +79,7 @@ struct Message {
 struct Reasoning {
     place: OutputItem,
     text: Option<BytesMut>,
-    /// The number of the thought's block at the vendor. A thought with another number becomes another item here.
+    /// The number of the reasoning block at the vendor. A block with another number becomes another item here.
     block: u32,
     /// The seal with its quotes.
     seal: BytesMut,
@@ -171,7 +171,7 @@ impl StreamWriter {
                 self.end_item(out);
                 self.finish = self.finish.or(Some(*reason));
             }
-            // The caller does not want to read this thought.
+            // The caller does not want to read this reasoning block.
             Delta::Reasoning(None) => {}
         }
     }
@@ -508,7 +508,7 @@ impl OutputItem {
         json.integer(part);
     }
 
-    /// Writes where a thought stands; it is always a summary with one part.
+    /// Writes where a reasoning block stands; it is always a summary with one part.
     fn write_summary(&self, json: &mut Json<'_>) {
         self.write(json);
         json.key("summary_index");

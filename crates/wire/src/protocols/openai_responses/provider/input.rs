@@ -14,7 +14,7 @@ use crate::model::{
 /// Longest id of a call, in characters.
 const LONGEST_ID: usize = 64;
 
-/// What to do with the thoughts that the caller sends back.
+/// What to do with the reasoning that the caller sends back.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sealed {
     GivenBack,
@@ -74,8 +74,8 @@ fn said(json: &mut Json<'_>, role: &str, index: usize, message: &Message<'_>) ->
     Ok(())
 }
 
-/// Joins the deltas of sealed thoughts: the text before a seal is its summary, in as many deltas as it was streamed in. A summary without a seal
-/// is left out, because it is of no use to the model.
+/// Joins the deltas of sealed reasoning: the text before a seal is its summary, in as many deltas as it was streamed in. A summary without
+/// a seal is left out, because it is of no use to the model.
 fn write_reasoning(json: &mut Json<'_>, details: &[ReasoningDetail<'_>]) {
     let mut summary: Vec<JsonStr<'_>> = Vec::new();
     for detail in details.iter().filter(|detail| detail.is_of(REASONING_FORMAT)) {

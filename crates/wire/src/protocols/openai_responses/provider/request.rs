@@ -158,8 +158,8 @@ impl<'a> Encoder<'_, 'a> {
         Ok(())
     }
 
-    /// Writes how hard to think, whether to return a summary, and the request for the seal, without which the model would have no earlier thoughts
-    /// in the next turn.
+    /// Writes how hard to think, whether to return a summary, and the request for the seal, without which the model would have no earlier
+    /// reasoning in the next turn.
     fn write_reasoning(&mut self, json: &mut Json<'_>) -> Result<(), RequestError> {
         let quirks = self.target.quirks;
         let thinking = self.request.thinking()?;
@@ -178,7 +178,7 @@ impl<'a> Encoder<'_, 'a> {
         if effort != asked {
             self.parameters.change("reasoning", "the model thinks as nearly so much as it can be told");
         }
-        // Some accounts may not ask for summaries, so only callers who want to read thoughts ask for one.
+        // Some accounts may not ask for summaries, so only callers who want to read reasoning ask for one.
         let wants_summary = able && self.request.asks_for_reasoning() && thinking != Thinking::Off;
         if effort.is_some() || wants_summary {
             json.object_at("reasoning");

@@ -102,7 +102,7 @@ struct Incomplete<'a> {
     reason: Option<JsonStr<'a>>,
 }
 
-/// A thought, a message or a call. It has optional fields and is no tagged enum, because serde would buffer that.
+/// A reasoning block, a message or a call. It has optional fields and is no tagged enum, because serde would buffer that.
 #[derive(Debug, Deserialize)]
 pub(super) struct Item<'a> {
     #[serde(borrow, rename = "type")]
@@ -127,7 +127,7 @@ pub(super) struct Item<'a> {
     action: Option<&'a RawValue>,
 }
 
-/// A part of a message, a thought or a summary.
+/// A part of a message, a reasoning block or a summary.
 #[derive(Debug, Deserialize)]
 pub(super) struct Part<'a> {
     #[serde(borrow, default)]

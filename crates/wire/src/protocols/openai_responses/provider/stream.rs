@@ -30,7 +30,7 @@ pub(crate) struct EventDecoder {
     growing: KeyedQueue<u32, Growing>,
     /// Number of calls that have begun, which is the index of the next one.
     calls: u32,
-    /// Number of blocks of thought that have begun.
+    /// Number of reasoning blocks that have begun.
     details: u32,
     ended: bool,
 }
@@ -38,7 +38,7 @@ pub(crate) struct EventDecoder {
 /// An item that was written at least in part.
 #[derive(Debug, Clone, Copy)]
 struct Growing {
-    /// The index that the caller knows for this call or block of thought; 0 for a message.
+    /// The index that the caller knows for this call or reasoning block; 0 for a message.
     index: u32,
     /// Whether some of its content was written, and not only its beginning.
     said: bool,
@@ -156,7 +156,7 @@ impl DecodeEvents for EventDecoder {
 }
 
 impl EventDecoder {
-    /// Writes a delta of a readable thought; the deltas of one item are one block.
+    /// Writes a delta of a readable reasoning block; the deltas of one item are one block.
     fn write_reasoning(&mut self, at: &mut Position<'_>, place: u32, body: DetailBody<'_>) {
         let known = self.growing.peek(&place).map(|item| item.index);
         let index = known.unwrap_or_else(|| {
