@@ -31,7 +31,7 @@ use crate::scenario::Scenario;
 pub(crate) use tally::{Failures, Tally};
 pub(crate) use transport::tls_client;
 
-/// After the window, requests already sent get this long to be answered.
+/// After the window, requests already sent get this long to complete.
 pub(crate) const DRAIN: Duration = Duration::from_secs(5);
 /// A stream without a chunk for this long is stalled; so is a request without a response at the end of the drain.
 pub(crate) const STALL: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ pub(crate) const STALL: Duration = Duration::from_secs(5);
 /// How requests are started.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Shape {
-    /// Each connection sends the next request when the last one is answered.
+    /// Each connection sends the next request when the last one has completed.
     Closed,
     /// A request every `1 / rate` seconds, whatever happened to the others.
     Open {
@@ -59,7 +59,7 @@ pub(crate) struct Plan {
     pub(crate) tls: Option<Arc<ClientConfig>>,
     /// Whole requests, head and body; sent in turn.
     pub(crate) requests: Arc<[Bytes]>,
-    /// What the mock answers; tells how many chunks must arrive.
+    /// The mock's response; tells how many chunks must arrive.
     pub(crate) scenario: Scenario,
     /// How requests are started.
     pub(crate) shape: Shape,
@@ -84,7 +84,7 @@ pub(crate) struct Plan {
 pub(crate) struct Measurement {
     /// Length of the window, seconds.
     pub(crate) seconds: f64,
-    /// Requests (or handshakes) answered in full within the window.
+    /// Requests (or handshakes) completed within the window.
     pub(crate) completed: u64,
     /// `completed` per second.
     pub(crate) rate: f64,

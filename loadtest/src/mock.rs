@@ -79,7 +79,7 @@ fn tls_server(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// Answers that were built once, per thread.
+/// Responses that were built once, per thread.
 struct Prepared {
     json: [Bytes; Dialect::ALL.len()],
     streams: [Stream; Dialect::ALL.len()],

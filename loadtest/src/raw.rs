@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use crate::http1::{BodyReader, Framing, Head};
 use crate::serve;
 
-/// Room for the usual request or answer in one read.
+/// Room for the usual request or response in one read.
 const BUFFER: usize = 16 * 1024;
 /// Room for one read of a large body.
 const LARGE_BUFFER: usize = 256 * 1024;

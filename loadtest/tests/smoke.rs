@@ -80,7 +80,7 @@ fn an_open_loop_keeps_its_rate() {
     let mock = Server::start(&["mock"]);
     let measured = load(&mock.address, &["--rate", "200", "--connections", "4", "--seconds", "0.5"]);
     assert_no_failures(&measured, "mock");
-    // 200 per second for half a second; all are answered, the ones at the window's edges may fall outside.
+    // 200 per second for half a second; all complete, the ones at the window's edges may fall outside.
     let sent = measured["latency"]["count"].as_u64().expect("latencies");
     assert!((98..=101).contains(&sent), "{measured:#}");
 }

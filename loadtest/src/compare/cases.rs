@@ -47,7 +47,7 @@ pub(super) const NATIVE_BODIES: [&str; 3] = ["body-messages", "body-responses", 
 
 const STREAM: Scenario = Scenario::sse(100, 0);
 
-/// What the upstream answers in these cases.
+/// The upstream's response in these cases.
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario::Json, STREAM, ONE_CHUNK, AGENT];
 
 /// All kinds of requests.
@@ -116,7 +116,7 @@ pub(super) fn plan_of(one: &Contender, scenario: Scenario, requests: Arc<[Bytes]
     Plan { connections: CONNECTIONS, warm_up: Duration::ZERO, window: WINDOW, ..Plan::new(one.plain.clone(), scenario, requests) }
 }
 
-/// Sends `count` requests, all of which must be answered.
+/// Sends `count` requests, all of which must get a response.
 pub(super) fn send(plan: &Plan, count: u64) -> Result<()> {
     let measured = Plan { most_requests: Some(count), ..plan.clone() }.run()?;
     if measured.completed < count || measured.failures.total() > 0 {

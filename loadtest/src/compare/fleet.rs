@@ -347,7 +347,7 @@ fn bearer(key: &str) -> Vec<(String, String)> {
     vec![("authorization".to_owned(), format!("Bearer {key}"))]
 }
 
-/// A small real request: a process has started when it answers one.
+/// A small real request: a process has started when it responds to one.
 pub(crate) fn first_request(address: SocketAddr, headers: &[(String, String)]) -> Vec<u8> {
     let body = format!("{{\"model\":\"{}/json\",\"messages\":[{{\"role\":\"user\",\"content\":\"Hello.\"}}]}}", tidegate::SAME_DIALECT);
     let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();

@@ -16,7 +16,7 @@ use crate::process::ProcessTable;
 
 /// Time between SIGTERM and SIGKILL.
 const TERMINATE: Duration = Duration::from_secs(3);
-/// How often a starting process is asked whether it answers; bounds the error of the start-up figure.
+/// How often a starting process is asked whether it responds; bounds the error of the start-up figure.
 const ASK_EVERY: Duration = Duration::from_millis(1);
 
 /// A running process.
@@ -44,7 +44,7 @@ impl Process {
         self.child.id()
     }
 
-    /// Waits until a request to `path` is answered with 200; returns the time since the start.
+    /// Waits until a request to `path` returns 200; returns the time since the start.
     pub(crate) fn wait_for_response(&mut self, address: SocketAddr, request: &[u8], timeout: Duration) -> Result<Duration> {
         loop {
             if responds(address, request) {

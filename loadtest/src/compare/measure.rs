@@ -81,7 +81,7 @@ const STEADY: Scenario = Scenario::sse(100, 50);
 const HOLD: [Scenario; 2] = [Scenario::sse(400, 5), Scenario::sse(100, 20)];
 const LONG_STREAM: Scenario = Scenario::sse(1_200, 50);
 pub(crate) const ONE_CHUNK: Scenario = Scenario::sse(1, 0);
-/// What the upstream answers to a coding agent.
+/// The upstream's response to a coding agent.
 pub(crate) const AGENT: Scenario = Scenario::sse(300, 20);
 /// Size of a coding agent's request, bytes.
 pub(crate) const AGENT_BODY: usize = 150_000;

@@ -55,7 +55,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) scenarios: &'a [Scenario],
     /// Also serve the models of the other dialects, and those of the upstream with TLS.
     pub(crate) all_authors: bool,
-    /// Further models for the scale figure, three endpoints each: `bench/extra-<n>` answers JSON.
+    /// Further models for the scale figure, three endpoints each: `bench/extra-<n>` returns JSON.
     pub(crate) extra_models: usize,
     pub(crate) keys: usize,
     /// `per-core` or `shared`.

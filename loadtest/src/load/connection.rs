@@ -24,7 +24,7 @@ pub(super) struct Connection {
     events: EventScanner,
 }
 
-/// How an exchange that was answered in full went.
+/// How an exchange that completed went.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ResponseSummary {
     pub(super) status: u16,

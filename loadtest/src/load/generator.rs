@@ -128,7 +128,7 @@ async fn watch(shared: &Shared, slots: &[Rc<Slot>]) {
     }
 }
 
-/// Waits for requests that were sent. In the open loop, a request that stays unanswered is counted with the latency that it has reached.
+/// Waits for requests that were sent. In the open loop, a request that gets no response is counted with the latency that it has reached.
 async fn drain(shared: &Shared, slots: &[Rc<Slot>]) {
     // A paced stream may be longer than the drain; its end is not waited for.
     if shared.plan.scenario.stream().is_some_and(|stream| stream.pace_ms > 0) || shared.plan.most_requests.is_some() {

@@ -89,7 +89,7 @@ mod tests {
         let due: Vec<_> = std::iter::from_fn(|| schedule.take_due(now, end)).collect();
         let expected: Vec<_> = (0..=5).map(|k| begin + Duration::from_millis(k)).collect();
         assert_eq!(due, expected);
-        // Their latencies, answered at once, still carry the delay: 5.5, 4.5, … 0.5 ms.
+        // Their latencies, with immediate responses, still carry the delay: 5.5, 4.5, … 0.5 ms.
         assert_eq!(now - due[0], Duration::from_micros(5500));
         assert_eq!(schedule.take_due(now, end), None);
     }

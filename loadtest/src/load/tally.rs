@@ -20,7 +20,7 @@ pub(crate) struct Failures {
     pub(crate) short_streams: u64,
     /// A stream without a chunk for five seconds.
     pub(crate) stalled_streams: u64,
-    /// Not answered when the drain ended.
+    /// Not completed when the drain ended.
     pub(crate) unanswered: u64,
 }
 
