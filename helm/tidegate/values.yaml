@@ -408,6 +408,8 @@ declare:
   prune: false
   # -- Take over fields that the console or the API has set to other values than `mesh` has. Otherwise such a conflict fails the release.
   forceConflicts: false
+  # -- Field manager of `mesh`. Empty: `file`. After a move from `tidegate serve`, `serve` continues to manage the resources of its file.
+  manager: ""
   # -- Secrets with the keys of providers, as `envFrom` of a container. A change of such a Secret is applied within seconds.
   # @type list of object
   extraEnvFrom: []

@@ -8,8 +8,8 @@
 //!
 //! let mesh = Topology::new().provider("a", |_| {}).provider("b", |p| p.price = "2".into()).start().await;
 //! mesh.sim("a").push_script("status=503".parse()?);
-//! let answer = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
-//! assert_eq!(answer.status, 200);
+//! let response = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+//! assert_eq!(response.status, 200);
 //! # Ok(()) }
 //! ```
 

@@ -95,7 +95,7 @@ pub struct HealthRow {
     pub reason: Option<StateReason>,
     /// Milliseconds since the first evidence of a confirmed outage; null without one, and for other regions.
     pub outage_ms: Option<u64>,
-    /// Whether the provider's host answered an edge that asked it for its models, because no caller asked for the endpoint. That says nothing of
+    /// Whether the provider's host responded when an edge listed its models, because no client used the endpoint. That says nothing of
     /// the endpoint itself; absent once a request has ended.
     pub host_answers: Option<bool>,
     /// healthy, degraded, probing or ejected.

@@ -1,7 +1,7 @@
 //! Simulates outages in seeded traffic, and compares our rules with Envoy's. The traffic has 200 Zipf-distributed models, and responses of
 //! 0.5 s to 5 minutes with pauses.
 //!
-//! `docs/health.md` has the command for all 200 runs, and their results.
+//! `docs/testing.md` has the command for all 200 runs, and `docs/health.md` their results.
 
 #![expect(clippy::print_stdout, clippy::disallowed_methods, reason = "variables choose the runs, and their results are printed")]
 

@@ -71,7 +71,7 @@ macro_rules! quirks {
 quirks! {
     /// How it wants the output limit to be called.
     max_tokens_field: MaxTokensField = MaxTokensField::AsSent,
-    /// Request fields that it answers with an error; they are left out. `structured_outputs` stands for a `response_format` with a schema.
+    /// Request fields that it rejects; they are left out. `structured_outputs` stands for a `response_format` with a schema.
     rejects: Vec<String> = Vec::new(),
     /// Fields of `rejects` that it takes while the model is told not to reason.
     accepts_without_reasoning: Vec<String> = Vec::new(),
@@ -87,10 +87,10 @@ quirks! {
     aggregator: bool = false,
     /// It accepts `user`.
     user: bool = true,
-    /// Fields of messages, of their parts and of their tool calls that it answers with 400 or 422, although other vendors' answers
+    /// Fields of messages, of their parts and of their tool calls that it rejects with 400 or 422, although other vendors' responses
     /// have them and clients give them back; they are left out. `cache_control` is left out of tools too.
     message_rejects: Vec<String> = Vec::new(),
-    /// Where it reads a model's earlier thoughts.
+    /// Where it reads a model's earlier reasoning.
     thoughts: ReasoningField = ReasoningField::AsSent,
     /// Which ids of tool calls it takes; others are replaced, the same one always by the same.
     call_ids: CallIds = CallIds::Any,

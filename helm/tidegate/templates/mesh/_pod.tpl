@@ -29,6 +29,9 @@ containers:
       {{- if $root.Values.declare.forceConflicts }}
       - --force-conflicts
       {{- end }}
+      {{- with $root.Values.declare.manager }}
+      - {{ printf "--manager=%s" . | quote }}
+      {{- end }}
       {{- end }}
     env:
       - { name: TIDEGATE_CONTROL, value: "https://{{ include "tidegate.host" (dict "root" $root "name" (printf "%s-control" $fullname)) }}:7203" }

@@ -46,6 +46,9 @@ pub(crate) struct ReconcileArgs {
     /// Take over the fields that the console or the API has set to other values.
     #[arg(long, requires = "file")]
     force_conflicts: bool,
+    /// Name of the configuration's field manager. Default: `file`.
+    #[arg(long, value_name = "NAME", requires = "file")]
+    manager: Option<String>,
     /// API keys, as `tidegate kubernetes keys` takes them.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     keys: Option<PathBuf>,

@@ -33,6 +33,9 @@ impl Source<'_> {
         if self.args.force_conflicts {
             body["force_conflicts"] = true.into();
         }
+        if let Some(manager) = &self.args.manager {
+            body["manager"] = manager.as_str().into();
+        }
         let query = format!("?source={}", encode(&format!("Helm values of {}", self.args.cluster.name)));
         let plan = control.send_json(Method::POST, &format!("/plan{query}"), &body)?;
         show_problems(&report, output);
