@@ -67,8 +67,9 @@ pub fn settings(path: Option<&Path>, layers: &Layers, environment: &Environment)
 /// Reads the resources, as `tidegate apply` does.
 pub fn resources(path: &Path, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
     let mut is_empty = false;
-    let reading = read_part(Some(path), environment, |tree, _| {
-        is_empty = tree.is_null();
+    let reading = read_part(Some(path), environment, |tree, report| {
+        // The tree cannot tell: it is a mapping in any case, and has the overrides of the environment.
+        is_empty = report.sources[0].text.lines().map(str::trim).all(|line| line.is_empty() || line == "---" || line.starts_with('#'));
         keep_sections(tree, |section| !SETTINGS.contains(&section));
     });
     match reading {

@@ -479,6 +479,9 @@ pub(crate) struct StatusArgs {
     /// Print one JSON array.
     #[arg(long)]
     pub(crate) json: bool,
+    /// Only check that the edge accepts traffic, as the health check of a container does.
+    #[arg(long, conflicts_with_all = ["json", "replicas", "timeout"])]
+    pub(crate) ready: bool,
     /// Check every address of the host in `--url`, such as the pods of a headless Service, and require at least this many.
     #[arg(long, value_name = "COUNT")]
     pub(crate) replicas: Option<usize>,

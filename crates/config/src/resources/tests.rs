@@ -70,7 +70,7 @@ fn a_file_and_its_resources_compile_to_the_same_mesh() {
     mesh.providers.sort_by(|a, b| b.info.slug.cmp(&a.info.slug));
     for mesh in [&mut mesh, &mut file] {
         for credential in mesh.providers.iter_mut().flat_map(|provider| &mut provider.credentials) {
-            credential.secret = None;
+            (credential.secret, credential.secret_ref) = (None, tidegate_spec::value::SecretRef::None);
         }
         mesh.endpoints.sort_by(|a, b| a.name.cmp(&b.name));
         mesh.presets.sort_by(|a, b| a.slug.cmp(&b.slug));
@@ -127,22 +127,23 @@ fn sealed_secrets_are_opened_by_provider_and_name() {
 
 #[test]
 fn a_problem_names_the_resource_and_the_key_inside_it() {
-    let mut set = resources(&take_apart(MESH));
-    for resource in &mut set {
-        match resource.id.as_ref().unwrap().name.as_str() {
-            "mine" => {
-                resource.body =
-                    r#"{"context_length":1,"model":"acme/two","prices":{"completion":0,"prompt":"x"},"provider":"local"}"#.into()
+    for (model, price, path) in [("acme/two", "0", "model"), ("acme/one", "x", "prices.prompt")] {
+        let endpoint =
+            serde_json::json!({ "context_length": 1, "model": model, "prices": { "completion": 0, "prompt": price }, "provider": "local" });
+        let mut set = resources(&take_apart(MESH));
+        for resource in &mut set {
+            match resource.id.as_ref().unwrap().name.as_str() {
+                "mine" => resource.body = endpoint.to_string().into(),
+                "openai" => resource.body = r#"{"base_ur":"x"}"#.into(),
+                _ => {}
             }
-            "openai" => resource.body = r#"{"base_ur":"x"}"#.into(),
-            _ => {}
         }
+        let problems = compile_resources(set.iter(), options()).unwrap_err();
+        let mut found: Vec<_> =
+            problems.iter().map(|problem| (problem.resource.as_ref().unwrap().name.as_str(), problem.path.as_str())).collect();
+        found.sort_unstable();
+        assert_eq!(found, [("mine", path), ("openai", "base_ur")], "{problems:?}");
     }
-    let problems = compile_resources(set.iter(), options()).unwrap_err();
-    let mut found: Vec<_> =
-        problems.iter().map(|problem| (problem.resource.as_ref().unwrap().name.as_str(), problem.path.as_str())).collect();
-    found.sort_unstable();
-    assert_eq!(found, [("mine", "model"), ("mine", "prices.prompt"), ("openai", "base_ur")], "{problems:?}");
 }
 
 #[test]

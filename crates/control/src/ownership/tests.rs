@@ -58,7 +58,7 @@ fn writes_merge_by_field_and_by_limit() {
         (
             "a limit for one model is another limit",
             vec![("console", limits(&[day(5)])), ("file", limits(std::slice::from_ref(&for_model)))],
-            limits(&[for_model.clone(), day(5)]),
+            limits(&[day(5), for_model.clone()]),
         ),
         (
             "fields within an object",
@@ -90,7 +90,7 @@ fn writes_merge_by_field_and_by_limit() {
         (
             "two files do not reorder a list in turn",
             vec![("file", limits(&[day(1)])), ("file-2", limits(&[rate(1)])), ("file", limits(&[day(1)]))],
-            limits(&[rate(1), day(1)]),
+            limits(&[day(1), rate(1)]),
         ),
     ];
     for (case, writes, expected) in table {

@@ -67,6 +67,11 @@ impl<W: JsonSchema> JsonSchema for As<W> {
         W::schema_name()
     }
 
+    /// With the id of `W`, the generator would take `W` for a recursive type.
+    fn schema_id() -> Cow<'static, str> {
+        format!("As<{}>", W::schema_id()).into()
+    }
+
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         generator.subschema_for::<W>()
     }
@@ -79,6 +84,10 @@ impl<W: JsonSchema, T> JsonSchema for Each<W, T> {
 
     fn schema_name() -> Cow<'static, str> {
         W::schema_name()
+    }
+
+    fn schema_id() -> Cow<'static, str> {
+        format!("Each<{}>", W::schema_id()).into()
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {

@@ -10,7 +10,7 @@ use super::Cli;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["serve", "dev", "ask", "console"]),
     ("Run", &["edge", "control", "kubernetes"]),
-    ("Configure", &["providers", "check", "diff", "apply", "history", "rollback", "catalog", "import", "schema"]),
+    ("Configure", &["providers", "check", "diff", "apply", "export", "history", "rollback", "catalog", "import", "schema"]),
     ("Sign in", &["login", "token", "logout"]),
     ("Keys and certificates", &["keys", "people", "key", "certs", "kek"]),
     ("Monitor and operate", &["status", "health", "edges", "top", "explain", "drain", "pin"]),

@@ -93,6 +93,9 @@ struct ControlPlane {
 
 /// Success when every edge responds and nothing is wrong with any.
 pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    if args.ready {
+        return readiness(&args.url, output);
+    }
     let began = Instant::now();
     let (found, is_good) = loop {
         let found = ask_all(args);
@@ -119,6 +122,19 @@ pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<Exit
         output.line(serde_json::to_string_pretty(&all)?);
     }
     Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Success when every edge accepts traffic.
+fn readiness(urls: &[String], output: &mut Output) -> anyhow::Result<ExitCode> {
+    let mut code = ExitCode::SUCCESS;
+    for url in urls {
+        let (status, text) = operations::get(url, "/readyz")?;
+        output.line(format_args!("{url}: {}", text.trim()));
+        if !status.is_success() {
+            code = ExitCode::FAILURE;
+        }
+    }
+    Ok(code)
 }
 
 /// The status of each edge, by its URL.

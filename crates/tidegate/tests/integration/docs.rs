@@ -196,7 +196,7 @@ fn is_commit_hash(word: &str) -> bool {
 
 /// The arguments of each `tidegate` command in a shell script. Variables and placeholders such as `REVISION` become `1`.
 fn tidegate_arguments(script: &str) -> Vec<Vec<String>> {
-    let script = script.replace("\\\n", " ");
+    let script = script.replace("\\\n", " ").replace("$(date +%F)", "today");
     let mut commands = Vec::new();
     for (start, program) in script.match_indices("tidegate ") {
         // The word also names images, releases and directories: it must be where a command begins.
@@ -208,7 +208,7 @@ fn tidegate_arguments(script: &str) -> Vec<Vec<String>> {
         }
         let line = script[start + program.len()..].lines().next().unwrap_or_default();
         let mut arguments = Vec::new();
-        for word in shlex::Shlex::new(line).take_while(|word| !["|", "&", "&&", ">", "2>", "<", "…"].contains(&word.as_str())) {
+        for word in shlex::Shlex::new(line).take_while(|word| !["|", "&", "&&", ">", "2>", "2>>", "<", "…"].contains(&word.as_str())) {
             let bare = word.trim_end_matches([';', ')']);
             let placeholder = bare.starts_with('$') || bare.chars().all(|letter| letter.is_ascii_uppercase());
             arguments.push(if placeholder { "1" } else { bare }.to_owned());

@@ -154,7 +154,8 @@ fn an_owner_of_all_keys_goes_when_it_is_named_and_stays_when_it_is_forgotten() {
         let said = mesh.command("eu", &mesh.admin(1), &[&["apply", "-f", &file, "--yes", "--reason", "test"], more].concat());
         let revision = mesh.status(1).and_then(|status| status["node"]["revision"].as_f64());
         until(format_args!("the edge to route by revision {revision:?} after {said}"), || {
-            mesh.metric(edge, "tidegate_state_revision", "snapshot") >= revision
+            // A change of managers alone is nothing to route by.
+            said.contains("nothing to change") || mesh.metric(edge, "tidegate_state_revision", "snapshot") >= revision
         });
         said
     };

@@ -87,8 +87,9 @@ async fn edges_agree_on_placeholders_without_a_storage_secret_and_apply_notices_
     let key = mesh.key();
     let edges = [mesh.edge("e1", &key, json!({})).await, mesh.edge("e2", &key, json!({})).await];
     let mut requests = Vec::new();
+    let request = chat("a/b", "Write to ann@example.com");
     for (_, caller) in &edges {
-        assert_eq!(caller.post("/v1/chat/completions", &chat("a/b", "Write to ann@example.com")).await.status, 200);
+        assert_eq!(caller.post("/v1/chat/completions", &request).await.status, 200);
         requests.push(sent(&sim));
     }
     assert!(requests[0].contains("TG_EMAIL_") && requests[0] == requests[1], "{requests:?}");
@@ -143,9 +144,9 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     until("the model serves", async || caller.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status == 200).await;
 
     let admin = Caller::new(mesh.node.admin).without_key();
-    let listed = async || admin.get("/admin/v1/models").await.json()["models"][1].take();
+    let listed = async || admin.get("/admin/v1/models").await.json()["models"][1].clone();
     until("the model is listed", async || listed().await["slug"] == "gpu/small").await;
-    let endpoint = listed().await["endpoints"][0].take();
+    let endpoint = listed().await["endpoints"][0].clone();
     assert_eq!((&endpoint["context_length"], &endpoint["prompt_usd_per_million"]), (&json!(8192), &json!("0.02")));
     until("health names it", async || admin.get("/admin/v1/health").await.text().contains("gpu/small@gpu")).await;
     assert!(mesh.node.good(&["health", "--provider", "gpu"]).contains("gpu/small@gpu"));

@@ -38,7 +38,7 @@ fn served(edge: &Edge) -> bool {
 
 #[test]
 fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
-    if !has_its_own_mounts("kill::disks::an_edge_serves_on_without_room_and_keeps_its_books_when_there_is_some") {
+    if !has_its_own_mounts("kill::disks::an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some") {
         return;
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
