@@ -111,7 +111,9 @@ impl Node {
 
         let machine = Machine::new();
         let published = machine.published().clone();
-        overrides::register(&registry, published.clone())?;
+        // The edge of a server exports overrides and health under the same names.
+        let unless_embedded = if embedded.is_some() { prometheus::Registry::new() } else { registry.clone() };
+        overrides::register(&unless_embedded, published.clone())?;
         let (raft_config, application) = (config.consensus.clone(), Box::new(Applied(machine)));
         let (dial, for_consensus) = (Arc::clone(&connections.dial), registry.clone());
         // Reads the data directory.
@@ -132,7 +134,7 @@ impl Node {
             proposer: proposer.clone(),
             published: published.clone(),
             dial: Arc::clone(&connections.dial),
-            registry: registry.clone(),
+            registry: unless_embedded,
             clock,
         };
         tasks.spawn("fleet-start", parts.start_when_placed(Arc::clone(&fleet), followers.clone(), tasks.clone()));

@@ -57,7 +57,7 @@ impl EmbeddedNode {
 
     /// Opens the data directory and serves. An empty node then needs a restore or [`Self::lead`].
     ///
-    /// It registers no metrics of disks and certificates, because the edge has those in the same registry.
+    /// It registers no metrics of disks, certificates, overrides and health, because the edge has those in the same registry.
     ///
     /// # Errors
     /// See [`NodeError`]; nothing runs then.
