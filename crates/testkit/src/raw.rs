@@ -52,7 +52,7 @@ impl RawUpstream {
         };
         let head = String::from_utf8(bytes[..head_end].to_vec()).expect("a head is text");
         let length = head.lines().find_map(|line| line.to_ascii_lowercase().strip_prefix("content-length:")?.trim().parse::<usize>().ok());
-        let length = length.expect("the edge announces the length");
+        let length = length.or_else(|| head.starts_with("GET ").then_some(0)).expect("the edge announces the length");
         while bytes.len() < head_end + length {
             assert!(stream.read_buf(&mut bytes).await.expect("a body") > 0, "the edge left in the middle of a body");
         }

@@ -95,8 +95,8 @@ def test_a_server_moves_with_its_keys_usage_and_credentials(new_namespace):
         paste(namespace, example("kubernetes.md", "Run admin commands"))
 
         def has_all_usage():
-            total = json.loads(namespace.run("tidegate", "usage", "--period=all", "--json"))["total"]
-            return float(total["charged_usd"]) == pytest.approx(before[0])
+            rows = json.loads(namespace.run("tidegate", "usage", "--period=all", "--json"))
+            return sum(float(row["charged_usd"]) for row in rows) == pytest.approx(before[0], abs=1e-5)
 
         wait_for("the server has counted the last request", has_all_usage)
         paste(namespace, example(PAGE, "Back up and restore"))

@@ -472,7 +472,10 @@ async fn the_way_back_is_shown_first_and_checked() {
 async fn one_goes_back_to_a_revision_that_not_every_edge_has() {
     let api = Api::start().await;
     let provider = |name: &str| json!({ "kind": "provider", "name": name, "spec": {} });
-    let endpoint = |provider: &str, price: u64| json!({ "kind": "endpoint", "name": format!("a/b@{provider}"), "spec": { "provider": provider, "price": price } });
+    let endpoint = |provider: &str, price: u64| {
+        let spec = json!({ "provider": provider, "model": "a/b", "context_length": 1, "prices": { "prompt": price, "completion": 1 } });
+        json!({ "kind": "endpoint", "name": format!("a/b@{provider}"), "spec": spec })
+    };
     let apply = async |upserts: Vec<Value>| api.post("/apply", OPERATOR, json!({ "upserts": upserts, "reason": "r" })).await.1;
     // The first declaration of all goes without stages.
     apply(vec![provider("groq"), endpoint("groq", 1)]).await;
@@ -487,7 +490,7 @@ async fn one_goes_back_to_a_revision_that_not_every_edge_has() {
     let state = api.published.load();
     assert_eq!(state.settled().digest(), state.newest().digest(), "every edge gets the whole of it");
     assert_eq!(state.newest().len(), 4);
-    assert_eq!(api.get("/resources/endpoint/a%2Fb%40openai").await["spec"]["price"], 1);
+    assert_eq!(api.get("/resources/endpoint/a%2Fb%40openai").await["spec"]["prices"]["prompt"], 1);
 }
 
 #[tokio::test]

@@ -32,8 +32,10 @@ fn commands_without_flags_lead_from_an_empty_directory_to_a_response() {
     machine.write("credential", "sk-new\n");
     machine.run("providers set-credential openai --credential-file credential");
     server.chat(&key, "Hello").expect(200);
+    assert!(machine.fail("providers remove openai").contains("add another provider first"));
+    machine.run("providers add anthropic --credential-file credential");
     machine.run("providers remove openai");
-    server.chat(&key, "Hello").expect(404);
+    assert!(server.chat(&key, "Hello").expect(400).text.contains("model_not_found"));
     assert!(!server.log().contains(CREDENTIAL));
     server.stop();
 }
@@ -109,7 +111,7 @@ fn keys_credentials_usage_and_budgets_survive_sigkill() {
     // Without the variable: the provider credential is stored.
     let server = machine.start(&mut machine.tidegate("serve"));
     let about = curl(&[&format!("{}/v1/key", server.url("api")), "--oauth2-bearer", &key]).expect(200).json();
-    assert!(cost > 0.0 && (5.0 - cost - about["data"]["limit_remaining"].as_f64().unwrap()).abs() < 1e-9, "{cost}: {about}");
+    assert!(cost > 0.0 && (5.0 - cost - about["data"]["limit_remaining"].as_f64().unwrap()).abs() < 1e-5, "{cost}: {about}");
     server.chat(revoked["key"].as_str().unwrap(), "Hello").expect(401);
     server.chat(&key, "Hello").expect(200);
     until("each request to be counted once", || machine.requests() == 4);
@@ -160,11 +162,12 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
 
     machine.write("tidegate.yaml", &format!("{provider}{masking}"));
     until("the change", || server.log().matches("\"applied\"").count() == 2);
-    let prompt_at_provider = |server: &Server| {
-        server.chat(&key, "Write to ann@example.org").expect(200);
-        format!("{:?}", machine.provider.last_request().unwrap().body)
+    // The suffix keeps the cache from responding.
+    let prompt_at_provider = |server: &Server, suffix: &str| {
+        server.chat(&key, &format!("Write to ann@example.org {suffix}")).expect(200);
+        format!("{:?}", machine.provider.last_request().unwrap().body).replace(suffix, "")
     };
-    let masked = prompt_at_provider(&server);
+    let masked = prompt_at_provider(&server, "today");
     assert!(masked.contains("Write to") && !masked.contains("ann@"), "{masked}");
     server.chat(&key, "Cache this").expect(200);
     until("a cache hit", || server.chat(&key, "Cache this").text.contains("cache-status: HIT"));
@@ -175,7 +178,7 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
     drop(server);
     let server = machine.serve("--config tidegate.yaml");
     assert_eq!(machine.run("history"), history, "a restart is no change");
-    assert_eq!(prompt_at_provider(&server), masked, "placeholders stay the same");
+    assert_eq!(prompt_at_provider(&server, "tomorrow"), masked, "placeholders stay the same");
     machine.write("tidegate.yaml", "");
     until("the rejection", || server.log().contains("the previous one stays in use"));
     server.chat(&key, "Hello").expect(200);

@@ -229,7 +229,8 @@ fn still_a_mesh(serving: impl FnOnce() -> Vec<(String, bool)>, after: &MeshConfi
     }
     let before = serving();
     if is_empty && !before.is_empty() {
-        return Err(Refusal::new(Stage::Limits, "it leaves no endpoint at all, while edges serve with some"));
+        let reason = "it leaves no endpoint at all, while edges serve with some: add another provider first, or drain this one";
+        return Err(Refusal::new(Stage::Limits, reason));
     }
     let priced = || before.iter().filter(|(_, is_free)| !is_free);
     let (now_free, priced) = (priced().filter(|(name, _)| free.contains(name.as_str())).count(), priced().count());

@@ -121,7 +121,9 @@ fn body(path: &str, definition: &Value, schema: &Value, sections: &mut Sections)
         return out;
     }
     out.push_str("| key | type | default | description |\n|---|---|---|---|\n");
-    let required: Vec<&str> = definition["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    // A key with two spellings is required unless the other one is there.
+    let lists = [&definition["required"], &definition["else"]["required"]];
+    let required: Vec<&str> = lists.into_iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str).collect();
     for (name, property) in definition["properties"].as_object().into_iter().flatten() {
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let kind = kind(&path, property, schema, sections);
@@ -171,7 +173,7 @@ fn kind(path: &str, property: &Value, schema: &Value, sections: &mut Sections) -
         if variants(definition).is_some() {
             return format!("[enum](#{})", sections.refer(name, path));
         }
-        if definition["anyOf"].is_array() {
+        if definition["anyOf"].is_array() || definition["$ref"].is_string() {
             return kind(path, definition, schema, sections);
         }
         return match name {

@@ -151,6 +151,6 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     until("health names it", async || admin.get("/admin/v1/health").await.text().contains("gpu/small@gpu")).await;
     assert!(mesh.node.good(&["health", "--provider", "gpu"]).contains("gpu/small@gpu"));
 
-    mesh.node.good(&["drain", "--provider", "gpu", "--reason", "test"]);
+    mesh.node.good(&["drain", "provider", "gpu", "--reason", "test"]);
     until("the drain applies to it", async || caller.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status != 200).await;
 }

@@ -45,7 +45,7 @@ fn the_commands_of_the_setup_guide_run_as_pasted() {
         "\"limit\":50",
         "x-tidegate-guardrails",
         "\"type\":\"message\"",
-        "\"previous_response_id\":\"resp_",
+        "\"previous_response_id\":\"gen-",
         "search-service",
         &url("/authorize?"),
     ];

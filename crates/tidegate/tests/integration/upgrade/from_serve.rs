@@ -30,9 +30,11 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
             status == 402
         });
     }
+    // One model, so one row.
     let report = ["usage", "--period", "all", "--json"];
-    let usage = || serde_json::from_str::<Value>(&mesh.at_server(&report)).unwrap()["total"].take();
-    until("the server's usage totals", || usage()["requests"] == served);
+    let totals = |row: &Value| ["requests", "prompt_tokens", "completion_tokens", "charged_usd"].map(|field| row[field].clone());
+    let usage = || totals(&serde_json::from_str::<Value>(&mesh.at_server(&report)).unwrap()[0]);
+    until("the server's usage totals", || usage()[0] == served);
     let (usage, keys) = (usage(), [&open, &exhausted[0], &exhausted[1]]);
     let budgets = keys.map(|key| spent(&mesh, SERVER, key));
     assert!(budgets.iter().all(|used| used.len() == 1 && used[0].as_f64() > Some(0.0)), "{budgets:?}");
@@ -51,7 +53,7 @@ fn a_server_moves_into_a_mesh_with_its_keys_usage_and_credentials() {
     }
     mesh.wait_for_members(3);
     for node in 1..=3 {
-        until(format_args!("the usage at control-{node}"), || mesh.admin(node, "/usage?period=all&region=eu")["total"] == usage);
+        until(format_args!("the usage at control-{node}"), || totals(&mesh.admin(node, "/usage?period=all&region=eu")["total"]) == usage);
     }
     for edge in EDGES {
         until(format_args!("the budgets at {edge}"), || keys.map(|key| spent(&mesh, edge, key)) == budgets);
