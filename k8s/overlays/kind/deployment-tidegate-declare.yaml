@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/component: declare
         app.kubernetes.io/version: 0.3.0
         app.kubernetes.io/part-of: tidegate
-        checksum/declared: 49332d6fdc606e61
+        checksum/declared: f13187a084824d0d
     spec:
       serviceAccountName: tidegate-declare
       automountServiceAccountToken: true

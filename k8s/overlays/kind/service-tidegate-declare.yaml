@@ -15,7 +15,7 @@ spec:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    checksum/declared: 49332d6fdc606e61
+    checksum/declared: f13187a084824d0d
   ports:
   - name: operations
     port: 9090

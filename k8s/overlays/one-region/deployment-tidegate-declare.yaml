@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/component: declare
         app.kubernetes.io/version: 0.3.0
         app.kubernetes.io/part-of: tidegate
-        checksum/declared: 66b49666ef650ad7
+        checksum/declared: 76028942a4a4039c
     spec:
       serviceAccountName: tidegate-declare
       automountServiceAccountToken: true

@@ -15,7 +15,7 @@ spec:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    checksum/declared: 66b49666ef650ad7
+    checksum/declared: 76028942a4a4039c
   ports:
   - name: operations
     port: 9090

@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/component: declare
         app.kubernetes.io/version: 0.3.0
         app.kubernetes.io/part-of: tidegate
-        checksum/declared: 7dfb932a426d190a
+        checksum/declared: 56080811753fffe6
     spec:
       serviceAccountName: tidegate-declare
       automountServiceAccountToken: true

@@ -15,7 +15,7 @@ spec:
     app.kubernetes.io/name: tidegate
     app.kubernetes.io/instance: tidegate
     app.kubernetes.io/component: declare
-    checksum/declared: 7dfb932a426d190a
+    checksum/declared: 56080811753fffe6
   ports:
   - name: operations
     port: 9090
