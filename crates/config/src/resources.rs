@@ -30,6 +30,8 @@ pub struct ResourceFile {
     pub secrets: Vec<SecretEntry>,
     /// The day of the catalog's prices, by the slug of each provider that has endpoints from it.
     catalog_dates: BTreeMap<String, String>,
+    /// The references to what the file does not declare. The control plane decides about them.
+    unknown_names: Report,
 }
 
 /// One entry of a section.
@@ -73,7 +75,7 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
 /// The same for a text that has been read.
 pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
     let (tree, supplied) = (reading.tree.clone(), Supplied::of(&reading));
-    let (config, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
+    let (_, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {
         let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);
         if !declarable && !matches!(&*entry.key, "catalog" | "catalog_file" | "keys") {
@@ -87,10 +89,14 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
         }
     }
     report.tidy();
-    if config.is_none() || report.has_errors() {
+    let problems = report.problems.extract_if(.., |problem| problem.is_unknown_name).collect();
+    if report.has_errors() {
         return (None, report);
     }
-    let mut declared = ResourceFile::default();
+    let mut declared = ResourceFile { unknown_names: Report { problems, ..Report::default() }, ..ResourceFile::default() };
+    if declared.unknown_names.has_errors() {
+        declared.unknown_names.sources.clone_from(&report.sources);
+    }
     for kind in Kind::ALL {
         let Some(section) = tree.get(section_of(kind)) else { continue };
         match kind {
@@ -114,6 +120,13 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
 }
 
 impl ResourceFile {
+    /// The places in the file of the unknown names that a control node's `error` mentions.
+    pub fn locate(&self, error: &str) -> Option<Report> {
+        let mut report = self.unknown_names.clone();
+        report.problems.retain(|problem| error.contains(&problem.message));
+        report.has_errors().then_some(report)
+    }
+
     fn push(&mut self, kind: Kind, name: &str, body: Json) {
         self.resources.push(ResourceEntry { kind, name: name.to_owned(), body: body.to_string().into(), shipped: false });
     }

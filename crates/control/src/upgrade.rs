@@ -166,7 +166,7 @@ impl Upgrades {
             ..Command::default()
         };
         self.proposer.submit(command).await?;
-        tracing::info!(%level, reason, "the cluster's feature level is recorded");
+        tracing::info!(feature_level = %level, reason, "the cluster's feature level is recorded");
         Ok(())
     }
 

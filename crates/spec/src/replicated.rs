@@ -64,6 +64,8 @@ pub struct CompileOptions<'a> {
 pub struct EdgeOptions<'a> {
     /// `control.allowed_files`.
     pub allowed_files: Option<&'a [PathBuf]>,
+    /// A sealed credential that cannot be opened is disabled, and the rest is used. For an edge that has no previous revision to keep, and no peers.
+    pub skips_undecryptable: bool,
     /// Called for each credential that the edge goes without.
     pub warn: &'a dyn Fn(String),
 }
@@ -103,6 +105,7 @@ pub fn compile_resources<'r>(
     let root = Place::within(&tree, whole.as_ref());
     if let Some(edge) = options.edge {
         validator.files = Files::Allowed(edge.allowed_files);
+        validator.skips_undecryptable = edge.skips_undecryptable;
     }
     let mut mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
     if let Some(edge) = options.edge {

@@ -12,7 +12,7 @@ pub(crate) use files::Files;
 pub(crate) use secrets::{is_placeholder, placeholder};
 use tidegate_quota::matches_pattern;
 
-use crate::document::{Environment, Node, Place, Report, Source, read_structure, suggest};
+use crate::document::{Environment, Node, Place, Problem, Report, Source, read_structure, suggest};
 
 /// How seriously missing secrets and files are taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,7 @@ pub(crate) struct Validator<'a> {
     pub(crate) secrets: Secrets,
     pub(crate) sealed: Sealed<'a>,
     pub(crate) files: Files<'a>,
+    pub(crate) skips_undecryptable: bool,
     /// Credentials that an edge goes without.
     pub(crate) disabled: Vec<Disabled>,
     pub(crate) report: Report,
@@ -94,7 +95,18 @@ impl<'a> Validator<'a> {
             Sealed::Nowhere => Files::Any,
             Sealed::Unopened | Sealed::Open(_) => Files::Unread,
         };
-        Self { environment, secrets, sealed, files, disabled: Vec::new(), report, whole, dangling: HashMap::new(), is_part: false }
+        Self {
+            environment,
+            secrets,
+            sealed,
+            files,
+            skips_undecryptable: false,
+            disabled: Vec::new(),
+            report,
+            whole,
+            dangling: HashMap::new(),
+            is_part: false,
+        }
     }
 
     /// Reports a slug that is no model, and that no server can discover.
@@ -115,11 +127,8 @@ impl<'a> Validator<'a> {
             return;
         }
         let known: Vec<&str> = names.models.keys().map(String::as_str).collect();
-        self.report.problems.push(
-            place.problem(format!("no model `{slug}`")).help(
-                suggest::nearest(slug, known).map_or("declare it under `models`".to_owned(), |near| format!("did you mean `{near}`?")),
-            ),
-        );
+        let help = suggest::nearest(slug, known).map_or("declare it under `models`".to_owned(), |near| format!("did you mean `{near}`?"));
+        self.unknown_name(place, format!("no model `{slug}`"), help);
         self.dangling.entry("models").or_default().push(slug.to_owned());
     }
 
@@ -132,6 +141,8 @@ impl<'a> Validator<'a> {
             } else if !names.models.values().any(|slug| matches_pattern(entry, slug))
                 && !classes().any(|class| matches_pattern(entry, &class))
                 && !names.may_discover(entry)
+                // Otherwise all models are declared elsewhere.
+                && (!self.is_part || !names.models.is_empty())
             {
                 self.warning(place.item(index), format!("`{entry}` matches nothing yet"), "patterns match whole slugs, not aliases");
             }
@@ -142,7 +153,7 @@ impl<'a> Validator<'a> {
         if !names.providers.contains(name) && !self.is_dangling("providers", name) {
             let near = suggest::nearest(name, names.providers.iter().map(String::as_str));
             let help = near.map_or("declare it under `providers`".to_owned(), |near| format!("did you mean `{near}`?"));
-            self.error(place, format!("no provider `{name}`"), help);
+            self.unknown_name(place, format!("no provider `{name}`"), help);
         }
     }
 
@@ -164,7 +175,7 @@ impl<'a> Validator<'a> {
         if !known.iter().any(|known| known == name) && !is_reported {
             let near = suggest::nearest(name, known.iter().map(String::as_str));
             let help = near.map_or(format!("declare it under `{section}`"), |near| format!("did you mean `{near}`?"));
-            self.error(place, format!("no {what} `{name}`"), help);
+            self.unknown_name(place, format!("no {what} `{name}`"), help);
         }
     }
 
@@ -184,6 +195,11 @@ impl<'a> Validator<'a> {
 
     pub(crate) fn error(&mut self, place: Place<'_>, message: impl Into<String>, help: impl Into<String>) {
         self.report.problems.push(place.problem(message).help(help));
+    }
+
+    /// Reports a reference to something that the file does not declare.
+    pub(crate) fn unknown_name(&mut self, place: Place<'_>, message: String, help: String) {
+        self.report.problems.push(Problem { is_unknown_name: true, ..place.problem(message).help(help) });
     }
 
     /// Reports a problem at the name of an entry, not at its value.

@@ -339,9 +339,9 @@ pub(crate) struct ExplainArgs {
     /// Generation ID, from the `x-generation-id` header or the response's `id`.
     #[arg(value_name = "GENERATION", required_unless_present_any = ["file", "replay"])]
     pub(crate) id: Option<String>,
-    /// Operations port of the edge.
-    #[arg(long, default_value = "http://127.0.0.1:9090", value_hint = ValueHint::Url)]
-    pub(crate) url: String,
+    /// Operations port of the edge. Default: that of the `tidegate serve` on this machine, else `http://127.0.0.1:9090`.
+    #[arg(long, value_hint = ValueHint::Url)]
+    pub(crate) url: Option<String>,
     /// Read a saved explanation instead of querying an edge.
     #[arg(long, value_name = "FILE", conflicts_with = "id", value_hint = ValueHint::FilePath)]
     pub(crate) file: Option<PathBuf>,
@@ -473,8 +473,8 @@ Examples:
   tidegate status
   tidegate status --url http://edge-1:9090 --url http://edge-2:9090 --json")]
 pub(crate) struct StatusArgs {
-    /// Operations port of an edge; may be given several times.
-    #[arg(long, default_value = "http://127.0.0.1:9090", value_hint = ValueHint::Url)]
+    /// Operations port of an edge; may be given several times. Default: that of the `tidegate serve` on this machine, else `http://127.0.0.1:9090`.
+    #[arg(long, value_hint = ValueHint::Url)]
     pub(crate) url: Vec<String>,
     /// Print one JSON array.
     #[arg(long)]

@@ -66,6 +66,17 @@ pub(crate) struct LocalServer {
     pub(crate) addresses: Addresses,
 }
 
+impl LocalServer {
+    /// The running server of `TIDEGATE_DATA_DIR` or of a usual directory, for commands without `--data-dir`.
+    pub(crate) fn find() -> Option<Self> {
+        let named = std::env::var_os("TIDEGATE_DATA_DIR").filter(|path| !path.is_empty()).map(PathBuf::from);
+        match DataDir::find_server(named.as_deref()) {
+            Ok(ServerState::Running(server)) => Some(server),
+            Ok(ServerState::Starting | ServerState::Stopped) | Err(_) => None,
+        }
+    }
+}
+
 impl DataDir {
     /// `$XDG_DATA_HOME/tidegate/NAME`, else `~/.local/share/tidegate/NAME`.
     pub(crate) fn of_user(name: &str) -> anyhow::Result<PathBuf> {

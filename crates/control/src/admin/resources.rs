@@ -242,4 +242,4 @@ fn not_found(id: &Id) -> AdminError {
     AdminError::not_found(format!("no {id}"))
 }
 
-const FORCE_HELP: &str = "change it there, or take it over with `?force=true`";
+const FORCE_HELP: &str = "change it there, or take it over through the admin API with `?force=true`";

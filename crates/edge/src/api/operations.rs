@@ -1,6 +1,7 @@
 //! The routes that an edge adds to its operations port.
 //!
-//! Those below `/admin/v1` are the read side of the admin API and need authentication. The others are public, and the CLI uses them.
+//! Those below `/admin/v1` are the read side of the admin API and need authentication. The CLI uses the others, which are public
+//! unless the process protects its reports.
 
 mod budgets;
 mod health;
@@ -12,7 +13,7 @@ mod usage;
 
 use std::sync::Arc;
 
-use tidegate_admin::Permission::Public;
+use tidegate_admin::Permission::{self, Public};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
     self, BudgetList, Explanation, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery,
@@ -28,12 +29,13 @@ use crate::mesh::control_link::RunQuery;
 use crate::shared::Shared;
 pub use queries::settings_of;
 
-pub(crate) fn routes(source: EdgeSource) -> Routes {
+pub(crate) fn routes(source: EdgeSource, protects_reports: bool) -> Routes {
+    let report = if protects_reports { Permission::Read } else { Public };
     Routes::new()
         .get("/status", status::status, Public.to("getEdgeStatus", "whether this edge serves, and whether what it depends on responds"))
-        .get("/explain/{id}", explain, Public.to("explainGeneration", "how a generation was routed"))
-        .get("/usage", usage, Public.to("getRegionUsage", "usage totals of the region, grouped ?by=model,key,…; ?scope=edge: of this edge"))
-        .get("/quota/shares", shares::shares, Public.to("getShares", "shares of limits that span regions, by ?key="))
+        .get("/explain/{id}", explain, report.to("explainGeneration", "how a generation was routed"))
+        .get("/usage", usage, report.to("getRegionUsage", "usage totals of the region, grouped ?by=model,key,…; ?scope=edge: of this edge"))
+        .get("/quota/shares", shares::shares, report.to("getShares", "shares of limits that span regions, by ?key="))
         .merge(read::routes())
         .with_state(source)
 }

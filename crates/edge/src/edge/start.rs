@@ -64,6 +64,8 @@ pub struct Services {
     pub control: Option<ControlServices>,
     /// The certificate that other members of the mesh see, to be measured with those that callers see.
     pub identity: Option<Arc<Identity>>,
+    /// Whether `/usage`, `/explain` and `/quota/shares` on the operations port need an admin token.
+    pub protects_reports: bool,
 }
 
 impl Default for Services {
@@ -75,6 +77,7 @@ impl Default for Services {
             clock: Clock::start(),
             control: None,
             identity: None,
+            protects_reports: false,
         }
     }
 }
@@ -86,7 +89,7 @@ impl Edge {
     /// # Errors
     /// See [`StartError`]; nothing keeps running after an error.
     pub async fn start(config: EdgeConfig, mesh: MeshConfig, services: Services) -> Result<Self, StartError> {
-        let Services { registry, telemetry, routes, clock, control, identity } = services;
+        let Services { registry, telemetry, routes, clock, control, identity, protects_reports } = services;
         let following = config.control.clone().zip(control);
         let metrics = Metrics::register(&registry)?;
         let region: Arc<str> = config.region.as_str().into();
@@ -172,7 +175,7 @@ impl Edge {
                 registry: registry.clone(),
                 region: Some(Arc::clone(&shared.region)),
                 readiness: readiness.clone(),
-                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness))),
+                routes: routes.merge(operations::routes(EdgeSource::new(&shared, &readiness), protects_reports)),
                 access: Access::for_reads(shared.config.admin_tokens.clone(), server.local_addr()),
             };
             server.serve(served, &background);

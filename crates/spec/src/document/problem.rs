@@ -32,13 +32,15 @@ pub struct Problem {
     pub help: Vec<String>,
     /// Another place that matters, with a label that says why.
     pub context: Option<Box<(Span, String)>>,
+    /// It is about a name that the file does not declare, and that a control plane may have.
+    pub is_unknown_name: bool,
 }
 
 impl Problem {
     /// An error at a place without a key path.
     pub fn error(span: Span, message: impl Into<String>) -> Problem {
         let message = visible(&message.into()).into_owned();
-        Problem { severity: Severity::Error, span, path: String::new(), message, help: Vec::new(), context: None }
+        Problem { severity: Severity::Error, span, path: String::new(), message, help: Vec::new(), context: None, is_unknown_name: false }
     }
 
     /// An error about a value of a tree.

@@ -102,6 +102,8 @@ pub struct ControlFiles {
     pub kek: Option<KekSource>,
     /// `control.allowed_files`.
     pub allowed: Option<Vec<PathBuf>>,
+    /// See [`EdgeOptions`](crate::replicated::EdgeOptions).
+    pub skips_undecryptable: bool,
 }
 
 impl Validator<'_> {
@@ -168,7 +170,7 @@ impl Validator<'_> {
                 "write a path such as `/run/secrets/llm`",
             );
         }
-        ControlFiles { identity, kek: self.kek(raw, place), allowed: raw.allowed_files.clone() }
+        ControlFiles { identity, kek: self.kek(raw, place), allowed: raw.allowed_files.clone(), skips_undecryptable: false }
     }
 
     fn kek(&mut self, raw: &ControlLinkConfig, place: Place<'_>) -> Option<KekSource> {

@@ -204,7 +204,7 @@ impl Validator<'_> {
                 None => format!("declare `{slug}` under `providers`"),
             }
         };
-        self.error(place, format!("no provider `{slug}`"), help);
+        self.unknown_name(place, format!("no provider `{slug}`"), help);
         // Reported only once: a catalog may name the provider a hundred times.
         self.dangling.entry("providers").or_default().push(slug.clone());
         None

@@ -128,7 +128,7 @@ impl Validator<'_> {
                     Some(near) => format!("did you mean `{near}`?"),
                     None => "declare it under `organisations`".to_owned(),
                 };
-                self.error(place.get("organisation"), format!("no organisation `{}`", workspace.organisation), help);
+                self.unknown_name(place.get("organisation"), format!("no organisation `{}`", workspace.organisation), help);
             }
             self.allowed_models(&workspace.allowed_models, names, place.get("allowed_models"));
             self.preferences(place);

@@ -216,7 +216,7 @@ async fn a_revocation_can_cut_what_is_running() {
 
 #[tokio::test]
 async fn an_hour_without_the_control_plane_costs_no_request() {
-    an_hour(two()).await;
+    Box::pin(an_hour(two())).await;
 }
 
 /// And nobody to count at. Limits are then kept by each edge for itself.
@@ -225,11 +225,11 @@ async fn nor_does_an_hour_without_redis_too() {
     let gone = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port").local_addr().expect("it is bound");
     let redis = RedisOptions::new(RedisTopology::Single(gone.to_string()));
     let providers = Topology::new().provider("a", |_| {}).provider("b", |p| p.price = "2".into());
-    an_hour(
+    Box::pin(an_hour(
         providers
             .with(|topology| topology.quota = QuotaConfig { store: StoreConfig::Redis(Box::new(redis)), ..QuotaConfig::default() })
             .under_control(),
-    )
+    ))
     .await;
 }
 

@@ -180,7 +180,7 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
         body["force_conflicts"] = true.into();
     }
     let query = args.manager.add_to(&mut body, &args.file);
-    let plan = client.send_json(Method::POST, &format!("/plan{query}"), &body)?;
+    let Some(plan) = plan(&declared, &client, &query, &body, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if !args.plane.json {
         show(&plan, LONGEST, output);
     }
@@ -210,7 +210,7 @@ pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitC
     let mut body = change_request(&mut declared, &client, output)?;
     body["prune"] = args.prune.into();
     let query = args.manager.add_to(&mut body, &args.file);
-    let plan = client.send_json(Method::POST, &format!("/plan{query}"), &body)?;
+    let Some(plan) = plan(&declared, &client, &query, &body, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if args.plane.json {
         output.line(&plan);
     } else {
@@ -281,6 +281,15 @@ fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
     // A secret that is missing here may be in the control plane already. If it is not, the control node says so.
     show_problems(&report, output);
     declared
+}
+
+/// `None` if the file refers to names that the control plane does not have either. They have been shown.
+fn plan(declared: &ResourceFile, client: &AdminClient, query: &str, body: &Value, output: &mut Output) -> anyhow::Result<Option<Value>> {
+    client.send_json(Method::POST, &format!("/plan{query}"), body).map(Some).or_else(|error| {
+        let report = declared.locate(&error.to_string()).ok_or(error)?;
+        show_problems(&report, output);
+        Ok(None)
+    })
 }
 
 /// The body of `/plan` and `/apply` for a file.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tidegate_runtime::http_client::Limits;
 
 use crate::blocking_client::BlockingClient;
+use crate::data_dir::LocalServer;
 use crate::output::Output;
 
 /// `tidegate ask`.
@@ -29,9 +30,9 @@ pub(crate) struct AskArgs {
     /// Model to call. Default: the edge's default model.
     #[arg(long, short, value_name = "MODEL")]
     model: Option<String>,
-    /// Address of the API.
-    #[arg(long, default_value = "http://127.0.0.1:8080/v1", env = "TIDEGATE_URL", value_hint = ValueHint::Url)]
-    url: String,
+    /// Address of the API. Default: that of the `tidegate serve` on this machine, else `http://127.0.0.1:8080/v1`.
+    #[arg(long, env = "TIDEGATE_URL", value_hint = ValueHint::Url)]
+    url: Option<String>,
     /// API key. Prefer the environment variable to the flag.
     #[arg(long, env = "TIDEGATE_KEY", hide_env_values = true, value_name = "KEY")]
     key: Option<SecretString>,
@@ -47,11 +48,13 @@ pub(crate) struct AskArgs {
 }
 
 pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let client = BlockingClient::new(&args.url, args.ca.as_deref(), LIMITS)?;
+    let local = || LocalServer::find().map_or_else(|| "http://127.0.0.1:8080".to_owned(), |server| server.addresses.api) + "/v1";
+    let url = args.url.clone().unwrap_or_else(local);
+    let client = BlockingClient::new(&url, args.ca.as_deref(), LIMITS)?;
     let since = Instant::now();
     let (response, took) = loop {
         let asked = Instant::now();
-        match ask(&client, args) {
+        match ask(&client, &url, args) {
             Ok(response) => break (response, asked.elapsed()),
             Err(error) if since.elapsed() < Duration::from_secs(args.timeout) => {
                 output.note(format_args!("{error:#}; asking again"));
@@ -71,7 +74,7 @@ pub(super) fn run(args: &AskArgs, output: &mut Output) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-fn ask(client: &BlockingClient, args: &AskArgs) -> anyhow::Result<Value> {
+fn ask(client: &BlockingClient, url: &str, args: &AskArgs) -> anyhow::Result<Value> {
     let mut body = json!({ "messages": [{ "role": "user", "content": args.text }] });
     if let Some(model) = &args.model {
         body["model"] = model.as_str().into();
@@ -82,8 +85,7 @@ fn ask(client: &BlockingClient, args: &AskArgs) -> anyhow::Result<Value> {
     }
     let response = client.send(request, "/chat/completions", body.to_string().into())?;
     let status = response.status();
-    let response: Value =
-        serde_json::from_slice(response.body()).with_context(|| format!("{} is no API for models: {status}", args.url))?;
+    let response: Value = serde_json::from_slice(response.body()).with_context(|| format!("{url} is no API for models: {status}"))?;
     if !status.is_success() {
         let why = response["error"]["message"].as_str().unwrap_or("no reason was given");
         bail!("{status}: {why}");

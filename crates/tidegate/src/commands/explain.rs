@@ -19,7 +19,7 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     let text = match (&args.file, &args.id) {
         (Some(path), _) => text_file::read(path).with_context(|| format!("read {}", path.display()))?,
-        (None, Some(id)) => ask(&args.url, id)?,
+        (None, Some(id)) => ask(&args.url.clone().unwrap_or_else(operations::local), id)?,
         (None, None) => bail!("give the id of a generation, or `--file`"),
     };
     let explanation: Value = serde_json::from_str(&text).context("the response is not JSON")?;

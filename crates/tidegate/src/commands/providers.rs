@@ -176,6 +176,14 @@ fn set_credential(slug: &str, name: Option<&str>, credential: &CredentialFile, c
     let reason = change.reason.or(format!("tidegate providers set-credential {slug}"));
     let body = json!({ "provider": slug, "credential": name, "secret": secret.expose_secret(), "reason": reason });
     let done = client.send_json(Method::PUT, "/credentials", &body)?;
+    let field = Value::from(format!("credentials[{name}]"));
+    let has_it = |manager: &&Value| manager["declarative"] == true && manager["fields"].as_array().is_none_or(|all| all.contains(&field));
+    for manager in items(&provider["managers"]).iter().filter(has_it) {
+        let source = visible(manager["source"].as_str().unwrap_or(text(&manager["name"])));
+        output.note(format_args!(
+            "warning: {source} declares this credential. Change its secret there too, or applying it again restores the old one"
+        ));
+    }
     change.report(&done, &format!("replaced {slug}/{}", visible(name)), &client, output)
 }
 

@@ -144,7 +144,10 @@ fn without_nulls(mut fields: Value) -> Value {
 /// Says where the server is and what to do next. Only the first start prints a sign-in link, because this output is often kept in a log.
 fn welcome(server: &Server, is_first_start: bool, args: &ServeArgs, output: &mut Output) {
     let (addresses, directory, tidegate) = (server.addresses(), server.directory(), program());
-    output.line("\n  Tidegate is ready.\n");
+    match &server.problem {
+        None => output.line("\n  Tidegate is ready.\n"),
+        Some(problem) => output.line(format_args!("\n  Tidegate has started. {problem}\n")),
+    }
     output.line(format_args!("  API         {}/v1", addresses.api));
     output.line(format_args!("  Console     {}", addresses.console));
     output.line(format_args!("  Admin API   {}  (with the token in secrets/admin-token)", addresses.admin));

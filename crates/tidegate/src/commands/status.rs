@@ -93,12 +93,13 @@ struct ControlPlane {
 
 /// Success when every edge responds and nothing is wrong with any.
 pub(super) fn run(args: &StatusArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let urls = if args.url.is_empty() { vec![operations::local()] } else { args.url.clone() };
     if args.ready {
-        return readiness(&args.url, output);
+        return readiness(&urls, output);
     }
     let began = Instant::now();
     let (found, is_good) = loop {
-        let found = ask_all(args);
+        let found = ask_all(&urls, args.replicas);
         let is_good = found.iter().all(|(_, status)| status.as_ref().is_ok_and(|(_, edge)| edge.problems().is_empty()));
         if is_good || began.elapsed().as_secs() >= args.timeout {
             break (found, is_good);
@@ -138,10 +139,10 @@ fn readiness(urls: &[String], output: &mut Output) -> anyhow::Result<ExitCode> {
 }
 
 /// The status of each edge, by its URL.
-fn ask_all(args: &StatusArgs) -> Vec<(String, anyhow::Result<(Value, Edge)>)> {
+fn ask_all(urls: &[String], least: Option<usize>) -> Vec<(String, anyhow::Result<(Value, Edge)>)> {
     let mut found = Vec::new();
-    for url in &args.url {
-        match args.replicas.map_or_else(|| Ok(vec![url.clone()]), |least| replicas(url, least)) {
+    for url in urls {
+        match least.map_or_else(|| Ok(vec![url.clone()]), |least| replicas(url, least)) {
             Ok(urls) => found.extend(urls.iter().map(|url| (url.clone(), ask(url)))),
             Err(error) => found.push((url.clone(), Err(error))),
         }

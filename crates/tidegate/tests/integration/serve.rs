@@ -25,7 +25,9 @@ fn commands_without_flags_lead_from_an_empty_directory_to_a_response() {
 
     machine.add_provider();
     let key = machine.create_key("");
-    assert!(!machine.run(&format!("ask --url {}/v1 --key {key} --model {MODEL} Hello", server.url("api"))).is_empty());
+    assert!(!machine.run(&format!("ask --key {key} --model {MODEL} Hello")).is_empty());
+    assert!(machine.run("status").contains("healthy") && machine.run("status --ready").contains("ready"));
+    assert!(machine.run("usage --edge").contains(MODEL));
     assert!(machine.fail("providers add openai").contains("configured already"));
 
     machine.provider.set_keys(vec!["sk-new".to_owned()]);
@@ -50,9 +52,9 @@ fn secrets_are_private_and_every_port_is_on_loopback_and_needs_authentication() 
 
     let ports = ["api", "console", "admin", "operations"].map(|name| server.url(name).rsplit(':').next().unwrap().parse::<u16>().unwrap());
     assert_eq!(listening_sockets(&server), ports.map(|port| format!("0100007F:{port:04X}")).into());
-    let protected =
-        [("api", "/v1/key"), ("console", "/keys?format=json"), ("admin", "/admin/v1/keys"), ("operations", "/admin/v1/requests")];
-    for (name, path) in protected {
+    let protected = [("api", "/v1/key"), ("console", "/keys?format=json"), ("admin", "/admin/v1/keys")];
+    let reports = ["/admin/v1/requests", "/usage", "/explain/1", "/quota/shares?key=k"].map(|path| ("operations", path));
+    for (name, path) in protected.into_iter().chain(reports) {
         curl(&[&format!("{}{path}", server.url(name))]).expect(401);
     }
     assert!(machine.fail("serve").contains("another `tidegate serve` uses"));
@@ -122,6 +124,8 @@ fn a_backup_restores_only_with_the_sealing_key() {
     let machine = Machine::new();
     let server = machine.serve("");
     machine.add_provider();
+    machine.write("credential", CREDENTIAL);
+    machine.run(&format!("providers add groq --credential-file credential --base-url {}", machine.base_url()));
     let key = machine.create_key("");
     server.chat(&key, "Hello").expect(200);
     until("usage totals", || machine.requests() == 1);
@@ -133,7 +137,7 @@ fn a_backup_restores_only_with_the_sealing_key() {
     assert!(machine.fail("serve --restore all.backup").contains("has data already"));
     fs::remove_dir_all(machine.data("")).unwrap();
 
-    assert!(machine.fail("serve --restore all.backup").contains("cannot be decrypted: openai/OPENAI_API_KEY"));
+    assert!(machine.fail("serve --restore all.backup").contains("cannot be decrypted: groq/GROQ_API_KEY, openai/OPENAI_API_KEY"));
     let server = machine.start(&mut machine.tidegate("serve --restore all.backup --sealing-key sealing-key"));
     assert_eq!(machine.requests(), 1);
     server.chat(&key, "Hello").expect(200);
@@ -141,7 +145,7 @@ fn a_backup_restores_only_with_the_sealing_key() {
     server.stop();
 
     let server = machine.serve("--data-dir lost --restore all.backup --without-credentials");
-    machine.write("credential", CREDENTIAL);
+    // One provider serves again while the other still has no credential.
     machine.run("providers set-credential openai --credential-file credential --data-dir lost");
     server.chat(&key, "Hello").expect(200);
 }
@@ -171,6 +175,9 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
     assert!(masked.contains("Write to") && !masked.contains("ann@"), "{masked}");
     server.chat(&key, "Cache this").expect(200);
     until("a cache hit", || server.chat(&key, "Cache this").text.contains("cache-status: HIT"));
+    machine.write("credential", CREDENTIAL);
+    let replaced = machine.tidegate("providers set-credential openai --credential-file credential").output().unwrap();
+    assert!(String::from_utf8_lossy(&replaced.stderr).contains("tidegate.yaml declares this credential"), "{replaced:?}");
     machine.create_key("--organisation of-apply");
     machine.fail("keys create --name k --organisation of-file");
 
@@ -182,6 +189,21 @@ fn the_file_is_applied_at_each_change_and_leaves_what_others_made() {
     machine.write("tidegate.yaml", "");
     until("the rejection", || server.log().contains("the previous one stays in use"));
     server.chat(&key, "Hello").expect(200);
+}
+
+#[test]
+fn a_file_may_refer_to_what_it_does_not_declare() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    machine.add_provider();
+    let team = |model: &str| format!("organisations:\n  acme: {{ allowed_models: [{model}, 'openai/o*'] }}\n");
+    machine.write("team.yaml", &team("openai/gpt-0"));
+    let error = machine.fail("apply -f team.yaml --yes");
+    assert!(error.contains("no model `openai/gpt-0`") && error.contains("team.yaml:2"), "{error}");
+    machine.write("team.yaml", &team(MODEL));
+    let applied = machine.tidegate("apply -f team.yaml --yes").output().unwrap();
+    assert!(applied.status.success() && applied.stderr.is_empty(), "{applied:?}");
+    server.chat(&machine.create_key("--organisation acme"), "Hello").expect(200);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use secrecy::SecretString;
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 use tidegate_proto::{Kind, Problem};
+use tidegate_spec::resource::provider::credential::is_lacking;
 
 use crate::admin::change::SecretInput;
 use crate::state::Id;
@@ -20,6 +21,13 @@ pub(super) fn prepare(id: &Id, spec: &mut Value, mut secrets: BTreeMap<String, S
     }
     if spec["credentials"].is_null() && !secrets.is_empty() {
         spec["credentials"] = secrets.keys().map(|name| json!({ "name": name, "secret": SEALED })).collect();
+    }
+    if is_lacking(id.name(), spec) {
+        return Err(invalid(
+            "credentials",
+            "the provider has no credential".to_owned(),
+            "send one in `secrets`, or set `credentials` to `[none]`",
+        ));
     }
     let mut inputs = Vec::new();
     for credential in spec.get_mut("credentials").and_then(Value::as_array_mut).into_iter().flatten() {

@@ -103,6 +103,7 @@ async fn what_a_put_cannot_do_is_rejected() {
         ("defaults/other", json!({ "spec": {} }), 400),
         ("endpoint/e", json!({ "spec": { "model": "a/b", "provider": "p" } }), 400),
         ("provider/p", json!({ "spec": { "credentials": ["env:KEY"] } }), 422),
+        ("provider/groq", json!({ "spec": {} }), 422),
         ("provider/p", json!({ "spec": { "credentials": ["sealed"] } }), 422),
         ("provider/p", json!({ "spec": { "credentials": ["none"] }, "secrets": { "k": "s" } }), 422),
         ("issuer/i", json!({ "spec": {} }), 403),
@@ -133,14 +134,14 @@ async fn a_provider_comes_and_goes_with_its_catalog_entries() {
         assert_eq!(api.published.load().get(kind, &name).unwrap().body, spec.to_string(), "the same bytes as from a file");
     }
     assert_eq!(api.put("provider/groq", spec).await["changed"], 0);
-    api.put("provider/cerebras?immediate", json!({})).await;
+    api.put("provider/cerebras?immediate", json!({ "credentials": ["none"] })).await;
     assert_eq!(api.name_set().await, with_catalog(&["groq", "cerebras"]));
 
     let path = format!("endpoint/{SHARED}@cerebras");
     let mut cheaper = api.get(&format!("/resources/{path}")).await["spec"].take();
     cheaper["prices"]["prompt"] = json!(0);
     api.put(&format!("{path}?immediate"), cheaper.clone()).await;
-    api.put("provider/cerebras?immediate&catalog=true", json!({})).await;
+    api.put("provider/cerebras?immediate&catalog=true", json!({ "credentials": ["none"] })).await;
     assert_eq!(api.get(&format!("/resources/{path}")).await["spec"], cheaper, "an edited price stays");
 
     assert_eq!(api.apply(json!({ "prune": true })).await["changed"], 0);
@@ -149,15 +150,15 @@ async fn a_provider_comes_and_goes_with_its_catalog_entries() {
     api.ok(Method::DELETE, "/resources/provider/groq?immediate", json!({})).await;
     assert_eq!(api.get("/resources").await["resources"], json!([]));
 
-    api.put("provider/groq?catalog=false", json!({})).await;
-    api.put("provider/groq", json!({ "name": "Groq" })).await;
+    api.put("provider/groq?catalog=false", json!({ "credentials": ["none"] })).await;
+    api.put("provider/groq", json!({ "name": "Groq", "credentials": ["none"] })).await;
     assert_eq!(api.names().await, ["groq"]);
 }
 
 #[tokio::test]
 async fn a_file_prunes_only_the_catalog_entries_of_its_own_providers() {
     let api = Api::start().await;
-    api.put("provider/cerebras", json!({})).await;
+    api.put("provider/cerebras", json!({ "credentials": ["none"] })).await;
     let file = |more: Value| {
         let mut file = json!({ "upserts": [upsert("provider", "groq", json!({}))], "prune": true, "immediate": true });
         file.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -238,7 +239,7 @@ async fn only_the_default_manager_prunes_what_has_no_owner() {
 #[tokio::test]
 async fn rollbacks_reverts_and_snapshots_keep_managers() {
     let api = Api::start().await;
-    api.put("provider/groq", json!({})).await;
+    api.put("provider/groq", json!({ "credentials": ["none"] })).await;
     let first = api.put("model/a/b?immediate", json!({ "name": "B" })).await["revision"].take();
     let shared = api.apply(json!({ "upserts": [model("a/b", json!({ "name": "B" }))] })).await;
     assert!(shared["changed"] == 0 && shared["ownership_changes"] == 1 && shared["revision"] != first, "{shared}");

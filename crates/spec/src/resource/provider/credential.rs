@@ -95,7 +95,8 @@ impl Validator<'_> {
             self.error(place, "the secret holds characters that no key has", "check for line breaks or quotes around it");
         }
         // A file differs from edge to edge, so the control plane could not reject the revision.
-        if matches!((self.files, &raw.secret_ref), (Files::Allowed(_), SecretRef::File(_)))
+        let is_file_of_edge = matches!((self.files, &raw.secret_ref), (Files::Allowed(_), SecretRef::File(_)));
+        if (is_file_of_edge || (self.skips_undecryptable && matches!(raw.secret_ref, SecretRef::Sealed)))
             && let Some(problem) = self.report.problems.drain(reported..).next()
         {
             let reason = [problem.message].into_iter().chain(problem.help).collect::<Vec<_>>().join("; ");
@@ -124,6 +125,13 @@ impl Validator<'_> {
             }
         }
     }
+}
+
+/// Whether the JSON of a provider names no credential, although the built-in provider that it stands for needs one.
+pub fn is_lacking(slug: &str, spec: &serde_json::Value) -> bool {
+    let info = tidegate_wire::ProviderCatalog::shipped().get(spec["inherits"].as_str().unwrap_or(slug));
+    let says_nothing = ["credentials", "identity", "server", "service"].iter().all(|field| spec[field].is_null());
+    says_nothing && spec["auth"] != "none" && info.is_some_and(|info| !matches!(info.auth, AuthScheme::None))
 }
 
 /// The key found in the variables that customarily hold one.

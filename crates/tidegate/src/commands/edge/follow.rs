@@ -48,7 +48,12 @@ pub(in crate::commands) fn services(
     let (dial, identity) = dial(files, services, tasks)?;
     edge.storage.secret = edge.storage.secret.take().or_else(|| keyring.as_ref()?.derive_secret("tidegate 2026 storage secret of a mesh"));
     let settings = tidegate_edge::settings_of(edge);
-    let own = OwnSettings { pepper, allowed_files: files.allowed.clone(), edge: settings.clone() };
+    let own = OwnSettings {
+        pepper,
+        allowed_files: files.allowed.clone(),
+        skips_undecryptable: files.skips_undecryptable,
+        edge: settings.clone(),
+    };
     let services = ControlServices { dial, compile: compile(keyring, own), read_policy: read_policy(settings) };
     Ok(ControlLinkSetup { services, identity })
 }
@@ -70,6 +75,7 @@ fn dial(files: &ControlFiles, services: &Services, tasks: &Tasks) -> anyhow::Res
 struct OwnSettings {
     pepper: Option<SecretString>,
     allowed_files: Option<Vec<PathBuf>>,
+    skips_undecryptable: bool,
     edge: EdgeSettings,
 }
 
@@ -79,7 +85,11 @@ fn compile(keyring: Option<Arc<KekStore>>, own: OwnSettings) -> Compile {
     Arc::new(move |cluster: &str, resources: &ResourceMap| {
         let open = |provider: &str, credential: &str| opened(keyring.as_deref(), cluster, resources, provider, credential);
         let warnings = RefCell::new(BTreeSet::new());
-        let edge = EdgeOptions { allowed_files: own.allowed_files.as_deref(), warn: &|warning| warnings.borrow_mut().extend([warning]) };
+        let edge = EdgeOptions {
+            allowed_files: own.allowed_files.as_deref(),
+            skips_undecryptable: own.skips_undecryptable,
+            warn: &|warning| warnings.borrow_mut().extend([warning]),
+        };
         let options =
             CompileOptions { revision: 0, region: Some(&own.edge.region), open: Some(&open), pepper: own.pepper.clone(), edge: Some(edge) };
         let mesh = compile_resources(resources.iter(), options)?;

@@ -73,6 +73,10 @@ impl ConfigFile {
             if ownership::has_conflicts(&plan) && !force_conflicts {
                 return Err(ownership::rejection(&plan, "`tidegate serve --force-conflicts`"));
             }
+            for kept in plan["kept"].as_array().into_iter().flatten() {
+                let (kind, name) = (kept["kind"].as_str(), kept["name"].as_str());
+                tracing::warn!(kind, name, "no longer in the file, but not deleted, because API keys belong to it");
+            }
             // A file that changes nothing leaves no entry in the audit log.
             if apply::nothing(&plan) && !ownership::changes(&plan) {
                 return Ok(false);

@@ -65,6 +65,8 @@ pub(in crate::commands) struct Server {
     file: Option<ConfigFile>,
     reloads: Reloads,
     environment: Environment,
+    /// What went wrong at the start, for the welcome text.
+    pub(super) problem: Option<String>,
     /// Trace export and the reload of the console's certificate. They outlive the edge.
     background: Tasks,
     /// Commands find the server while this is open.
@@ -109,14 +111,20 @@ impl Server {
             Some(telemetry) => Telemetry::start(telemetry, &registry, &background).context("start trace export")?,
             None => Telemetry::off(),
         };
-        let mut services = Services { registry, telemetry, routes: options.routes, ..Services::default() };
+        let mut services =
+            Services { registry, telemetry, routes: options.routes, protects_reports: !options.is_dev, ..Services::default() };
         // No `state_dir`: the control node is always there, and the boot guard would take a `kill -9` for the fault of the last change.
         let endpoint = ControlEndpoint { address: EmbeddedNode::SYNC_ADDRESS.to_owned(), region: None };
         config.edge.control = Some(ControlLinkConfig::new(SERVER_EDGE, vec![endpoint]));
         if !options.is_dev {
             config.edge.admin_tokens.clone_from(&tokens);
         }
-        let files = ControlFiles { identity: None, kek: Some(KekSource::File(directory.secret_path(Secret::SealingKey))), allowed: None };
+        let files = ControlFiles {
+            identity: None,
+            kek: Some(KekSource::File(directory.secret_path(Secret::SealingKey))),
+            allowed: None,
+            skips_undecryptable: true,
+        };
         let pepper = config.mesh.keys_pepper;
         let link = follow::services(&files, &mut config.edge, pepper.clone(), &services, &background)?;
         services.control = Some(ControlServices { dial, ..link.services });
@@ -124,6 +132,7 @@ impl Server {
         let edge = Box::pin(Edge::start(config.edge, MeshConfig { keys_pepper: pepper, ..nothing() }, services))
             .await
             .context("start the edge")?;
+        let problem = rejected.as_ref().map(|error| format!("The file is rejected, and the previous configuration is in use: {error:#}"));
         if let Some(error) = rejected {
             reloads.record("refused", rejection(&error), &edge);
         }
@@ -148,6 +157,7 @@ impl Server {
             file,
             reloads,
             environment,
+            problem,
             background,
             published: None,
             directory,
@@ -159,6 +169,7 @@ impl Server {
         // The server goes on, because its admin API and console are the way to repair this.
         if let Err(reason) = self.node.admin().edge_is_current().await {
             tracing::error!(reason, "the edge serves no requests");
+            self.problem = Some(format!("It serves no requests: {reason}"));
         }
         self.published = Some(self.directory.publish(&self.addresses)?);
         for (name, address) in &self.edge.bound().listeners {

@@ -109,7 +109,7 @@ fn mesh_of(provider: &Value) -> Vec<Resource> {
 /// What an edge makes of them, and its warnings.
 fn on_edge(resources: &[Resource], allowed_files: Option<&[PathBuf]>) -> Result<(MeshConfig, String), Vec<Problem>> {
     let warnings = RefCell::new(String::new());
-    let edge = EdgeOptions { allowed_files, warn: &|warning| warnings.borrow_mut().push_str(&warning) };
+    let edge = EdgeOptions { allowed_files, skips_undecryptable: false, warn: &|warning| warnings.borrow_mut().push_str(&warning) };
     let open = |_: &str, _: &str| Ok("opened".into());
     let options = CompileOptions { revision: 1, region: Some("eu"), open: Some(&open), pepper: None, edge: Some(edge) };
     let mesh = compile_resources(resources.iter(), options, |_| Ok(()))?;
