@@ -39,7 +39,7 @@ pub(crate) enum Secret {
     /// Decrypts provider credentials. It is a file as `tidegate kek new` writes it.
     SealingKey,
     /// Encrypts stored responses, and keys the placeholders of guardrails.
-    StorageSecret,
+    Storage,
 }
 
 /// The URLs of a server.
@@ -146,7 +146,7 @@ impl DataDir {
             Secret::AdminToken => "admin-token",
             Secret::SessionKey => "session-key",
             Secret::SealingKey => "sealing-key",
-            Secret::StorageSecret => "storage-secret",
+            Secret::Storage => "storage-secret",
         })
     }
 

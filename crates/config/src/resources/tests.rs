@@ -201,8 +201,10 @@ fn what_belongs_to_a_process_is_left_out_with_a_warning() {
 fn a_workspace_belongs_to_an_organisation() {
     let (declared, report) =
         declared("mesh.yaml", "workspaces: { dev: { organisation: acne } }\norganisations: { acme: {} }", &environment());
-    assert!(declared.is_none());
-    assert_eq!(report.problems[0].help, ["did you mean `acme`?"]);
+    assert!(!report.has_errors(), "the control plane may have it");
+    let declared = declared.unwrap();
+    assert!(declared.locate("another error").is_none());
+    assert_eq!(declared.locate("workspace `dev`: no organisation `acne`").unwrap().problems[0].help, ["did you mean `acme`?"]);
 }
 
 #[test]

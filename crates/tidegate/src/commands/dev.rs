@@ -139,7 +139,7 @@ async fn serve(args: &DevArgs, board: LiveView, output: &mut Output) -> anyhow::
     };
     let routes = control::routes(&simulated, |_, _| {});
     let options = Options { admin: Some(LOCAL), is_console_fixed: args.console.is_some(), routes, is_dev: true, ..Options::default() };
-    let mut server = Server::start(setup, options).await.map_err(with_advice)?;
+    let mut server = Box::pin(Server::start(setup, options)).await.map_err(with_advice)?;
     let (demo_key, tenant_keys) = setup::add_keys(server.admin(), &key).await?;
     server.serve().await?;
 

@@ -82,7 +82,7 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
         services.identity.clone_from(&identity);
         mesh = MeshConfig { keys_pepper: mesh.keys_pepper, ..nothing() };
     }
-    let edge = Edge::start(config.edge, mesh, services).await.context("start the edge")?;
+    let edge = Box::pin(Edge::start(config.edge, mesh, services)).await.context("start the edge")?;
     for (name, address) in &edge.bound().listeners {
         tracing::info!(listener = %name, %address, "listening");
     }

@@ -112,7 +112,7 @@ pub(super) fn run(args: &ServeArgs, global: &Global, output: &mut Output) -> any
         let is_first_start = !setup.directory.has_served();
         let (is_console_fixed, force_conflicts) = (args.console.is_some(), args.force_conflicts);
         let options = Options { admin: args.admin, is_console_fixed, force_conflicts, restore, ..Options::default() };
-        let mut server = Server::start(setup, options).await?;
+        let mut server = Box::pin(Server::start(setup, options)).await?;
         server.serve().await?;
         welcome(&server, is_first_start, args, output);
         let outcome = server.run_until(&mut stops).await;

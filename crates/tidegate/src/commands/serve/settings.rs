@@ -34,7 +34,7 @@ impl Setup {
         environment: Environment,
         output: &mut Output,
     ) -> anyhow::Result<Option<Self>> {
-        for secret in [Secret::AdminToken, Secret::SessionKey, Secret::StorageSecret] {
+        for secret in [Secret::AdminToken, Secret::SessionKey, Secret::Storage] {
             if !directory.secret_path(secret).exists() {
                 directory.write_secret(secret, &new_session_key()?.into())?;
             }
@@ -59,7 +59,7 @@ fn defaults(directory: &LockedDataDir) -> anyhow::Result<Value> {
     Ok(json!({
         "console": { "url": DERIVED_URL, "session_key": reference(Secret::SessionKey) },
         "ledger": { "directory": directory.subdirectory("ledger")? },
-        "storage": { "directory": directory.subdirectory("responses")?, "secret": reference(Secret::StorageSecret) },
+        "storage": { "directory": directory.subdirectory("responses")?, "secret": reference(Secret::Storage) },
     }))
 }
 

@@ -19,8 +19,10 @@ fn the_commands_of_the_setup_guide_run_as_pasted() {
     machine.write("oidc-secret", "of-the-console");
     let issuer = machine.runtime.block_on(Canned::start("200 OK", ""));
     let url = |path: &str| format!("{}{path}", issuer.url());
+    // The same response is the discovery document and the key set.
     let discovery = json!({
-        "issuer": url(""), "authorization_endpoint": url("/authorize"), "token_endpoint": url("/token"), "jwks_uri": url("/jwks"), "keys": [],
+        "issuer": url(""), "authorization_endpoint": url("/authorize"), "token_endpoint": url("/token"), "jwks_uri": url("/jwks"),
+        "keys": [{ "kty": "OKP", "crv": "Ed25519", "x": "A".repeat(43) }],
     });
     issuer.set("200 OK", "", &discovery.to_string());
 
