@@ -1,10 +1,11 @@
-//! The read side of the admin API: health, models, usage, budgets, requests and explanations.
+//! The read side of the admin API: health, models, usage, budgets, requests, failures and explanations.
 //!
 //! Control nodes and edges mount the same routes, with the same types and authentication. Each implements [`ReadSource`]: an edge for itself,
 //! a control node for the mesh. For what only edges have, a control node sends them an [`EdgeQuery`].
 
 mod budgets;
 mod edges;
+mod failures;
 mod health;
 mod models;
 mod requests;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use budgets::{Budget, BudgetList, Owner};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
+pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute};
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use requests::{Explanation, Outcome, RequestId, RequestList, RequestQuery, RequestSummary};
@@ -38,6 +40,8 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn requests(&self, query: RequestQuery) -> impl Future<Output = Result<RequestList>> + Send;
     /// The routing decision of one request.
     fn explain(&self, id: &str) -> impl Future<Output = Result<Explanation>> + Send;
+    /// Requests that failed through no fault of their clients.
+    fn failures(&self, query: FailureQuery) -> impl Future<Output = Result<FailureList>> + Send;
     /// The spend limits of these owners, with their use. An owner that does not exist has none.
     fn budgets(&self, owners: Vec<Owner>) -> impl Future<Output = Result<BudgetList>> + Send;
 }
@@ -50,6 +54,8 @@ pub enum EdgeQuery {
     Requests(Box<RequestQuery>),
     /// See [`ReadSource::explain`].
     Explain(String),
+    /// See [`ReadSource::failures`].
+    Failures(FailureQuery),
     /// See [`ReadSource::budgets`].
     Budgets(Vec<Owner>),
     /// The result is [`EdgeSettings`].
@@ -66,6 +72,7 @@ pub fn routes<S: ReadSource>() -> Routes<S> {
         .get("/usage", usage::<S>, Read.to("getUsage", "Usage totals: of the mesh on a control node, of its region on an edge"))
         .get("/requests", requests::<S>, Read.to("listRequests", "Recent requests, rejected ones too, newest first"))
         .get("/requests/{id}/explain", explain::<S>, Read.to("explainRequest", "How a request was routed"))
+        .get("/failures", failures::<S>, Read.to("listFailures", "Requests that failed in the last hour, by cause"))
         .get("/budgets", budgets::<S>, Read.to("getBudgets", "The spend limits of an owner, and what is used of them"))
         .under(PREFIX)
 }
@@ -88,6 +95,10 @@ async fn requests<S: ReadSource>(State(source): State<S>, Query(query): Query<Re
 
 async fn explain<S: ReadSource>(State(source): State<S>, Path(RequestId { id }): Path<RequestId>) -> Result<Json<Explanation>> {
     source.explain(&id).await.map(Json)
+}
+
+async fn failures<S: ReadSource>(State(source): State<S>, Query(query): Query<FailureQuery>) -> Result<Json<FailureList>> {
+    source.failures(query).await.map(Json)
 }
 
 async fn budgets<S: ReadSource>(State(source): State<S>, Query(query): Query<budgets::BudgetQuery>) -> Result<Json<BudgetList>> {

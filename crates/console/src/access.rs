@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use tidegate_admin::Role as AdminRole;
-use tidegate_admin::read::RequestQuery;
+use tidegate_admin::read::{FailureQuery, RequestQuery};
 use tidegate_identity::PersonId;
 use tidegate_ledger::Filter;
 pub use tidegate_spec::process::console::{Binding, Role};
@@ -57,6 +57,11 @@ impl Scope {
     pub(crate) fn usage_filter(&self) -> Filter {
         let Self { organisation, workspace, key } = self.clone();
         Filter { organisation, workspace, key, ..Filter::default() }
+    }
+
+    pub(crate) fn failure_query(&self) -> FailureQuery {
+        let Self { organisation, workspace, key } = self.clone();
+        FailureQuery { organisation, workspace, key }
     }
 
     pub(crate) fn request_query(&self) -> RequestQuery {

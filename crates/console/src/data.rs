@@ -11,7 +11,9 @@ use std::time::Duration;
 use foldhash::{HashMap, HashSet};
 use moka::sync::Cache;
 use tidegate_admin::Result;
-use tidegate_admin::read::{BudgetList, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope};
+use tidegate_admin::read::{
+    BudgetList, FailureList, FailureQuery, Health, Owner, RegionProgress, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
+};
 use tidegate_ledger::{Facet, Filter, PROBES_KEY, Row, UsageTotals};
 
 use crate::catalog::{Catalog, PriceHistory};
@@ -26,6 +28,7 @@ pub(crate) struct Data {
     uptime: Cache<Span, Arc<Uptime>>,
     health: Cache<(), Arc<Health>>,
     regions: Cache<(), Arc<[RegionProgress]>>,
+    failures: Cache<FailureQuery, Arc<FailureList>>,
 }
 
 /// Which usage is wanted, apart from its time.
@@ -95,6 +98,7 @@ impl Data {
             uptime: Cache::builder().time_to_live(Duration::from_secs(20)).build(),
             health: Cache::builder().time_to_live(Duration::from_secs(1)).build(),
             regions: Cache::builder().time_to_live(Duration::from_secs(2)).build(),
+            failures: Cache::builder().time_to_live(Duration::from_secs(2)).build(),
         }
     }
 
@@ -118,6 +122,16 @@ impl Data {
         let regions: Arc<[RegionProgress]> = self.source.regions().await?.into();
         self.regions.insert((), Arc::clone(&regions));
         Ok(regions)
+    }
+
+    /// Every edge is asked for them, so all viewers of a scope share one result.
+    pub(crate) async fn failures(&self, query: FailureQuery) -> Result<Arc<FailureList>> {
+        if let Some(known) = self.failures.get(&query) {
+            return Ok(known);
+        }
+        let list = Arc::new(self.source.failures(query.clone()).await?);
+        self.failures.insert(query, Arc::clone(&list));
+        Ok(list)
     }
 
     /// The regions that report usage or have a health history, sorted.

@@ -5,6 +5,7 @@ pub(crate) mod budgets;
 pub(crate) mod changes;
 pub(crate) mod cluster;
 mod diff;
+mod failures;
 mod fields;
 pub(crate) mod health;
 pub(crate) mod keys;

@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
-use tidegate_admin::read::{BudgetList, Explanation, Health, Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery};
+use tidegate_admin::read::{
+    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery,
+};
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::PersonId;
 use tidegate_ledger::Row;
@@ -41,6 +43,8 @@ pub trait Source: Send + Sync + 'static {
     async fn requests(&self, query: RequestQuery) -> Result<RequestList>;
     /// One recent request.
     async fn explain(&self, id: &str) -> Result<Explanation>;
+    /// Requests that recently failed through no fault of their clients.
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList>;
     /// Spend limits and their use.
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList>;
 

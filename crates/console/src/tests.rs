@@ -2,6 +2,7 @@
 
 pub(crate) mod fixture;
 mod roles;
+mod verdict;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -4,6 +4,7 @@
 //! error is converted to a `Fault` once, where the response is written.
 
 mod attempts;
+mod cause;
 mod fault;
 
 use std::fmt::Write as _;

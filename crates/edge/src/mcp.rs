@@ -68,7 +68,7 @@ pub(crate) async fn respond(
             Ok(reply) => (reply.status.as_u16(), ""),
             Err(failure) => {
                 let (caller, model) = (client.as_ref().map(|client| &*client.caller), failure.model.as_deref());
-                shared.rejections.keep(&arrived, caller, model, &failure.error);
+                shared.rejected(&arrived, caller, model, &failure.error);
                 failure.label()
             }
         };

@@ -6,6 +6,7 @@
 mod endpoints;
 mod served;
 
+use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -260,6 +261,21 @@ impl Metrics {
         (all, failed)
     }
 
+    /// Reads every series, so it must not be called while a request is served.
+    pub(crate) fn request_counts(&self) -> RequestCounts {
+        let mut counts = RequestCounts::default();
+        for metric in self.requests.collect().iter().flat_map(prometheus::proto::MetricFamily::get_metric) {
+            let count = metric.get_counter().get_value() as u64;
+            counts.all += count;
+            let value = |name: &str| metric.get_label().iter().find(|label| label.name() == name).map_or("", |label| label.value());
+            // Requests without a model, such as those for the list of models, say nothing about failures without one.
+            if count > 0 && value("error_type").is_empty() && !value("model").is_empty() {
+                *counts.served.entry(value("model").to_owned()).or_default() += count;
+            }
+        }
+        counts
+    }
+
     /// Counts a probe of a provider's host.
     pub(crate) fn host_probe(&self, provider: &str, is_reachable: bool) {
         self.host_probes.with_label_values(&[provider, if is_reachable { "answers" } else { "silent" }]).inc();
@@ -326,6 +342,20 @@ impl Metrics {
     /// Counts the good responses of a model to callers of an API.
     pub(crate) fn responses<'m>(&self, metrics: &'m ModelMetrics, api: Api, model: &str) -> &'m IntCounter {
         metrics.responses[api.index()].get_or_init(|| self.requests.with_label_values(&[dialect_of(api), model, "200", ""]))
+    }
+}
+
+/// The requests that have ended since the start.
+#[derive(Default)]
+pub(crate) struct RequestCounts {
+    pub(crate) all: u64,
+    /// Those without an error, by model.
+    pub(crate) served: HashMap<String, u64>,
+}
+
+impl RequestCounts {
+    pub(crate) fn served_of(&self, model: &str) -> u64 {
+        self.served.get(model).copied().unwrap_or_default()
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod access_log;
 pub(crate) mod content;
+pub(crate) mod failures;
 pub(crate) mod finished;
 pub(crate) mod generations;
 pub(crate) mod missed;

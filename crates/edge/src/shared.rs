@@ -1,5 +1,7 @@
 //! The state that all workers of an edge share.
 
+mod failures;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
@@ -24,6 +26,7 @@ use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
+use crate::records::failures::Failures;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
 use crate::records::notes::Notes;
@@ -64,6 +67,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Metrics,
     pub(crate) generations: Arc<Generations>,
     pub(crate) rejections: Rejections,
+    pub(crate) failures: Failures,
     /// What policies did to recent requests.
     pub(crate) notes: Notes,
     /// Cached and stored responses.

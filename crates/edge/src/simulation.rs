@@ -38,6 +38,7 @@ use crate::net::request::ConnectionInfo;
 use crate::pipeline::authentication::authenticate_for_models;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
+use crate::records::failures::Failures;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
 use crate::records::notes::Notes;
@@ -212,6 +213,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
         management: Management::new(true),
         missed: Missed::default(),
         rejections: Rejections::default(),
+        failures: Failures::default(),
         state: ArcSwap::from_pointee(state),
         clock,
         metrics,

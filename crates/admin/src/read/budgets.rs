@@ -62,6 +62,9 @@ pub struct Budget {
     pub provider: Option<String>,
     /// Whether it is a balance of prepaid credits.
     pub prepaid: bool,
+    /// Whether each user has the whole amount. `used_micro_usd` is not that of any user then.
+    #[serde(default)]
+    pub per_user: bool,
     /// Whether it only reports and never rejects.
     pub shadow: bool,
     /// Whether all regions share the amount. Add their `used_micro_usd` up then; otherwise each has the whole amount.

@@ -29,6 +29,8 @@ struct Row {
     provider: Option<String>,
     /// Null for a limit that all regions share.
     counted_in: Option<String>,
+    /// Each user has the whole amount, and what they have used is not known here.
+    per_user: bool,
     shadow: bool,
     limit_micro_usd: u64,
     /// Spent, or reserved by running requests.
@@ -48,6 +50,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if !list.missing.is_empty() {
         cx.lacks(format!("No counts from {}. What was used there is missing.", format::list(&list.missing, 5)));
     }
+    if list.budgets.is_empty() && list.missing.is_empty() && !names.is_empty() {
+        cx.lacks("No edge has reported the counts of budgets.".to_owned());
+    }
     let mut rows = Vec::new();
     for budget in combined(list.budgets) {
         let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
@@ -55,11 +60,12 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             name: names.get(&budget.owner).cloned().unwrap_or_default(),
             period: if budget.prepaid { "prepaid" } else { budget.dimension.trim_start_matches("spend_") }.to_owned(),
             counted_in: (!budget.global).then(|| budget.edge.clone().unwrap_or_else(|| budget.region.clone())),
-            runs_out_at: runs_out(&budget, daily, cx.now_ms).map(UnixMillis),
+            runs_out_at: runs_out(&budget, daily, cx.now_ms).filter(|_| !budget.per_user).map(UnixMillis),
             resets_at: budget.resets_ms.map(UnixMillis),
             limit_micro_usd: budget.amount_micro_usd,
             used_micro_usd: budget.used_micro_usd,
             warn_at: budget.warn_at.unwrap_or(80),
+            per_user: budget.per_user,
             shadow: budget.shadow,
             model: budget.model,
             provider: budget.provider,
@@ -72,7 +78,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         title: "Budgets".into(),
         body: html! {
             section.card {
-                @if rows.is_empty() { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
+                @if rows.is_empty() && !names.is_empty() { (ui::empty("The counts of the budgets are missing", "Spend limits are configured, but no edge has reported what is used of them.")) }
+                @else if rows.is_empty() { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
                 @else { (table(cx, &rows)) (paging.links(&cx.here())) p.note { (note) } }
             }
         },
@@ -180,14 +187,21 @@ fn table(cx: &Context<'_>, all: &[Row]) -> Markup {
                         span.tags {
                             @for tag in [&row.model, &row.provider].into_iter().flatten() { span.tag { (tag) } }
                             @if cx.regions.len() > 1 { span.tag { (row.counted_in.as_deref().unwrap_or("all regions")) } }
+                            @if row.per_user { span.tag { "per user" } }
                             @if row.shadow { span.tag { "not enforced" } }
                         }
                     }
-                    td.wide-cell { (charts::meter(share(row), class)) small { (format::percent(share(row))) } }
-                    @for amount in [row.used_micro_usd, row.limit_micro_usd, row.limit_micro_usd.saturating_sub(row.used_micro_usd)] { td.num { (ui::money(usd(amount))) } }
+                    @if row.per_user {
+                        td.wide-cell.muted { "Each user has the whole amount" }
+                        td.num { (format::DASH) } td.num { (ui::money(usd(row.limit_micro_usd))) } td.num { (format::DASH) }
+                    } @else {
+                        td.wide-cell { (charts::meter(share(row), class)) small { (format::percent(share(row))) } }
+                        @for amount in [row.used_micro_usd, row.limit_micro_usd, row.limit_micro_usd.saturating_sub(row.used_micro_usd)] { td.num { (ui::money(usd(amount))) } }
+                    }
                     td { (format::or_dash(row.resets_at, |at| format::time(at.0))) }
                     td {
                         @match row.runs_out_at {
+                            _ if row.per_user => (format::DASH),
                             _ if share(row) >= 1.0 => (ui::state("bad", "Used up")),
                             Some(at) => (ui::state(class, &format!("Runs out {}", if row.resets_at.is_some() { format::time(at.0) } else { format::date(at.0) }))),
                             None if row.resets_at.is_some() => (ui::state("ok", "Lasts the period")),
@@ -205,6 +219,7 @@ fn as_csv(rows: &[Row]) -> String {
     let line = |row: &Row| {
         let [model, provider, place] = [&row.model, &row.provider, &row.counted_in].map(|text| text.clone().unwrap_or_default());
         let [limit, used] = [row.limit_micro_usd, row.used_micro_usd].map(|amount| usd(amount).to_string());
+        let used = if row.per_user { String::new() } else { used };
         let [resets, runs_out] = [row.resets_at, row.runs_out_at].map(csv::optional);
         [kind(&row.owner).to_owned(), row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out]
     };

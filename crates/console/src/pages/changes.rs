@@ -4,10 +4,12 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::Result;
+use tidegate_ledger::UnixMillis;
 
 use super::diff;
 use super::fields::{items, text};
-use crate::context::{Context, Page};
+use crate::context::{Context, Format, Page};
+use crate::csv;
 use crate::params::{Link, encode};
 use crate::ui::{self, Paging, format};
 
@@ -18,7 +20,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return cx.respond(&Value::Null, None, || Page { title: "Changes".into(), body, ..Page::default() });
     }
     let before = cx.query.number::<u64>("cursor")?.map(|index| index.to_string()).unwrap_or_default();
-    let audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", PAGE).with("before", before)).await?;
+    let size = if cx.format()? == Format::Csv { DOWNLOAD } else { PAGE };
+    let audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", size).with("before", before)).await?;
     let history: Value = cx.read(Link::new("/history".to_owned()).with("limit", 10)).await?;
     let data = json!({ "revisions": history["revisions"], "audit": audit });
     let (revisions, entries) = (items(&data["revisions"]), items(&data["audit"]["entries"]));
@@ -26,7 +29,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let archived = data["audit"]["archived"].as_u64().filter(|count| *count > 0);
     let note =
         archived.map(|count| format!("{} older entries are in each node's `audit_archive`.", format::grouped(count))).unwrap_or_default();
-    cx.respond(&data, None, || Page {
+    cx.respond(&data, Some(as_csv), || Page {
         title: "Changes".into(),
         body: html! {
             (ui::card("Configuration", "The last 10 revisions. Open one to see its diff.", revision_table(cx, revisions)))
@@ -94,6 +97,20 @@ fn audit_table(entries: &[Value]) -> Markup {
     ui::table("Audit entries", rows)
 }
 
+fn as_csv(data: &Value) -> String {
+    let line = |entry: &Value| {
+        let name = |change: &Value| format!("{}/{}", text(&change["kind"]), text(&change["name"]));
+        let changes = items(&entry["changes"]).iter().map(name).collect::<Vec<_>>().join(" ");
+        let [actor, action, reason] = ["actor", "action", "reason"].map(|field| text(&entry[field]).to_owned());
+        let (time, unlisted) = (csv::optional(entry["time_ms"].as_u64().map(UnixMillis)), csv::optional(entry["more"].as_u64()));
+        [entry["index"].to_string(), time, actor, action, changes, unlisted, reason]
+    };
+    csv::table(
+        ["index", "time", "actor", "action", "changes", "unlisted_changes", "reason"],
+        items(&data["audit"]["entries"]).iter().map(line),
+    )
+}
+
 fn actor(entry: &Value) -> Markup {
     html! { td.clip title=(text(&entry["actor"])) { (format::actor(text(&entry["actor"]))) } }
 }
@@ -110,3 +127,5 @@ fn time(entry: &Value) -> String {
 }
 
 const PAGE: usize = 50;
+/// Entries in a CSV file. `cursor` gets older ones.
+const DOWNLOAD: usize = 1_000;

@@ -44,11 +44,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let incidents =
         matrix::by_provider(&catalog).into_values().flat_map(|offers| matrix::incidents(&offers, &regions, &present, &history, cx.now_ms));
     let minutes = cx.uptime(if span.value == Span::HOUR { Span::HOUR } else { Span::DAY }, &catalog)?;
+    let mut providers = matrix::providers(&catalog, &regions, &present, &history);
+    providers.sort_by_key(ProviderRow::urgency);
     let data = Providers {
         start_ms: history.start_ms,
         bar_ms: span.value.bar_ms(),
         outages: traffic::outages(&catalog, &regions, &present, &minutes, cx.now_ms),
-        providers: matrix::providers(&catalog, &regions, &present, &history).into_iter().map(row).collect(),
+        providers: providers.into_iter().map(row).collect(),
         incidents: incidents::newest(incidents.collect()),
     };
     cx.respond(&data, Some(as_csv), || Page {
@@ -72,7 +74,7 @@ fn table(cx: &Context<'_>, data: &Providers, regions: &[String], history: &Uptim
         return ui::empty("No providers are configured", "Add one under `providers`, or use `catalog: shipped`.");
     }
     let rows = html! {
-        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Traffic, last hour → now" } } }
+        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Traffic, last hour → this hour" } } }
         tbody {
             @for Row { health, traffic } in &data.providers {
                 tr data-provider=(health.slug) {

@@ -10,13 +10,14 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_ledger::{Facet, Money};
+use tidegate_ledger::{Facet, Money, UnixMillis};
 
 pub(super) use self::visibility::{is_visible, own_keys, scope_of};
 use super::{limits, teams};
 use crate::access::{Right, Scope};
 use crate::catalog::Team;
-use crate::context::{Context, Page};
+use crate::context::{Context, Format, Page};
+use crate::csv;
 use crate::data::Slice;
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
@@ -33,15 +34,17 @@ struct Keys<'a> {
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let (catalog, search) = (cx.catalog()?, cx.query.get("q").map(str::to_lowercase));
     let mut keys = Vec::new();
+    // A download has all keys.
+    let size = if cx.format()? == Format::Csv { usize::MAX } else { PAGE };
     cx.data.source.keys(cx.query.get("cursor"), &mut |key| {
-        let is_found = |search: &String| [&key.name, &key.id].iter().any(|text| text.to_lowercase().contains(search));
+        let is_found = |search: &String| [&key.name, &key.id, &key.creator].iter().any(|text| text.to_lowercase().contains(search));
         if is_visible(cx, &key) && search.as_ref().is_none_or(is_found) {
             keys.push(key);
         }
-        if keys.len() > PAGE { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if keys.len() > size { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    let next_cursor = (keys.len() > PAGE).then(|| keys[PAGE - 1].id.clone());
-    keys.truncate(PAGE);
+    let next_cursor = (keys.len() > size).then(|| keys[size - 1].id.clone());
+    keys.truncate(size);
     let teams = catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())));
     let data = Keys { keys, next_cursor, teams: teams.collect() };
     // The days before today stay cached while today's totals change.
@@ -52,7 +55,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         Some(groups.filter(|group| *group.names[0] == *id).map(|group| group.totals.charged).sum())
     };
     let is_all = cx.rights.has(Right::AllDetails);
-    cx.respond(&data, None, || Page {
+    cx.respond(&data, Some(|data| as_csv(&data.keys)), || Page {
         title: "Keys and teams".into(),
         controls: html! { @if cx.may(Right::ChangeKeys) { a.button.primary href="#new-key" { "New key" } } },
         body: html! {
@@ -88,6 +91,20 @@ fn key_table(cx: &Context<'_>, data: &Keys<'_>, charged: &dyn Fn(&str) -> Option
         @if data.keys.is_empty() { (ui::empty("No keys found", "Clear the search, or create a key.")) } @else { (ui::table("Keys", rows)) }
         @if let Some(cursor) = &data.next_cursor { p.pager { a.button href=(cx.here().with("cursor", cursor)) { "Next" } } }
     }
+}
+
+fn as_csv(keys: &[KeyInfo]) -> String {
+    let line = |key: &KeyInfo| {
+        let [organisation, workspace] = [&key.organisation, &key.workspace].map(|name| name.clone().unwrap_or_default());
+        let [created, expires] =
+            [key.created_at, key.expires_at].map(|at| csv::optional(at.map(|at| UnixMillis(at.saturating_mul(1_000)))));
+        let (id, name, creator) = (key.id.clone(), key.name.clone(), key.creator.clone());
+        [id, name, organisation, workspace, key.disabled.to_string(), creator, created, expires, key.policy().to_string()]
+    };
+    csv::table(
+        ["id", "name", "organisation", "workspace", "disabled", "creator", "created_at", "expires_at", "policy"],
+        keys.iter().map(line),
+    )
 }
 
 fn team_table(cx: &Context<'_>, teams: &[&Team]) -> Markup {

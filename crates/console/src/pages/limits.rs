@@ -81,8 +81,11 @@ pub(super) fn summary(limits: &Value) -> String {
             .find(|(edited, ..)| edited == name)
             .map_or_else(|| name.trim_start_matches("spend_").replace('_', " "), |(.., unit)| (*unit).to_owned());
         let amount = if name.starts_with("spend_") { format::money(Money::parse_usd(&text(amount)).ok()?) } else { text(amount) };
-        let only = limit["model"].as_str().or(limit["provider"].as_str()).map(|only| format!(" for {only}")).unwrap_or_default();
-        Some(format!("{amount} {unit}{only}"))
+        let names = |field: &str| limit[field].as_array().map_or_else(|| vec![&limit[field]], |list| list.iter().collect());
+        let only: Vec<&str> = ["model", "models", "provider", "providers"].into_iter().flat_map(names).filter_map(Value::as_str).collect();
+        let only = if only.is_empty() { String::new() } else { format!(" for {}", format::list(&only, 2)) };
+        let each = if limit["per_user"] == true { " per user" } else { "" };
+        Some(format!("{amount} {unit}{only}{each}"))
     };
     let all: Vec<String> = limits.as_array().into_iter().flatten().filter_map(words).collect();
     if all.is_empty() { format::DASH.to_owned() } else { format::list(&all, 2) }
@@ -121,6 +124,10 @@ mod tests {
         let limits = [&others[..], &[json!({ "spend_per_day": "4.5", "global": true }), json!({ "spend_per_month": "100" })]].concat();
         assert_eq!(policy, json!({ "hedge": true, "limits": limits }));
         assert_eq!(summary(&policy["limits"]), "$1.00 a day for a/b, $2.00 a day and 2 more");
+        assert_eq!(
+            summary(&json!([{ "spend_per_day": 1, "models": ["a/*", "b/c"], "per_user": true }])),
+            "$1.00 a day for a/* and b/c per user"
+        );
     }
 
     #[test]

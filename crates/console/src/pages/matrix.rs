@@ -41,8 +41,13 @@ impl<'a> Present<'a> {
 
     /// An override counts at once, before any edge has reported it.
     pub(super) fn state(&self, offer: Offer<'_>, region: &str) -> ObservedState {
-        let is_out = offer.endpoint.drained || self.is_forced(offer, region, "drain") || self.is_forced(offer, region, "disable");
+        let is_out = offer.endpoint.drained || self.is_taken_out(offer, region);
         if is_out { ObservedState::Drained } else { self.row(&offer.endpoint.name, region).map_or(ObservedState::Unknown, |row| row.state) }
+    }
+
+    /// Whether an override drains or disables it.
+    pub(super) fn is_taken_out(&self, offer: Offer<'_>, region: &str) -> bool {
+        self.is_forced(offer, region, "drain") || self.is_forced(offer, region, "disable")
     }
 
     fn is_forced(&self, offer: Offer<'_>, region: &str, action: &str) -> bool {
@@ -157,6 +162,14 @@ pub(super) struct ProviderRow {
     pub(super) name: String,
     pub(super) endpoints: usize,
     pub(super) regions: Vec<Cell>,
+}
+
+impl ProviderRow {
+    /// For sorting: providers that are down come first, then degraded ones.
+    pub(super) fn urgency(&self) -> usize {
+        let has = |state| self.regions.iter().any(|cell| cell.state == state);
+        [ObservedState::Down, ObservedState::Degraded].into_iter().position(has).unwrap_or(usize::MAX)
+    }
 }
 
 /// The endpoints of each provider, by its slug.

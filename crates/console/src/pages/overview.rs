@@ -1,13 +1,17 @@
 //! The Overview page: current problems, whether the gateway or a provider causes them, and how routing reacted.
 
+use std::sync::Arc;
+
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::CredentialRow;
+use tidegate_admin::read::{CredentialRow, FailureList, Minute};
+use tidegate_ledger::UsageTotals;
 
+use super::failures::{self, Problem};
 use super::matrix::{self, Present, ProviderRow};
-use super::traffic::{self, Outage, Summary, Traffic};
+use super::traffic::{self, Drain, Outage, Summary, Traffic};
 use super::{breakdown, cluster, setup};
 use crate::access::Right;
 use crate::catalog::Catalog;
@@ -21,7 +25,13 @@ use crate::uptime::Span;
 struct Overview {
     /// Only for roles of the admin API.
     gateway_problems: Vec<String>,
+    /// Requests that fail now.
+    failing: Vec<Problem>,
+    /// The number of edges that have said what their clients got. Without any, nothing is known.
+    reporting_edges: u32,
     outages: Vec<Outage>,
+    drains: Vec<Drain>,
+    minutes: Vec<Minute>,
     last_24_hours: Option<Summary>,
     hours_ms: Vec<u64>,
     requests_by_provider: Vec<Series>,
@@ -42,16 +52,20 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if cx.rights.has(Right::ReadMesh) {
         gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
     }
+    let recent = recent_failures(cx).await;
     let present = Present::of(&health);
     let (requests_by_provider, models) = traffic.as_ref().map(|traffic| busiest(traffic, &catalog)).unwrap_or_default();
     let mut providers = matrix::providers(&catalog, &regions, &present, &history);
     providers.sort_by_cached_key(|row| {
-        let has_problem = row.regions.iter().any(|cell| ["bad", "warn"].contains(&matrix::words(cell.state).0));
-        (!has_problem, requests_by_provider.iter().position(|series| series.name == row.name).unwrap_or(usize::MAX))
+        (row.urgency(), requests_by_provider.iter().position(|series| series.name == row.name).unwrap_or(usize::MAX))
     });
     providers.truncate(8);
     let data = Overview {
         gateway_problems,
+        failing: failures::problems(&recent, &catalog, cx.now_ms),
+        reporting_edges: recent.edges,
+        drains: traffic::drains(&catalog, &regions, &present),
+        minutes: recent.minutes.clone(),
         outages: traffic::outages(&catalog, &regions, &present, &history, cx.now_ms),
         last_24_hours: traffic.as_ref().map(Traffic::summary),
         hours_ms: traffic.as_ref().map(|traffic| traffic.starts_ms.clone()).unwrap_or_default(),
@@ -66,6 +80,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (setup::notice(cx))
                 (verdict(cx, &data))
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
+                @if data.reporting_edges > 0 { (failures::cards(&data.minutes, cx.now_ms)) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
                 div.columns {
                     (ui::card("Providers", "", provider_table(cx, &data, &regions)))
@@ -76,6 +91,14 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         command: "tidegate top".into(),
         ..Page::default()
     })
+}
+
+async fn recent_failures(cx: &Context<'_>) -> Arc<FailureList> {
+    let list = cx.optional("What clients got", cx.data.failures(cx.scope.failure_query()).await).unwrap_or_default();
+    if !list.missing.is_empty() {
+        cx.lacks(format!("No response from {}. Requests that fail there are missing.", format::list(&list.missing, 5)));
+    }
+    list
 }
 
 fn rejected_credential(row: &CredentialRow) -> String {
@@ -101,22 +124,37 @@ fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
     }
     providers.remove(charts::OTHERS);
     let providers = market::rank(&[providers], Measure::Requests);
-    let series = breakdown::series(&traffic.hours, providers.iter().map(|row| &*row.name), provider, |totals| totals.requests as f64);
+    let served = |totals: &UsageTotals| totals.requests.saturating_sub(totals.failed) as f64;
+    let mut series = breakdown::series(&traffic.hours, providers.iter().map(|row| &*row.name), provider, served);
+    if traffic.total.failed > 0 {
+        let values = traffic.hours.iter().map(|groups| Some(breakdown::sum(groups.iter()).failed as f64)).collect();
+        series.push(Series { name: charts::FAILED.to_owned(), values });
+    }
     (series, market::rank(&[models], Measure::Tokens).into_iter().take(8).collect())
 }
 
+/// Green only if edges say that their clients are served, and nothing else is wrong.
 fn verdict(cx: &Context<'_>, data: &Overview) -> Markup {
+    let is_unserved = data.drains.iter().any(|drain| !drain.unserved_models.is_empty());
+    let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && data.outages.is_empty() && !is_unserved;
     html! {
+        (failures::banners(cx, &data.failing, data.reporting_edges))
         @for problem in &data.gateway_problems {
             div.notice.warn { (ui::state("warn", "")) p.text { strong { "Gateway: " } (ui::message(problem)) } }
         }
         (traffic::banners(cx, &data.outages))
-        @if data.gateway_problems.is_empty() && data.outages.is_empty() {
+        @if data.reporting_edges == 0 {
+            div.notice.bad { (ui::state("bad", "")) p.text { strong { "No edge responds." } " Whether requests are served is unknown." } }
+        } @else if is_well {
             div.notice.ok {
                 (ui::state("ok", ""))
-                p.text { strong { "No provider is down." } @if cx.may(Right::ReadMesh) { " The control plane has a leader, and all edges follow it." } }
+                p.text {
+                    strong { "No requests are failing, and no provider is down." }
+                    @if cx.may(Right::ReadMesh) { " The control plane has a leader, and all edges follow it." }
+                }
             }
         }
+        (traffic::drain_notices(cx, &data.drains))
     }
 }
 

@@ -11,7 +11,7 @@ use tidegate_routing::ObservedState;
 use super::breakdown::{self, sum};
 use super::matrix::{self, Present};
 use crate::access::Right;
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Offer};
 use crate::context::Context;
 use crate::data::{Group, Groups, Slice, Uptime};
 use crate::market::ratio;
@@ -174,6 +174,55 @@ pub(super) fn banners(cx: &Context<'_>, outages: &[Outage]) -> Markup {
             }
         }
         @if outages.len() > MOST_BANNERS { p.notice.bad { (format::count(outages.len() - MOST_BANNERS, "more outage")) ": see the table below." } }
+    }
+}
+
+/// A provider with endpoints that an operator has drained or disabled.
+#[derive(Serialize)]
+pub(super) struct Drain {
+    provider: String,
+    name: String,
+    regions: Vec<String>,
+    /// Models of which all endpoints are drained in one of these regions.
+    pub(super) unserved_models: Vec<String>,
+}
+
+pub(super) fn drains(catalog: &Catalog, regions: &[String], present: &Present<'_>) -> Vec<Drain> {
+    let of_provider = |(slug, offers): (&str, Vec<Offer<'_>>)| {
+        let (mut drained_in, mut unserved) = (BTreeSet::new(), BTreeSet::new());
+        for region in regions {
+            for offer in offers.iter().filter(|offer| present.is_taken_out(**offer, region)) {
+                drained_in.insert(region.clone());
+                let is_last = catalog.offers_of(&offer.endpoint.model).all(|other| present.state(other, region) == ObservedState::Drained);
+                unserved.extend(is_last.then(|| offer.endpoint.model.to_string()));
+            }
+        }
+        (!drained_in.is_empty()).then(|| Drain {
+            provider: slug.to_owned(),
+            name: offers[0].provider_name.to_owned(),
+            regions: drained_in.into_iter().collect(),
+            unserved_models: unserved.into_iter().collect(),
+        })
+    };
+    let mut drains: Vec<Drain> = matrix::by_provider(catalog).into_iter().filter_map(of_provider).collect();
+    drains.sort_by_key(|drain| drain.unserved_models.is_empty());
+    drains
+}
+
+pub(super) fn drain_notices(cx: &Context<'_>, drains: &[Drain]) -> Markup {
+    html! {
+        @for drain in drains.iter().take(MOST_BANNERS) {
+            @let class = if drain.unserved_models.is_empty() { "off" } else { "warn" };
+            div class={ "notice " (class) } {
+                (ui::state(class, ""))
+                p.text {
+                    strong { "Endpoints of " (drain.name) " are drained in " (format::list(&drain.regions, 3)) ". " }
+                    @if !drain.unserved_models.is_empty() { "No other provider can serve " (format::list(&drain.unserved_models, 3)) "." }
+                }
+                a.button href=(cx.link_to("/health", &drain.provider)) { "Show the provider" }
+            }
+        }
+        @if drains.len() > MOST_BANNERS { p.notice.off { (format::count(drains.len() - MOST_BANNERS, "more drained provider")) ": see Provider health." } }
     }
 }
 

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
-    Budget, BudgetList, Explanation, Health, HealthTable, Owner, RegionProgress, RequestList, RequestQuery, RequestSummary, UptimeSlot,
-    UsagePeriod, UsageQuery,
+    Budget, BudgetList, Explanation, FailureList, FailureQuery, Health, HealthTable, Owner, RegionProgress, RequestList, RequestQuery,
+    RequestSummary, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
@@ -48,6 +48,7 @@ pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -
         model: None,
         provider: None,
         prepaid: false,
+        per_user: false,
         shadow: false,
         global: false,
         amount_micro_usd,
@@ -79,6 +80,8 @@ pub(crate) struct Fixture {
     /// Multiplies all usage, and is its version.
     pub(crate) factor: AtomicU64,
     pub(crate) reads: AtomicU64,
+    /// They are those of `globex`.
+    pub(crate) failures: Mutex<FailureList>,
     clock: Clock,
 }
 
@@ -106,6 +109,7 @@ impl Fixture {
             records: Mutex::default(),
             factor: AtomicU64::new(1),
             reads: AtomicU64::new(0),
+            failures: Mutex::new(FailureList { edges: 1, ..FailureList::default() }),
             clock,
         }
     }
@@ -229,6 +233,12 @@ impl Source for Fixture {
     async fn explain(&self, id: &str) -> Result<Explanation> {
         let request = Self::all_requests().find(|request| request.id == id).ok_or_else(|| AdminError::not_found("no such request"))?;
         Ok(Explanation { request, ..Explanation::default() })
+    }
+
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
+        let is_asked = query.organisation.is_none_or(|name| name == "globex") && query.workspace.is_none() && query.key.is_none();
+        let list = self.failures.lock().clone();
+        Ok(if is_asked { list } else { FailureList { edges: list.edges, ..FailureList::default() } })
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

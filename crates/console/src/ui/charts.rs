@@ -38,6 +38,13 @@ pub(crate) struct Series {
 /// The name of the series that adds up everything beyond the first nine.
 pub(crate) const OTHERS: &str = "Others";
 
+/// The name of a series of failed requests, which is red.
+pub(crate) const FAILED: &str = "Failed";
+
+fn color_of(series: &Series, position: usize) -> &'static str {
+    if series.name == FAILED { "bad" } else { color(position) }
+}
+
 /// The class that gives a series its color.
 pub(crate) fn color(position: usize) -> &'static str {
     ["c0", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8"].get(position).unwrap_or(&"c9")
@@ -55,7 +62,7 @@ pub(crate) fn stacked(title: &str, axis: &Axis<'_>, all: &[Series], text: fn(f64
                 @let when = format::utc(*start_ms, axis.patterns.1);
                 @for (position, series) in all.iter().enumerate().filter(|(_, series)| value(series, period) > 0.0) {
                     @let (top, bottom) = (scale.y(below(position + 1, period)).round(), scale.y(below(position, period)).round());
-                    rect class=(color(position)) x=(period * 10 + 1) y=(top) width="8" height=(bottom - top) {
+                    rect class=(color_of(series, position)) x=(period * 10 + 1) y=(top) width="8" height=(bottom - top) {
                         title { (series.name) ": " (text(value(series, period))) " · " (when) }
                     }
                 }
@@ -79,7 +86,7 @@ pub(crate) fn lines(title: &str, axis: &Axis<'_>, all: &[Series], text: fn(f64) 
 }
 
 pub(crate) fn legend(all: &[Series]) -> Markup {
-    html! { ul.legend { @for (position, series) in all.iter().enumerate() { li { (swatch(position)) (series.name) } } } }
+    html! { ul.legend { @for (position, series) in all.iter().enumerate() { li { span class={ "swatch " (color_of(series, position)) } {} (series.name) } } } }
 }
 
 pub(crate) fn swatch(position: usize) -> Markup {

@@ -77,7 +77,17 @@ pub fn uptime(share: f64) -> String {
 /// `+64%`, `−11%`.
 pub(crate) fn change(ratio: f64) -> String {
     let percent = (ratio * 100.0).round();
-    format!("{}{}%", if percent < 0.0 { "−" } else { "+" }, grouped(percent.abs() as u64))
+    format!(
+        "{}{}%",
+        if percent < 0.0 {
+            "−"
+        } else if percent > 0.0 {
+            "+"
+        } else {
+            ""
+        },
+        grouped(percent.abs() as u64)
+    )
 }
 
 /// `+64%` or `new`.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidegate_admin::read::{BudgetList, EdgeQuery, EdgeSettings, Explanation, Owner, RequestList, RequestQuery};
+use tidegate_admin::read::{BudgetList, EdgeQuery, EdgeSettings, Explanation, FailureList, FailureQuery, Owner, RequestList, RequestQuery};
 use tidegate_admin::{AdminError, Json, Result};
 use tidegate_proto::v1::QueryEdgesRequest;
 
@@ -26,6 +26,11 @@ pub(super) async fn explain(admin: &Admin, id: &str) -> Result<Explanation> {
         [] => AdminError::not_found("no edge has this request: it is older than `generations` keeps, or its edge has restarted"),
         _ => AdminError::not_found(format!("no edge that responded has this request; no response from {}", missing.join(", "))),
     })
+}
+
+pub(super) async fn failures(admin: &Admin, query: FailureQuery) -> FailureList {
+    let Results { values, missing, .. } = send(admin, &EdgeQuery::Failures(query), Reach::AllEdges).await;
+    FailureList { missing, ..FailureList::merge(values) }
 }
 
 pub(super) async fn budgets(admin: &Admin, owners: Vec<Owner>) -> BudgetList {

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use tidegate_admin::read::{
-    BudgetList, Explanation, Health, Model, ModelEndpoint, ModelList, OverrideEntry, Owner, ReadSource, RequestList, RequestQuery,
-    UsageQuery, UsageReport,
+    BudgetList, Explanation, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, OverrideEntry, Owner, ReadSource,
+    RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
@@ -62,6 +62,10 @@ impl ReadSource for Admin {
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
         edge_queries::explain(self, id).await
+    }
+
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
+        Ok(edge_queries::failures(self, query).await)
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

@@ -11,7 +11,7 @@ pub(super) fn warnings(policy: &[u8], state: &State) -> Vec<String> {
     let policy: Value = serde_json::from_slice(policy).unwrap_or_default();
     let entries = policy["allowed_models"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let unmatched = entries.filter(|entry| !matches(entry, state));
-    unmatched.map(|entry| format!("`{entry}` in `allowed_models` matches no model. `tidegate models` lists them")).collect()
+    unmatched.map(|entry| format!("`{entry}` in `allowed_models` matches no model. `GET /v1/models` lists them")).collect()
 }
 
 fn matches(entry: &str, state: &State) -> bool {

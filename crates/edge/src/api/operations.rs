@@ -16,8 +16,8 @@ use std::sync::Arc;
 use tidegate_admin::Permission::{self, Public};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, BudgetList, Explanation, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery,
-    UsageQuery, UsageReport,
+    self, BudgetList, Explanation, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId,
+    RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
@@ -115,6 +115,11 @@ impl ReadSource for EdgeSource {
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
         requests::explain(&self.shared, id).or_else(|error| requests::explain_rejection(&self.shared, id).ok_or(error))
+    }
+
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
+        let shared = &self.shared;
+        Ok(shared.failures.list(&query, &shared.metrics.request_counts(), shared.clock.unix_millis()))
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

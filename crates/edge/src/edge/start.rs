@@ -41,6 +41,7 @@ use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
+use crate::records::failures::Failures;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
 use crate::records::notes::Notes;
@@ -140,6 +141,7 @@ impl Edge {
             management: Management::new(following.is_some()),
             missed: Missed::default(),
             rejections: Rejections::default(),
+            failures: Failures::default(),
             notes: Notes::default(),
             storage: Storage::open(&config.storage)?,
             state: ArcSwap::from_pointee(state),
@@ -162,6 +164,7 @@ impl Edge {
         beside.require_ledger();
         beside.contact_providers().await;
         beside.watch();
+        background.spawn("failure-minutes", Arc::clone(&shared).mark_minutes(background.shutdown().clone()));
         background.spawn("tool-calls", tool_calls::judge_all(tool_cases, clock, background.shutdown().clone()));
 
         let accepting = Tasks::new();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidegate_admin::read::FailureCause;
 use tidegate_ledger::UnixMillis;
 use tidegate_routing::{AttemptEnd, BlockReason, ModelIndex, Next, Reason, Timestamp};
 use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
@@ -97,9 +98,7 @@ impl FailedAttempts {
 impl FailedAttempts {
     pub(super) fn fault(&self, raw: bool) -> Fault {
         let Some(last) = self.tried.last() else { return self.nothing_tried() };
-        // If a provider of this model refused the request itself, the caller learns that, whatever another provider returned.
-        let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());
-        let last = refused.filter(|_| !self.is_final).unwrap_or(last);
+        let last = self.decisive(last);
         let previous: Vec<PreviousError> = self.tried.iter().map(Tried::as_previous).collect();
         let retry_after = self.tried.iter().filter_map(|tried| tried.failure.retry_after).min();
         let all = |is: fn(AttemptEnd) -> bool| self.tried.iter().all(|tried| is(tried.end));
@@ -141,6 +140,35 @@ impl FailedAttempts {
         fault.budget = self.why == Some(Reason::Budget);
         fault.previous = previous;
         fault
+    }
+
+    /// `None` if a provider has rejected the request itself.
+    pub(super) fn cause(&self) -> Option<FailureCause> {
+        use AttemptEnd as End;
+        let Some(last) = self.tried.last() else {
+            return Some(match (self.why, self.blocked_by) {
+                (Some(Reason::Deadline), _) => FailureCause::Timeout,
+                (_, Some(BlockReason::RateLimited)) => FailureCause::Throttled,
+                (_, Some(_)) => FailureCause::Credential,
+                (Some(Reason::Full), None) => FailureCause::Saturated,
+                (_, None) => FailureCause::ProviderError,
+            });
+        };
+        Some(match self.decisive(last).end {
+            End::Rejected(_) | End::TooLargeForAccount | End::Cancelled => return None,
+            _ if self.midstream => FailureCause::CutOff,
+            End::RateLimited => FailureCause::Throttled,
+            End::OverLimit => FailureCause::Saturated,
+            End::FirstTokenTimeout | End::IdleTimeout => FailureCause::Timeout,
+            End::CreditExhausted | End::Unauthorized | End::AccountDisabled | End::KeyLeaked | End::WrongRegion => FailureCause::Credential,
+            _ => FailureCause::ProviderError,
+        })
+    }
+
+    /// If a provider of the last model refused the request itself, the caller learns that, whatever another provider returned.
+    fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
+        let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());
+        refused.filter(|_| !self.is_final).unwrap_or(last)
     }
 
     fn rate_limited(&self, retry_after: Option<Duration>) -> Fault {

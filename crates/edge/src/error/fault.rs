@@ -16,7 +16,7 @@ pub(crate) struct Fault {
     pub(super) error_type: Option<ErrorType>,
     pub(super) message: String,
     pub(super) param: Option<String>,
-    pub(super) provider_name: Option<String>,
+    pub(crate) provider_name: Option<String>,
     pub(super) provider_code: Option<String>,
     pub(super) raw: Option<String>,
     pub(super) previous: Vec<PreviousError>,

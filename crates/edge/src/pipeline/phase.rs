@@ -100,7 +100,7 @@ impl ModelRequest<'_> {
     /// Keeps the rejection of this request for the list of recent requests, and returns its error.
     #[cold]
     pub(super) fn rejected(&self, error: EdgeError) -> EdgeError {
-        self.worker.shared.rejections.keep(&self.arrived, Some(&self.caller), self.call.model(), &error);
+        self.worker.shared.rejected(&self.arrived, Some(&self.caller), self.call.model(), &error);
         error
     }
 

@@ -395,6 +395,7 @@ impl Relaying {
     fn close(&mut self, error: &EdgeError) -> Bytes {
         let bill = self.generation.bill(Ending::Cut, self.reader.facts());
         let fault = explain::fault(error, &self.generation);
+        self.generation.count_failure(error, &fault);
         fault.with_body(|body| self.reader.fail(body, &mut self.out));
         let end = End { ending: Ending::Cut, status: 200, error_type: fault.label() };
         self.generation.settle(end, self.reader.facts(), &bill);
@@ -445,6 +446,7 @@ fn with_echoes(generation: &Generation, echoes: &[Bytes], first: &[u8]) -> Bytes
 /// A failed request as a stream with nothing but the error.
 fn error_event(generation: &mut Generation, error: &EdgeError) -> Bytes {
     let fault = explain::fault(error, generation);
+    generation.count_failure(error, &fault);
     let context = &generation.context;
     let stamp = match generation.target() {
         Some(target) => generation.stamp(target),

@@ -10,7 +10,7 @@ use tidegate_admin::read::{Outcome, RequestSummary};
 
 use crate::active_config::auth::Caller;
 use crate::context::Arrived;
-use crate::error::{EdgeError, QUOTE};
+use crate::error::{Fault, QUOTE};
 
 /// Oldest first.
 #[derive(Default)]
@@ -24,10 +24,9 @@ pub(crate) struct Rejection {
 }
 
 impl Rejections {
-    /// Keeps a rejection in place of the oldest. `caller` and `model` are absent if the request was rejected before they were known.
-    #[cold]
-    pub(crate) fn keep(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, error: &EdgeError) {
-        let (fault, account) = (error.plain_fault(false), caller.map(Caller::account));
+    /// Keeps a rejection in place of the oldest.
+    pub(crate) fn keep(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault) {
+        let account = caller.map(Caller::account);
         let request = RequestSummary {
             id: arrived.id.to_string(),
             created_ms: arrived.created_ms,

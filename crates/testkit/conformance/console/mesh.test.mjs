@@ -69,6 +69,22 @@ test("OpenID Connect signs in people with a binding, and returns to the page tha
   await assertAccessible(stranger);
 });
 
+test("the Overview says why requests fail, without a reload", async () => {
+  const overview = await signedIn("sre");
+  const banner = overview.locator(".notice.bad", { hasText: "Requests fail in eu: the rate limit at Kelpforge is reached." });
+  await fault("?script=status=429");
+  await waitFor("the banner is there", async () => {
+    await chat(eu, mesh.key, { provider: { only: ["kelpforge"] } });
+    return banner.count();
+  });
+  await fault("");
+  assert.match(await banner.innerText(), /tidal\/harbor.*429 rate_limit_exceeded/s);
+  assert.equal(await overview.locator(".notice.ok").count(), 0);
+  await assertAccessible(overview);
+  await overview.close();
+  await waitFor("it serves again", async () => (await chat(eu, mesh.key, { provider: { only: ["kelpforge"] } })).status === 200);
+});
+
 test("a broken provider turns red without a reload, and can be drained", async () => {
   const row = sre.locator("[data-provider=kelpforge]");
   await row.locator(".state.ok").first().waitFor();

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use tidegate_control::admin::{Role, Token};
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_testkit::{Mesh, Topology, chat};
+use tidegate_testkit::{Mesh, Topology, chat, stream};
 
-const ROUTES: [&str; 5] = ["health", "models", "usage", "requests", "requests/gen-1/explain"];
+const ROUTES: [&str; 6] = ["health", "models", "usage", "requests", "failures", "requests/gen-1/explain"];
 
 async fn read(mesh: &Mesh, path: &str) -> Value {
     let response = mesh.operations().get(&format!("/admin/v1/{path}")).await;
@@ -83,6 +83,43 @@ async fn rejected_requests_are_listed_with_their_reason() {
     let explained = read(&mesh, &format!("requests/{}/explain", list["requests"][1]["id"].as_str().expect("an id"))).await;
     assert_eq!(explained["text"].as_str().map(str::trim_end), unknown_model.json()["error"]["message"].as_str());
     assert_eq!(read(&mesh, "requests").await["requests"].as_array().map(Vec::len), Some(3));
+}
+
+#[tokio::test]
+async fn failures_are_listed_by_cause_and_those_of_clients_are_not() {
+    let table = [
+        ("status=500", Some("provider_error")),
+        ("status=429", Some("throttled")),
+        ("status=401", Some("credential")),
+        ("cut=3", Some("cut_off")),
+        ("status=400", None),
+        ("drained", Some("no_endpoint")),
+    ];
+    for (fault, cause) in table {
+        let mesh = Topology::new()
+            .provider("a", |provider| provider.endpoint = Box::new(move |one| one.drained = fault == "drained"))
+            .start()
+            .await;
+        // Later requests meet the circuit breaker or the blocked credential, and must get the same cause.
+        for _ in 0..3 {
+            if fault != "drained" {
+                (0..3).for_each(|_| mesh.sim("a").push_script(fault.parse().expect("a script")));
+            }
+            mesh.post("/v1/chat/completions", &stream("m", "hello")).await;
+        }
+        mesh.post("/v1/chat/completions", &chat("absent", "hello")).await;
+        mesh.caller().with_key("guess").post("/v1/chat/completions", &chat("m", "hello")).await;
+        let list = read(&mesh, "failures?key=test").await;
+        let failures = list["failures"].as_array().expect("a list");
+        assert!(
+            failures.iter().all(|one| one["cause"].as_str() == cause && one["model"] == "m" && one["is_frequent"] == true),
+            "{fault}: {list}"
+        );
+        let requests: u64 = failures.iter().filter_map(|one| one["requests"].as_u64()).sum();
+        assert_eq!(requests, if cause.is_some() { 3 } else { 0 }, "{fault}: {list}");
+        assert_eq!(read(&mesh, "failures").await["failures"], list["failures"]);
+        assert_eq!(read(&mesh, "failures?key=another").await["failures"], json!([]));
+    }
 }
 
 #[tokio::test]

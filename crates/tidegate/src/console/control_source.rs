@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
-    BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
-    UsageScope,
+    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot,
+    UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
@@ -154,6 +154,10 @@ impl Source for ControlSource {
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
         self.admin.explain(id).await
+    }
+
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
+        self.admin.failures(query).await
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

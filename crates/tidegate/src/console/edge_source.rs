@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
-    BudgetList, Explanation, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
+    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot,
+    UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
@@ -164,6 +165,10 @@ impl Source for StandaloneSource {
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
         self.edge.explain(id).await
+    }
+
+    async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
+        self.edge.failures(query).await
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {

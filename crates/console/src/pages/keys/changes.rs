@@ -13,6 +13,7 @@ use super::visibility::{may_change, named, own_keys};
 use crate::access::{Right, Scope};
 use crate::catalog::Team;
 use crate::context::{Context, Page, forbidden, require, scope_named};
+use crate::pages::fields::{items, text};
 use crate::pages::limits;
 use crate::params::{Choice, choice, encode};
 use crate::source::KeyInfo;
@@ -68,7 +69,9 @@ pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
     let days = cx.form.choice("expires", expiries(is_member))?.unwrap_or(EXPIRIES[0]).value;
     let (catalog, mut policy) = (cx.catalog()?, json!({}));
     let models: Vec<&str> = cx.form.get("models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-    if let Some(unknown) = models.iter().find(|name| catalog.snapshot.model(name).is_none()) {
+    // The admin API warns of a class or pattern that matches nothing.
+    let is_unknown = |name: &&&str| !name.starts_with("auto/") && !name.contains('*') && catalog.snapshot.model(name).is_none();
+    if let Some(unknown) = models.iter().find(is_unknown) {
         return Err(AdminError::bad_request(format!("There is no model `{unknown}`. The Models page lists all.")));
     }
     if !models.is_empty() {
@@ -128,6 +131,7 @@ fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
 /// The only page that shows a secret.
 fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
     let body = html! {
+        @for warning in items(&response["warnings"]) { p.notice.warn { (ui::message(text(warning))) } }
         section.card {
             @match response["key"].as_str() {
                 Some(secret) => { p { "Copy the key now. It is not stored, and cannot be shown again." } div #secret { (ui::snippet("The key", secret)) } }

@@ -43,6 +43,7 @@ fn budget(shared: &Shared, owner: &Owner, counted: &Remaining, now_us: u64) -> B
         model: limit.model.as_deref().map(str::to_owned),
         provider: limit.provider.as_deref().map(str::to_owned),
         prepaid: limit.funding == Funding::Prepaid,
+        per_user: limit.per_user,
         shadow: limit.shadow,
         global: limit.global && shared.state.load().owners.is_shared(),
         amount_micro_usd: limit.amount,

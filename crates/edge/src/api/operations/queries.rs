@@ -19,6 +19,7 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
     match tidegate_json::from_slice(json) {
         Ok(EdgeQuery::Requests(query)) => encode(source.requests(*query).await),
         Ok(EdgeQuery::Explain(id)) => encode(source.explain(&id).await),
+        Ok(EdgeQuery::Failures(query)) => encode(source.failures(query).await),
         Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
         Ok(EdgeQuery::Settings) => encode(Ok(settings_of(&source.shared.config))),
         Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),

@@ -10,6 +10,7 @@ use tidegate_routing::{AttemptEnd, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
 use super::{AttemptDetails, Completed, Generation, Review};
+use crate::error::{EdgeError, Fault};
 use crate::pipeline::access_line;
 use crate::pipeline::trace;
 use crate::records::finished::{End, Finished, serving_attempt};
@@ -28,6 +29,16 @@ impl Generation {
         let changes = serving.and_then(|(_, changes)| changes.as_deref()).unwrap_or_default();
         let delivered = Delivered::of(facts, self.context.arrived.api.task(), self.admission.prompt_tokens, changes);
         Bill::of(ending, &delivered, self.target(), own_key, &self.context)
+    }
+
+    /// Counts the error that ends it among the recent failures, unless the client has caused it.
+    #[cold]
+    pub(crate) fn count_failure(&self, error: &EdgeError, fault: &Fault) {
+        let context = &self.context;
+        if !context.is_probe && !self.settled {
+            let model = &context.state.model(context.model).slug;
+            self.worker.shared.count_failure(&context.arrived.id, Some(&context.caller), model, error, fault);
+        }
     }
 
     /// Ends the generation: the one place where a request is accounted for. Later calls do nothing.

@@ -37,11 +37,11 @@ pub(crate) async fn run<'a>(
     let Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place } =
         receive(worker, connection, arrived.api, http).await.map_err(|not_received| {
             let (error, caller) = *not_received;
-            shared.rejections.keep(&arrived, caller.as_deref(), None, &error);
+            shared.rejected(&arrived, caller.as_deref(), None, &error);
             error
         })?;
     let rejected = |error: EdgeError| {
-        shared.rejections.keep(&arrived, Some(&caller), None, &error);
+        shared.rejected(&arrived, Some(&caller), None, &error);
         error
     };
     let (bytes, filter) = if arrived.api == Api::Responses && account.rules.as_ref().is_some_and(|rules| rules.store_responses) {

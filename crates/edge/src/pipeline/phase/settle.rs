@@ -106,6 +106,7 @@ pub(crate) async fn from_cache(request: ModelRequest<'_>, granted: Granted, hit:
 /// Ends the generation with this error, which becomes the response.
 pub(crate) fn refuse(generation: &mut Generation, error: &EdgeError) -> Reply {
     let fault = explain::fault(error, generation);
+    generation.count_failure(error, &fault);
     let facts = Facts::default();
     let bill = generation.bill(Ending::Failed, &facts);
     generation.settle(End { ending: Ending::Failed, status: fault.status, error_type: fault.label() }, &facts, &bill);

@@ -1,0 +1,174 @@
+//! `GET /admin/v1/failures`: the requests that recently failed through no fault of their clients, by cause.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Whose failures to list. Without a parameter, those of all clients.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FailureQuery {
+    /// Only requests of this organisation.
+    #[serde(alias = "organization")]
+    pub organisation: Option<String>,
+    /// Only requests of this workspace.
+    pub workspace: Option<String>,
+    /// Only requests of the API key with this id.
+    pub key: Option<String>,
+}
+
+/// Why a request failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FailureCause {
+    /// Providers returned errors or could not be reached, or their circuit breakers are open.
+    ProviderError,
+    /// No provider responded in time.
+    Timeout,
+    /// The stream broke off after it had begun.
+    CutOff,
+    /// Providers limit the rate of requests.
+    Throttled,
+    /// Providers reject the provider credential, or its account has no credit.
+    Credential,
+    /// The model's endpoints are drained, or the configuration has lost them.
+    NoEndpoint,
+    /// The quota store does not respond, and the API key fails closed.
+    QuotaStore,
+    /// The edge cannot check API keys without the control plane.
+    ControlPlane,
+    /// The edge or the model's endpoints have as many requests as they may.
+    Saturated,
+    /// A guardrail's service does not respond.
+    Guardrail,
+    /// The store of responses cannot be read.
+    Storage,
+    /// Any other error of the gateway.
+    #[serde(other)]
+    Other,
+}
+
+/// Recent failures, from the memory of the edges.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailureList {
+    /// Those of this minute and the one before, the most frequent first.
+    pub failures: Vec<Failure>,
+    /// Up to an hour, oldest first. An edge has no minutes from before its start.
+    pub minutes: Vec<Minute>,
+    /// The number of edges that responded.
+    pub edges: u32,
+    /// Edges and control nodes that did not respond.
+    pub missing: Vec<String>,
+}
+
+/// Requests that failed in the same way.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Failure {
+    /// How they failed.
+    #[serde(flatten)]
+    pub kind: FailureKind,
+    /// The number of requests.
+    pub requests: u64,
+    /// The number of edges that saw them.
+    pub edges: u32,
+    /// When the last one failed, in Unix milliseconds.
+    pub last_ms: u64,
+    /// The generation id of the last one.
+    pub last_id: String,
+    /// Whether at least 5 % of the model's requests failed on one of these edges, counting all clients and causes.
+    pub is_frequent: bool,
+}
+
+/// What the requests of a [`Failure`] have in common.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct FailureKind {
+    /// Why they failed.
+    pub cause: FailureCause,
+    /// The region of the edges.
+    pub region: String,
+    /// The model. Empty if it was not known.
+    pub model: String,
+    /// The display name of the last provider that was tried. Empty if none was.
+    pub provider: String,
+    /// The HTTP status of the error. A stream that had begun has it in its last event.
+    pub status: u16,
+    /// The error type that clients got.
+    pub error_type: String,
+}
+
+/// The outcomes of one minute.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Minute {
+    /// Its start, in Unix milliseconds.
+    pub start_ms: u64,
+    /// All requests that ended in it. Null if the query has a filter.
+    pub requests: Option<u64>,
+    /// The number of failed requests by cause.
+    pub failed: BTreeMap<FailureCause, u64>,
+}
+
+impl FailureList {
+    /// Adds up the lists of several edges.
+    pub fn merge(lists: Vec<FailureList>) -> FailureList {
+        let edges = lists.iter().map(|list| list.edges).sum();
+        let (mut failures, mut minutes) = (Vec::new(), BTreeMap::<u64, Minute>::new());
+        for list in lists {
+            failures.extend(list.failures);
+            for Minute { start_ms, requests, failed } in list.minutes {
+                let sum = minutes.entry(start_ms).or_insert_with(|| Minute { start_ms, ..Minute::default() });
+                sum.requests = requests.map(|requests| requests + sum.requests.unwrap_or_default());
+                failed.into_iter().for_each(|(cause, count)| *sum.failed.entry(cause).or_default() += count);
+            }
+        }
+        FailureList { failures: Failure::combine(failures), minutes: minutes.into_values().collect(), edges, missing: Vec::new() }
+    }
+}
+
+impl Failure {
+    /// Adds up those of the same kind, and puts the most frequent first.
+    pub fn combine(mut failures: Vec<Failure>) -> Vec<Failure> {
+        failures.sort_by(|a, b| a.kind.cmp(&b.kind).then(b.last_ms.cmp(&a.last_ms)));
+        failures.dedup_by(|older, sum| {
+            let is_same = older.kind == sum.kind;
+            if is_same {
+                sum.requests += older.requests;
+                sum.edges += older.edges;
+                sum.is_frequent |= older.is_frequent;
+            }
+            is_same
+        });
+        failures.sort_by_key(|failure| std::cmp::Reverse(failure.requests));
+        failures
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of_edge(cause: FailureCause, requests: u64, last_ms: u64) -> FailureList {
+        let (region, model, provider, error_type) = Default::default();
+        let kind = FailureKind { cause, region, model, provider, status: 503, error_type };
+        let failure = Failure { kind, requests, edges: 1, last_ms, last_id: format!("gen-{last_ms}"), is_frequent: requests > 1 };
+        let minute = Minute { start_ms: 0, requests: Some(10), failed: [(cause, requests)].into() };
+        FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, missing: Vec::new() }
+    }
+
+    #[test]
+    fn the_lists_of_edges_add_up_and_keep_the_last_example() {
+        use FailureCause::{Throttled, Timeout};
+        let all = FailureList::merge(vec![of_edge(Timeout, 2, 5), of_edge(Throttled, 4, 6), of_edge(Throttled, 1, 7)]);
+        let rows: Vec<_> =
+            all.failures.iter().map(|one| (one.kind.cause, one.requests, one.edges, &*one.last_id, one.is_frequent)).collect();
+        assert_eq!(rows, [(Throttled, 5, 2, "gen-7", true), (Timeout, 2, 1, "gen-5", true)]);
+        assert_eq!(all.minutes, [Minute { start_ms: 0, requests: Some(30), failed: [(Timeout, 2), (Throttled, 5)].into() }]);
+        assert_eq!(all.edges, 3);
+    }
+
+    #[test]
+    fn a_cause_of_a_newer_edge_is_another_error() {
+        let minute: Minute = serde_json::from_str(r#"{"start_ms": 0, "requests": null, "failed": {"newer": 2}}"#).unwrap();
+        assert_eq!(minute.failed, [(FailureCause::Other, 2)].into());
+    }
+}

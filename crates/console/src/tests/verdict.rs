@@ -1,0 +1,52 @@
+//! What the Overview and the status page say about failing requests.
+
+use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, Minute};
+
+use super::Harness;
+
+/// A console whose only edge has seen a request of `globex` fail so long ago.
+fn after(cause: FailureCause, is_frequent: bool, ago_ms: u64) -> Harness {
+    let console = Harness::with("a", |config| config.status_page = true);
+    let now_ms = console.app.clock.unix_millis();
+    let kind =
+        FailureKind { cause, region: "eu".into(), model: "x/m".into(), provider: String::new(), status: 503, error_type: "e".into() };
+    let failure = Failure { kind, requests: 7, edges: 1, last_ms: now_ms - ago_ms, last_id: "gen-globex-key".into(), is_frequent };
+    let minute = Minute { start_ms: now_ms - now_ms % 60_000, requests: Some(9), failed: [(cause, 7)].into() };
+    *console.source.failures.lock() = FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, missing: Vec::new() };
+    console
+}
+
+#[tokio::test]
+async fn a_cause_is_named_while_requests_fail_and_only_to_those_whose_requests_they_are() {
+    let table = [
+        (FailureCause::Throttled, true, 0, Some("Requests fail in eu: the rate limit at A is reached.")),
+        (FailureCause::Throttled, true, 61_000, None),
+        (FailureCause::Throttled, false, 0, None),
+        (FailureCause::QuotaStore, false, 0, Some("Requests fail in eu: Redis does not respond, and these API keys fail closed.")),
+    ];
+    for (cause, is_frequent, ago_ms, sentence) in table {
+        let console = after(cause, is_frequent, ago_ms);
+        let overview = console.get(&console.cookie_of("viewer"), "/?format=json").await.json();
+        assert_eq!(overview["data"]["failing"][0]["sentence"].as_str(), sentence, "{cause:?} {is_frequent} {ago_ms}");
+        let status = console.get("", "/status?format=json").await.json();
+        assert_eq!(status["verdict"], if sentence.is_some() { "requests_fail" } else { "operational" });
+        assert!(console.get(&console.cookie_of("member"), "/").await.text.contains("notice ok"));
+    }
+}
+
+#[tokio::test]
+async fn without_an_edge_nothing_is_green() {
+    let console = after(FailureCause::Other, false, 0);
+    *console.source.failures.lock() = FailureList::default();
+    let page = console.get(&console.cookie_of("member"), "/").await.text;
+    assert!(page.contains("No edge responds.") && !page.contains("notice ok"), "{page}");
+    assert_eq!(console.get("", "/status?format=json").await.json()["verdict"], "unknown");
+}
+
+#[tokio::test]
+async fn a_download_of_keys_has_those_of_the_scope() {
+    let console = Harness::new();
+    let csv = console.get(&console.cookie_of("owner"), "/keys?format=csv").await.text;
+    let ids: Vec<&str> = csv.lines().filter_map(|line| line.split(',').next()).collect();
+    assert_eq!(ids, ["id", "other-key", "own-key", "support-key"]);
+}

@@ -1,0 +1,178 @@
+//! Counts the requests of the last hour that failed through no fault of their clients, by minute, cause and client.
+//!
+//! A request that succeeds does nothing here. How many there were is read from the metrics, once a minute.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute};
+
+use crate::active_config::auth::Caller;
+use crate::metrics::RequestCounts;
+
+#[derive(Default)]
+pub(crate) struct Failures {
+    /// By the start of the minute.
+    minutes: Mutex<BTreeMap<u64, Tallies>>,
+    /// The counters at the start of each minute, oldest first. Only the last two have models.
+    marks: Mutex<VecDeque<(u64, RequestCounts)>>,
+}
+
+/// Who sent a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Client {
+    organisation: Option<Arc<str>>,
+    workspace: Option<Arc<str>>,
+    key: Option<Arc<str>>,
+}
+
+type Tallies = HashMap<(FailureKind, Client), Tally>;
+
+struct Tally {
+    requests: u64,
+    last_ms: u64,
+    last_id: Arc<str>,
+}
+
+impl Client {
+    pub(crate) fn of(caller: &Caller) -> Self {
+        let account = caller.account();
+        Self {
+            organisation: account.organisation.clone(),
+            workspace: account.workspace.clone(),
+            key: Some(Arc::clone(caller.counted_as())),
+        }
+    }
+
+    fn matches(&self, query: &FailureQuery) -> bool {
+        let is = |wanted: &Option<String>, own: &Option<Arc<str>>| wanted.is_none() || wanted.as_deref() == own.as_deref();
+        is(&query.organisation, &self.organisation) && is(&query.workspace, &self.workspace) && is(&query.key, &self.key)
+    }
+}
+
+impl Failures {
+    pub(crate) fn add(&self, kind: FailureKind, client: Client, id: &Arc<str>, now_ms: u64) {
+        let mut minutes = self.minutes.lock();
+        let minute = minutes.entry(start_of(now_ms)).or_default();
+        let mut entry = (kind, client);
+        if minute.len() >= MOST_ENTRIES && !minute.contains_key(&entry) {
+            entry = (FailureKind { model: String::new(), provider: String::new(), ..entry.0 }, Client::default());
+        }
+        let requests = minute.get(&entry).map_or(0, |tally| tally.requests) + 1;
+        minute.insert(entry, Tally { requests, last_ms: now_ms, last_id: Arc::clone(id) });
+    }
+
+    /// Notes the counters at the start of a minute, and drops what is older than an hour.
+    pub(crate) fn mark(&self, counts: RequestCounts, now_ms: u64) {
+        let (start_ms, mut marks) = (start_of(now_ms), self.marks.lock());
+        let is_kept = |at: u64| at <= start_ms && start_ms - at < KEPT_MS;
+        self.minutes.lock().retain(|at, _| is_kept(*at));
+        marks.retain(|(at, _)| is_kept(*at));
+        if marks.back().is_none_or(|(last, _)| *last < start_ms) {
+            marks.push_back((start_ms, counts));
+        }
+        marks.iter_mut().rev().skip(2).for_each(|(_, counts)| counts.served = HashMap::new());
+    }
+
+    /// `counts` are the counters now.
+    pub(crate) fn list(&self, query: &FailureQuery, counts: &RequestCounts, now_ms: u64) -> FailureList {
+        let (marks, minutes) = (self.marks.lock(), self.minutes.lock());
+        let mut series = BTreeMap::new();
+        let ends = marks.iter().skip(1).map(|(_, counts)| counts.all).chain([counts.all]);
+        for ((start_ms, at_start), at_end) in marks.iter().zip(ends) {
+            let requests = (*query == FailureQuery::default()).then(|| at_end.saturating_sub(at_start.all));
+            series.insert(*start_ms, Minute { start_ms: *start_ms, requests, failed: BTreeMap::new() });
+        }
+        for (start_ms, minute) in minutes.iter() {
+            let failed = &mut series.entry(*start_ms).or_insert_with(|| Minute { start_ms: *start_ms, ..Minute::default() }).failed;
+            for ((kind, _), tally) in minute.iter().filter(|((_, client), _)| client.matches(query)) {
+                *failed.entry(kind.cause).or_default() += tally.requests;
+            }
+        }
+
+        let since_ms = start_of(now_ms).saturating_sub(MINUTE_MS);
+        let recent = || minutes.range(since_ms..).flat_map(|(_, minute)| minute);
+        let mut by_model = HashMap::<&str, u64>::new();
+        recent().for_each(|((kind, _), tally)| *by_model.entry(&kind.model).or_default() += tally.requests);
+        let before = marks.iter().find(|(at, _)| *at >= since_ms).map(|(_, counts)| counts);
+        let is_frequent = |model: &str| {
+            let served = counts.served_of(model).saturating_sub(before.map_or(0, |before| before.served_of(model)));
+            by_model[model] * FREQUENT_ONE_IN >= by_model[model] + served
+        };
+        let failures = recent().filter(|((_, client), _)| client.matches(query)).map(|((kind, _), tally)| Failure {
+            kind: kind.clone(),
+            requests: tally.requests,
+            edges: 1,
+            last_ms: tally.last_ms,
+            last_id: tally.last_id.to_string(),
+            is_frequent: is_frequent(&kind.model),
+        });
+        let failures = Failure::combine(failures.collect()).into_iter().map(|failure| Failure { edges: 1, ..failure }).collect();
+        FailureList { failures, minutes: series.into_values().collect(), edges: 1, missing: Vec::new() }
+    }
+}
+
+fn start_of(unix_ms: u64) -> u64 {
+    unix_ms - unix_ms % MINUTE_MS
+}
+
+pub(crate) const MINUTE_MS: u64 = 60_000;
+const KEPT_MS: u64 = 60 * MINUTE_MS;
+/// In one minute. Further failures are counted by cause alone. An hour takes at most about 6 MB.
+const MOST_ENTRIES: usize = 250;
+const FREQUENT_ONE_IN: u64 = 20;
+
+#[cfg(test)]
+mod tests {
+    use tidegate_admin::read::FailureCause;
+
+    use super::*;
+
+    fn fail(failures: &Failures, model: &str, workspace: &str, now_ms: u64) {
+        let (region, provider, error_type) = Default::default();
+        let kind = FailureKind { cause: FailureCause::Throttled, region, model: model.to_owned(), provider, status: 429, error_type };
+        failures.add(kind, Client { workspace: Some(workspace.into()), ..Client::default() }, &format!("gen-{now_ms}").into(), now_ms);
+    }
+
+    fn counts(all: u64, of_busy: u64) -> RequestCounts {
+        RequestCounts { all, served: [("busy".to_owned(), of_busy)].into() }
+    }
+
+    #[test]
+    fn a_quiet_model_that_always_fails_is_frequent_beside_a_busy_one() {
+        let failures = Failures::default();
+        failures.mark(counts(0, 0), 0);
+        fail(&failures, "old", "a", 1);
+        failures.mark(counts(5_000, 4_999), MINUTE_MS);
+        fail(&failures, "quiet", "a", MINUTE_MS);
+        failures.mark(counts(5_011, 5_009), 2 * MINUTE_MS);
+        for (model, workspace) in [("quiet", "b"), ("busy", "b")] {
+            fail(&failures, model, workspace, 2 * MINUTE_MS);
+        }
+        let list = |query, of_busy| failures.list(&query, &counts(5_023, of_busy), 2 * MINUTE_MS + 1);
+        let rows =
+            |list: FailureList| list.failures.into_iter().map(|one| (one.kind.model, one.requests, one.is_frequent)).collect::<Vec<_>>();
+        let all = list(FailureQuery::default(), 5_019);
+        let minutes: Vec<_> = all.minutes.iter().map(|minute| (minute.requests, minute.failed.values().sum::<u64>())).collect();
+        assert_eq!(minutes, [(Some(5_000), 1), (Some(11), 1), (Some(12), 2)]);
+        assert_eq!(rows(all), [("quiet".to_owned(), 2, true), ("busy".to_owned(), 1, false)]);
+        assert!(rows(list(FailureQuery::default(), 5_018))[1].2, "1 of 20");
+
+        let of_a = list(FailureQuery { workspace: Some("a".to_owned()), ..FailureQuery::default() }, 5_019);
+        assert!(of_a.minutes.iter().all(|minute| minute.requests.is_none()), "the totals include other clients");
+        assert_eq!(rows(of_a), [("quiet".to_owned(), 1, true)]);
+    }
+
+    #[test]
+    fn memory_is_bounded_and_no_failure_is_lost() {
+        let failures = Failures::default();
+        (0..1_000).for_each(|number| fail(&failures, "m", &number.to_string(), 0));
+        assert_eq!(failures.minutes.lock()[&0].len(), MOST_ENTRIES + 1);
+        assert_eq!(failures.list(&FailureQuery::default(), &counts(0, 0), 1).minutes[0].failed[&FailureCause::Throttled], 1_000);
+        (0..100).for_each(|minute| failures.mark(counts(0, 1), minute * MINUTE_MS));
+        assert!(failures.minutes.lock().is_empty());
+        let marks = failures.marks.lock();
+        assert_eq!((marks.len(), marks.iter().filter(|(_, counts)| !counts.served.is_empty()).count()), (60, 2));
+    }
+}
