@@ -120,11 +120,12 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
 }
 
 impl ResourceFile {
-    /// The places in the file of the unknown names that a control node's `error` mentions.
-    pub fn locate(&self, error: &str) -> Option<Report> {
+    /// The places in the file of the unknown names among the `problems` that a control node found. Those are taken from the list.
+    pub fn locate<P>(&self, problems: &mut Vec<P>, message: impl Fn(&P) -> &str) -> Report {
         let mut report = self.unknown_names.clone();
-        report.problems.retain(|problem| error.contains(&problem.message));
-        report.has_errors().then_some(report)
+        report.problems.retain(|located| problems.iter().any(|problem| message(problem) == located.message));
+        problems.retain(|problem| !report.problems.iter().any(|located| message(problem) == located.message));
+        report
     }
 
     fn push(&mut self, kind: Kind, name: &str, body: Json) {

@@ -136,6 +136,15 @@ pub(crate) struct AdminClient {
 #[error("{0}")]
 struct NotYet(String);
 
+/// The control node rejected a request.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Rejected {
+    message: String,
+    /// Each problem of an invalid configuration.
+    pub(crate) problems: Vec<Value>,
+}
+
 impl AdminClient {
     pub(crate) fn new(plane: &ControlPlane) -> anyhow::Result<AdminClient> {
         let (url, plane) = plane.resolved()?;
@@ -237,7 +246,7 @@ impl AdminClient {
         if matches!(error["code"].as_str(), Some("no_leader" | "not_running")) {
             return Err(NotYet(message).into());
         }
-        bail!("{message}")
+        Err(Rejected { message, problems: problems.to_vec() }.into())
     }
 }
 
@@ -246,7 +255,7 @@ pub(crate) fn is_unavailable(error: &anyhow::Error) -> bool {
     error.is::<NotYet>()
 }
 
-fn problem_line(problem: &Value) -> String {
+pub(crate) fn problem_line(problem: &Value) -> String {
     let text = |key: &str| problem[key].as_str().unwrap_or_default();
     let mut line = format!("{} `{}`", text("kind"), text("name"));
     if !text("path").is_empty() {

@@ -203,8 +203,10 @@ fn a_workspace_belongs_to_an_organisation() {
         declared("mesh.yaml", "workspaces: { dev: { organisation: acne } }\norganisations: { acme: {} }", &environment());
     assert!(!report.has_errors(), "the control plane may have it");
     let declared = declared.unwrap();
-    assert!(declared.locate("another error").is_none());
-    assert_eq!(declared.locate("workspace `dev`: no organisation `acne`").unwrap().problems[0].help, ["did you mean `acme`?"]);
+    let mut problems = vec!["another problem", "no organisation `acne`"];
+    assert_eq!(declared.locate(&mut problems, |problem| problem).problems[0].help, ["did you mean `acme`?"]);
+    assert_eq!(problems, ["another problem"]);
+    assert!(!declared.locate(&mut problems, |problem| problem).has_errors());
 }
 
 #[test]

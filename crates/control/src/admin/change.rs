@@ -144,7 +144,7 @@ impl Admin {
             if let (Conflicts::Reject(help), false) = (options.conflicts, plan.conflicts.is_empty()) {
                 return Err(conflict_error(&plan.conflicts, help));
             }
-            let new_secrets = new_secrets(&state, options.secrets)?;
+            let (new_secrets, missing) = new_secrets(&state, options.secrets)?;
             let secrets: Secrets = new_secrets.iter().filter_map(|new| Some((new.name(), new.secret.clone()?))).collect();
             let review = Review { inspect: &self.parts.inspect, state: &state, changes: &plan.changes, secrets: &secrets };
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
@@ -152,7 +152,7 @@ impl Admin {
             let is_at_once = options.immediate || self.is_embedded() || state.settled().of_kind(Kind::Endpoint).next().is_none();
             let moved = if is_at_once { None } else { review.moves_with_new_secret() };
             let immediate = is_at_once || moved.is_some();
-            self.validate((&state, &edges), &plan.changes, &secrets, immediate).await?;
+            with_missing(missing, self.validate((&state, &edges), &plan.changes, &secrets, immediate).await)?;
             self.reject_permissive(&state, &plan.changes)?;
             let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
             let mut response = ChangeResponse {
@@ -250,8 +250,18 @@ fn conflict_error(conflicts: &[(Id, Conflict)], help: &str) -> AdminError {
     AdminError { status: StatusCode::CONFLICT, code: "ownership_conflict", ..AdminError::invalid(conflicts.iter().map(problem).collect()) }
 }
 
-/// The secrets that are not stored with this value. Fails if one is neither given nor stored.
-fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<Vec<&'s SecretInput>> {
+/// Adds the missing secrets to what validation found, so that neither hides the other.
+fn with_missing(missing: Vec<Problem>, validated: Result<()>) -> Result<()> {
+    if missing.is_empty() {
+        return validated;
+    }
+    let is_repeated = |found: &Problem| missing.iter().any(|known| known.resource == found.resource && found.path.starts_with(&known.path));
+    let others: Vec<Problem> = validated.err().into_iter().flat_map(|error| error.problems).filter(|found| !is_repeated(found)).collect();
+    Err(AdminError::invalid([others, missing].concat()))
+}
+
+/// The secrets that are not stored with this value, and a problem for each that is neither given nor stored.
+fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<(Vec<&'s SecretInput>, Vec<Problem>)> {
     let (mut new, mut problems, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for input in secrets {
         let name = input.name();
@@ -275,7 +285,7 @@ fn new_secrets<'s>(state: &State, secrets: &'s [SecretInput]) -> Result<Vec<&'s 
             }),
         }
     }
-    if problems.is_empty() { Ok(new) } else { Err(AdminError::invalid(problems)) }
+    Ok((new, problems))
 }
 
 fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<UsedOwner> {

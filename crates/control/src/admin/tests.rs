@@ -418,6 +418,10 @@ async fn secrets_are_sealed_compared_and_never_shown() {
     };
     let missing = api.post("/apply", SECRETS, change(Value::Null)).await;
     assert_eq!(code(&missing), (422, "invalid"), "neither given nor there");
+    let mut both = change(Value::Null);
+    both["upserts"].as_array_mut().unwrap().push(json!({ "kind": "model", "name": "a/b", "spec": "bad" }));
+    let (_, both) = api.post("/apply", SECRETS, both).await;
+    assert_eq!(both["error"]["problems"].as_array().unwrap().len(), 2, "a missing secret hides no other problem: {both}");
     assert_eq!(code(&api.post("/apply", OPERATOR, change(json!("gsk-1"))).await), (403, "forbidden"));
     let (status, done) = api.post("/apply", SECRETS, change(json!("gsk-1"))).await;
     assert_eq!((status, done["secrets"].as_array().unwrap().len()), (StatusCode::OK, 1), "{done}");

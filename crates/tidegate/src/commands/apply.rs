@@ -9,7 +9,7 @@ use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::{Args, ValueHint};
 use http::Method;
 use secrecy::ExposeSecret;
@@ -21,7 +21,7 @@ use tidegate_proto::FeatureLevel;
 use tidegate_runtime::Clock;
 
 use super::{BAD_CONFIG, show_problems};
-use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
+use crate::admin_client::{AdminClient, ControlPlane, Reason, Rejected, encode, problem_line};
 use crate::needs::Needs;
 use crate::output::{Output, moment, table};
 
@@ -286,8 +286,13 @@ fn read(path: &Path, output: &mut Output) -> Option<ResourceFile> {
 /// `None` if the file refers to names that the control plane does not have either. They have been shown.
 fn plan(declared: &ResourceFile, client: &AdminClient, query: &str, body: &Value, output: &mut Output) -> anyhow::Result<Option<Value>> {
     client.send_json(Method::POST, &format!("/plan{query}"), body).map(Some).or_else(|error| {
-        let report = declared.locate(&error.to_string()).ok_or(error)?;
+        let mut problems = error.downcast_ref::<Rejected>().map(|rejected| rejected.problems.clone()).unwrap_or_default();
+        let report = declared.locate(&mut problems, |problem| problem["message"].as_str().unwrap_or_default());
+        if !report.has_errors() {
+            return Err(error);
+        }
         show_problems(&report, output);
+        ensure!(problems.is_empty(), "{}", problems.iter().map(problem_line).collect::<Vec<_>>().join("\n"));
         Ok(None)
     })
 }
