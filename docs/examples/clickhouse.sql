@@ -18,6 +18,8 @@ CREATE TABLE IF NOT EXISTS tidegate.requests
     provider             LowCardinality(String),
     endpoint             LowCardinality(String),
     region               LowCardinality(String),
+    api_type             LowCardinality(String),
+    tags                 Map(String, String),
     streamed             Bool,
     ending               LowCardinality(String),
     error_type           LowCardinality(String),

@@ -11,6 +11,7 @@ mod browser_guard;
 mod error;
 mod extract;
 mod feature_level;
+pub mod field_names;
 pub mod openapi;
 pub mod operations;
 mod overrides;

@@ -3,7 +3,10 @@
 //! Control nodes and edges mount the same routes, with the same types and authentication. Each implements [`ReadSource`]: an edge for itself,
 //! a control node for the mesh. For what only edges have, a control node sends them an [`EdgeQuery`].
 
+mod activity;
 mod budgets;
+mod connection;
+mod detours;
 mod edges;
 mod failures;
 mod health;
@@ -14,12 +17,15 @@ mod usage;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 
-pub use budgets::{Budget, BudgetList, Owner};
+pub use activity::{Activity, FindingKind, PolicyEvent, ToolName, ToolUse};
+pub use budgets::{Budget, BudgetList, Owner, RateLimit};
+pub use connection::{ConnectionTest, CredentialTest, TestResult};
+pub use detours::{Detour, ProviderState, Unusable};
 pub use edges::{DiscoveredEndpoint, EdgeSettings, StorageBackend};
 pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery, Minute};
 pub use health::{CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, RefusalRow, UptimeSlot};
 pub use models::{Model, ModelEndpoint, ModelList};
-pub use requests::{Explanation, Outcome, RequestId, RequestList, RequestQuery, RequestSummary};
+pub use requests::{Explanation, FailedQuery, Outcome, RequestError, RequestId, RequestKind, RequestList, RequestQuery, RequestSummary};
 pub use usage::{RegionProgress, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 
 use crate::access::Permission::Read;
@@ -62,6 +68,14 @@ pub enum EdgeQuery {
     Settings,
     /// The result is a list of [`DiscoveredEndpoint`].
     Discovered,
+    /// The result is a list of [`Explanation`], with only what may be stored away from the edge.
+    Failed(FailedQuery),
+    /// The result is a [`BudgetList`] of every limit that applies to the API keys with these ids.
+    Limits(Vec<String>),
+    /// The result is [`Activity`].
+    Activity,
+    /// The result is the [`ConnectionTest`] of the provider with this slug.
+    TestConnection(String),
 }
 
 /// The routes, with their prefix. Any role may call them.

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 use tidegate_proto::Kind;
 use tidegate_spec::catalog::Supplied;
+use tidegate_spec::document::emit;
 use tidegate_spec::resource::section_of;
-
-use crate::emit;
 
 /// The specs of a configuration, by kind and name.
 pub type Specs = BTreeMap<(Kind, String), Value>;

@@ -5,7 +5,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod emit;
 pub mod export;
 pub mod import;
 pub mod resources;

@@ -139,11 +139,9 @@ impl ResourceFile {
             let reference = item.text().or_else(|| item.get("secret")?.text()).and_then(reference_of);
             let Some(reference) = reference else { continue };
             let name = item.get("name").and_then(Node::text).map_or_else(|| default_name(&reference), str::to_owned);
-            let mut credential = serde_json::json!({ "name": name });
+            let mut credential = if item.text().is_some() { serde_json::json!({}) } else { canonical(item) };
+            credential["name"] = name.as_str().into();
             credential["secret"] = self.secret(slug, &name, &reference, environment).into();
-            if let Some(weight) = item.get("weight") {
-                credential["weight"] = canonical(weight);
-            }
             credentials.push(sorted(credential));
         }
         if credentials.is_empty()

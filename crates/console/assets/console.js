@@ -14,6 +14,9 @@ const all = (selector, type, within = document) =>
 
 document.documentElement.classList.add("script");
 
+// On a phone, the navigation is one row that scrolls.
+for (const link of all(".side nav a[aria-current]", HTMLAnchorElement)) link.parentElement?.scrollTo(link.offsetLeft - innerWidth / 3, 0);
+
 for (const select of all("select[data-submits]", HTMLSelectElement)) {
   // With a keyboard, some browsers change the value at each arrow key. Then only Enter submits.
   let browsing = false;
@@ -105,18 +108,33 @@ function update(old, fresh) {
 if (document.querySelector("[data-live]")) setTimeout(refresh, REFRESH_MS);
 
 /**
+ * @typedef {{ role: string, content: string }} Message
+ * @typedef {{ edge: string, requests: string, key: string, system: string, prompt: string }} Texts
+ * @typedef {Texts & { parameters: object, isReply: boolean, signal: AbortSignal }} Run
+ */
+
+/** The turns that each column's model has completed. @type {WeakMap<HTMLElement, Message[]>} */
+const conversations = new WeakMap();
+
+/**
  * Streams one model's response into its column of the playground.
  * @param {HTMLElement} column
- * @param {{ edge: string, requests: string, key: string, prompt: string, signal: AbortSignal }} run
+ * @param {Run} run
  */
-async function stream(column, { edge, requests, key, prompt, signal }) {
+async function stream(column, { edge, requests, key, system, prompt, parameters, isReply, signal }) {
   const [model] = all("input", HTMLInputElement, column);
   const [output] = all("[data-output]", HTMLElement, column);
   const [link] = all("a", HTMLAnchorElement, column);
   /** @type {(name: string, text: string) => void} */
   const show = (name, text) => column.querySelector(`[data-figure=${name}]`)?.replaceChildren(text);
   for (const name of ["provider", "first", "total", "tokens", "cost"]) show(name, "–");
-  output.replaceChildren();
+  const earlier = (isReply && conversations.get(column)) || [];
+  const messages = [...earlier, { role: "user", content: prompt }];
+  conversations.set(column, earlier);
+  const turn = (/** @type {Message} */ { role, content }) =>
+    Object.assign(document.createElement("p"), { className: role, textContent: content });
+  output.replaceChildren(...(earlier.length > 0 ? messages.map(turn) : []));
+  let reply = "";
   output.classList.remove("failed");
   link.hidden = true;
   if (!model.value) return;
@@ -127,7 +145,12 @@ async function stream(column, { edge, requests, key, prompt, signal }) {
     const response = await fetch(`${edge}/v1/chat/completions`, {
       method: "POST",
       headers: { authorization: `Bearer ${key}`, "content-type": "application/json", "x-title": "Tidegate playground" },
-      body: JSON.stringify({ model: model.value, stream: true, messages: [{ role: "user", content: prompt }] }),
+      body: JSON.stringify({
+        ...parameters,
+        model: model.value,
+        stream: true,
+        messages: system ? [{ role: "system", content: system }, ...messages] : messages,
+      }),
       signal,
     }).catch((error) => {
       throw signal.aborted ? error : new Error(`This browser cannot reach ${edge}. Check that the edge is running, and console.edge_url.`);
@@ -142,23 +165,48 @@ async function stream(column, { edge, requests, key, prompt, signal }) {
         const chunk = JSON.parse(line.slice(6));
         if (chunk.error) throw new Error(chunk.error.message);
         const text = chunk.choices?.[0]?.delta?.content;
-        if (text && !output.hasChildNodes()) show("first", elapsed());
+        if (text && !reply) show("first", elapsed());
         if (text) output.append(text);
+        if (text && earlier.length > 0) output.scrollTop = output.scrollHeight;
+        reply += text ?? "";
         if (chunk.provider) show("provider", chunk.provider);
         if (chunk.usage) show("tokens", `${chunk.usage.prompt_tokens} in, ${chunk.usage.completion_tokens} out`);
         if (chunk.usage?.cost !== undefined) show("cost", `$${chunk.usage.cost.toFixed(6)}`);
       }
     }
     show("total", elapsed());
+    conversations.set(column, [...messages, { role: "assistant", content: reply }]);
+    column.closest("form")?.querySelector("[data-reply]")?.removeAttribute("hidden");
     link.href = requests.replace("{id}", encodeURIComponent(response.headers.get("x-generation-id") ?? ""));
     link.hidden = !requests;
   } catch (error) {
     if (signal.aborted) return;
     output.classList.add("failed");
-    output.append(output.hasChildNodes() ? "\n\n" : "", error instanceof Error ? error.message : String(error));
+    output.append(reply ? "\n\n" : "", error instanceof Error ? error.message : String(error));
   } finally {
     if (!signal.aborted) output.removeAttribute("aria-busy");
   }
+}
+
+/**
+ * Adds an empty column with a model that no other has. The page is not loaded again, so the key stays.
+ * @param {HTMLFormElement} form
+ */
+function addColumn(form) {
+  const columns = all("[data-column]", HTMLElement, form);
+  const column = columns[0].cloneNode(true);
+  if (!(column instanceof HTMLElement)) return;
+  const chosen = all("[data-column] input", HTMLInputElement, form).map((input) => input.value);
+  const models = all("datalist option", HTMLOptionElement, form).map((option) => option.value);
+  all("input", HTMLInputElement, column)[0].value = models.find((model) => !chosen.includes(model)) ?? "";
+  column.querySelector("label span")?.replaceChildren(`Model ${columns.length + 1}`);
+  for (const figure of all("[data-figure]", HTMLElement, column)) figure.replaceChildren("–");
+  const [output] = all("[data-output]", HTMLElement, column);
+  output.replaceChildren();
+  output.removeAttribute("aria-busy");
+  output.setAttribute("aria-label", `Response ${columns.length + 1}`);
+  column.querySelector("a")?.setAttribute("hidden", "");
+  columns.at(-1)?.after(column);
 }
 
 for (const form of all("form[data-edge]", HTMLFormElement)) {
@@ -168,6 +216,14 @@ for (const form of all("form[data-edge]", HTMLFormElement)) {
     for (const output of all("[aria-busy]", HTMLElement, form)) output.removeAttribute("aria-busy");
   };
   form.querySelector("[data-stop]")?.addEventListener("click", stop);
+  for (const button of all("[data-add]", HTMLButtonElement, form)) {
+    const isFull = () => all("[data-column]", HTMLElement, form).length >= Number(form.dataset.most);
+    button.hidden = isFull();
+    button.addEventListener("click", () => {
+      addColumn(form);
+      button.hidden = isFull();
+    });
+  }
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     stop();
@@ -175,7 +231,14 @@ for (const form of all("form[data-edge]", HTMLFormElement)) {
     const [key] = all("#key", HTMLInputElement, form);
     const [prompt] = all("#prompt", HTMLTextAreaElement, form);
     const { edge = "", requests = "" } = form.dataset;
-    const run = { edge, requests, key: key.value.trim(), prompt: prompt.value, signal: running.signal };
+    const [system] = all("#system", HTMLTextAreaElement, form);
+    const [effort] = all("#effort", HTMLSelectElement, form);
+    const numbers = all("[data-parameter]", HTMLInputElement, form).filter((input) => input.value);
+    const parameters = Object.fromEntries(numbers.map((input) => [input.dataset.parameter, input.valueAsNumber]));
+    if (effort.value) parameters.reasoning_effort = effort.value;
+    const isReply = Boolean(event.submitter?.hasAttribute("data-reply"));
+    const texts = { edge, requests, key: key.value.trim(), system: system.value.trim(), prompt: prompt.value };
+    const run = { ...texts, parameters, isReply, signal: running.signal };
     for (const column of all("[data-column]", HTMLElement, form)) stream(column, run);
   });
 }

@@ -123,8 +123,10 @@ pub(crate) enum Right {
     ChangeTeams,
     /// The cluster, its configuration and the audit log.
     ReadMesh,
-    /// Drain, pin and revert.
+    /// Drain, pin, revert, and change settings.
     Operate,
+    /// Replace provider credentials.
+    ChangeSecrets,
 }
 
 impl Rights {
@@ -139,11 +141,17 @@ impl Rights {
             Right::ChangeTeams => matches!(role, Role::Admin(AdminRole::Operator) | Role::Owner),
             Right::ReadMesh => matches!(role, Role::Admin(_)),
             Right::Operate => *role == Role::Admin(AdminRole::Operator),
+            Right::ChangeSecrets => *role == Role::Admin(AdminRole::SecretAdmin),
         })
     }
 
     pub(crate) fn has_role(&self, role: Role) -> bool {
         self.0.contains(&role)
+    }
+
+    /// Those of the roles that the admin API knows.
+    pub(crate) fn admin_roles(&self) -> Vec<AdminRole> {
+        AdminRole::ALL.into_iter().filter(|role| self.has_role(Role::Admin(*role))).collect()
     }
 
     pub(crate) fn names(&self) -> String {
@@ -167,6 +175,7 @@ impl Right {
             Right::ChangeTeams => "`owner` of the organization, or `operator`",
             Right::ReadMesh => "a role of the admin API, such as `viewer`",
             Right::Operate => "`operator`",
+            Right::ChangeSecrets => "`secret-admin`",
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::catalog::Catalog;
 use crate::config::ConsoleConfig;
 use crate::data::Data;
 use crate::demo::Demo;
+use crate::failure_log::FailureLog;
 use crate::oidc::Oidc;
 use crate::people::Issuers;
 use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
@@ -28,6 +29,7 @@ pub(crate) struct App {
     pub(crate) sealer: Sealer,
     pub(crate) oidc: Option<Oidc>,
     pub(crate) archive: Option<Archive>,
+    pub(crate) failure_log: Option<Arc<FailureLog>>,
     pub(crate) clock: Clock,
     /// Held between checking that a sign-in link is unused and recording its use.
     pub(crate) links: Semaphore,
@@ -45,6 +47,7 @@ impl App {
             sealer: Sealer::new(&config.session_key),
             oidc: oidc.map_err(|reason| format!("`console.oidc`: {reason}"))?,
             archive: archive.map_err(|reason| format!("`console.clickhouse`: {reason}"))?,
+            failure_log: source.directory().map(|directory| Arc::new(FailureLog::open(directory.join("failures")))),
             config,
             source,
             clock,

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use secrecy::ExposeSecret;
 use serde::Deserialize;
-use tidegate_admin::read::{Outcome, RequestList, RequestQuery, RequestSummary};
+use tidegate_admin::read::{Outcome, RequestKind, RequestList, RequestQuery, RequestSummary};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::Money;
+use tidegate_ledger::{Money, RESPONSE_CACHE};
 use tidegate_runtime::http_client::HttpClient;
 
 use crate::config::ClickHouseConfig;
@@ -40,6 +40,9 @@ struct Line {
     organisation: String,
     workspace: String,
     app: String,
+    user: String,
+    /// A table from before 0.3.0 lacks it.
+    api_type: Option<String>,
     streamed: bool,
     ending: String,
     error_type: String,
@@ -72,7 +75,17 @@ impl Archive {
         ] {
             conditions.add(&format!("{column} = {{{column}:String}}"), column, value.as_ref());
         }
+        conditions.add("positionCaseInsensitiveUTF8(app, {app:String}) > 0", "app", query.app.as_ref());
+        conditions.add(
+            "(user = {user:String} OR key != '' AND has(splitByChar(',', {user_keys:String}), key))",
+            "user",
+            query.user.as_ref(),
+        );
+        conditions.add("1", "user_keys", query.user.as_ref().map(|_| query.user_keys.join(",")));
+        conditions.sql.extend(query.kind.map(kind_condition).transpose()?.map(str::to_owned));
         match query.outcome {
+            Some(outcome @ (Outcome::Unserved | Outcome::Flagged)) => return Err(not_exported(outcome.as_str())),
+            Some(Outcome::Cached) => conditions.add("provider = {cache:String}", "cache", Some(RESPONSE_CACHE)),
             Some(Outcome::Retried) => conditions.sql.push("attempts > 1".to_owned()),
             outcome => conditions.add("ending = {ending:String}", "ending", outcome.map(Outcome::as_str)),
         }
@@ -114,6 +127,24 @@ impl Archive {
     }
 }
 
+fn kind_condition(kind: RequestKind) -> Result<&'static str> {
+    Ok(match kind {
+        RequestKind::Chat => "api_type = 'completions' AND NOT startsWith(model, 'mcp/')",
+        RequestKind::Embeddings => "api_type = 'embeddings'",
+        RequestKind::Rerank => "api_type = 'rerank'",
+        RequestKind::Image => "api_type IN ('image', 'video')",
+        RequestKind::Audio => "api_type IN ('tts', 'stt')",
+        RequestKind::Mcp => "startsWith(model, 'mcp/')",
+        RequestKind::Moderation => return Err(not_exported("moderation")),
+    })
+}
+
+fn not_exported(filter: &str) -> AdminError {
+    AdminError::bad_request(format!(
+        "The archive does not know which requests are `{filter}`. Search the recent requests, or clear this filter."
+    ))
+}
+
 #[derive(Default)]
 struct Conditions {
     sql: Vec<String>,
@@ -134,7 +165,13 @@ impl From<Line> for Archived {
         let money = |text: &str| Money::from_picodollars(text.parse().unwrap_or_default());
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
         let number = |at: usize| line.numbers[at].as_deref().and_then(|text| text.parse::<u64>().ok());
+        let api = if line.model.starts_with("mcp/") { "mcp" } else { "" };
         let request = RequestSummary {
+            kind: line.api_type.as_deref().filter(|api_type| !api_type.is_empty()).map(|api_type| RequestKind::of(api, api_type)),
+            user: given(RequestSummary::shortened(&line.user)),
+            cached: line.provider == RESPONSE_CACHE,
+            guardrail_actions: Vec::new(),
+            cause: None,
             created_ms: number(0).unwrap_or_default(),
             attempts: number(1).unwrap_or_default() as usize,
             first_token_ms: number(2).map(|micros| micros as f64 / 1e3),
@@ -170,7 +207,7 @@ fn failed(reason: &str) -> AdminError {
     )
 }
 
-const COLUMNS: &str = "id, region, model, endpoint, provider, key, organisation, workspace, app, streamed, ending, error_type, \
+const COLUMNS: &str = "id, region, model, endpoint, provider, key, organisation, workspace, app, user, COLUMNS('^api_type$'), streamed, ending, error_type, \
     [toString(created_ms), toString(attempts), toString(first_token_us), toString(prompt_tokens), \
     toString(completion_tokens), toString(charged_picodollars)] AS numbers, \
     arrayMap(item -> [item.unit, toString(item.quantity), toString(item.amount_picodollars)], line_items) AS items";

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use serde::Serialize;
 use serde_json::Value;
+use tidegate_identity::PersonId;
 use tidegate_ledger::{Money, PriceTable, Rate, UsageTotals};
 use tidegate_routing::{Endpoint, EndpointIndex, Snapshot};
 
@@ -20,6 +21,7 @@ pub struct Catalog {
     pub(crate) teams: Vec<Team>,
     pub(crate) issuers: Vec<IssuerInfo>,
     pub(crate) role_bindings: Vec<Binding>,
+    pub(crate) policies: Policies,
     /// In the order of the snapshot's endpoints.
     prices: Vec<Prices>,
     by_name: HashMap<Arc<str>, EndpointIndex>,
@@ -28,6 +30,8 @@ pub struct Catalog {
 /// An entry of `issuers`, as far as it identifies people.
 #[derive(Debug, Clone, Default)]
 pub struct IssuerInfo {
+    /// Its name in `issuers`, and in the usage of its tokens.
+    pub name: String,
     /// The value of `iss`.
     pub issuer: String,
     /// The claim that identifies a person.
@@ -38,8 +42,19 @@ pub struct IssuerInfo {
     pub mappings: Vec<Vec<(String, String)>>,
 }
 
+/// The guardrails, classes and alerts of the mesh.
+#[derive(Debug, Clone, Default)]
+pub struct Policies {
+    /// The name of each guardrail, and what it does.
+    pub guardrails: Vec<(String, String)>,
+    /// The name of each class, and its models.
+    pub classes: Vec<(String, Vec<String>)>,
+    /// The webhooks that get the alerts of all teams.
+    pub alerts: Vec<String>,
+}
+
 /// What routing does not know of a model.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ModelInfo {
     /// `author/name`.
     pub slug: String,
@@ -53,6 +68,10 @@ pub struct ModelInfo {
     pub market: Market,
     /// The country of its author's headquarters.
     pub country: Option<String>,
+    /// Its `output_modalities`.
+    pub outputs: Vec<String>,
+    /// For an unlisted model, the lowest price of each unit other than tokens.
+    pub unit_prices: BTreeMap<String, Rate>,
 }
 
 /// An organisation, or a workspace in it.
@@ -64,6 +83,9 @@ pub struct Team {
     pub workspace: Option<String>,
     /// Its own limits, as the list of a configuration file. Prepaid credits are a `spend_total`.
     pub limits: Value,
+    /// The webhooks that get its alerts, and those of its workspaces and keys.
+    #[serde(skip)]
+    pub alerts: Vec<String>,
 }
 
 impl Catalog {
@@ -77,6 +99,7 @@ impl Catalog {
             teams,
             issuers: Vec::new(),
             role_bindings: Vec::new(),
+            policies: Policies::default(),
             prices,
             by_name,
         }
@@ -92,6 +115,22 @@ impl Catalog {
     #[must_use]
     pub fn with_role_bindings(self, role_bindings: Vec<Binding>) -> Self {
         Self { role_bindings, ..self }
+    }
+
+    /// With what applies to requests.
+    #[must_use]
+    pub fn with_policies(self, policies: Policies) -> Self {
+        Self { policies, ..self }
+    }
+
+    /// Whether the model stands for an MCP server.
+    pub(crate) fn is_tool_server(&self, model: &str) -> bool {
+        self.models.get(model).is_some_and(|model| model.outputs.iter().any(|output| output == "tools"))
+    }
+
+    /// The ids under which usage and requests have the tokens of a person.
+    pub(crate) fn token_ids(&self, person: &PersonId) -> impl Iterator<Item = String> {
+        self.issuers.iter().filter(|issuer| person.is_at(&issuer.issuer)).map(|issuer| person.usage_key(&issuer.name))
     }
 
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tidegate_admin::read::RegionProgress;
+use tidegate_admin::read::{Detour, FailureList, RegionProgress};
 use tidegate_admin::{AdminError, PREFIX, Principal, Result, Role as AdminRole};
 use tidegate_ledger::{Period, UnixMillis};
 
@@ -150,6 +150,24 @@ impl<'a> Context<'a> {
         self.data.uptime(span, catalog, &self.region_names(), self.now_ms)
     }
 
+    /// What the clients of the scope got lately. The page says which edges it lacks.
+    pub(crate) async fn recent(&self) -> Arc<FailureList> {
+        let list = self.optional("What clients got", self.data.failures(self.scope.failure_query()).await).unwrap_or_default();
+        if !list.missing.is_empty() {
+            self.lacks(format!("No response from {}. Requests that fail there are missing.", crate::format::list(&list.missing, 5)));
+        }
+        list
+    }
+
+    /// Oldest first. They count the requests of all organisations, so other scopes get none.
+    pub(crate) fn detours(&self, since_ms: u64, recent: &FailureList) -> Vec<Detour> {
+        match &self.app.failure_log {
+            _ if !self.scope.is_mesh() => Vec::new(),
+            Some(log) => log.detours(since_ms - since_ms % 60_000, &recent.detours),
+            None => recent.detours.clone(),
+        }
+    }
+
     /// The names of keys by id. Without them, a page shows the ids.
     pub(crate) async fn key_names(&self, ids: BTreeSet<String>) -> BTreeMap<String, String> {
         self.optional("Usage", self.data.source.key_names(ids).await).unwrap_or_default()
@@ -210,7 +228,12 @@ impl<'a> Context<'a> {
         self.call_with(&[role], request, body).await
     }
 
-    async fn call_with<T: DeserializeOwned>(&self, roles: &[AdminRole], request: http::request::Builder, body: Bytes) -> Result<T> {
+    pub(crate) async fn call_with<T: DeserializeOwned>(
+        &self,
+        roles: &[AdminRole],
+        request: http::request::Builder,
+        body: Bytes,
+    ) -> Result<T> {
         let read_only = "This edge is configured by its file, so the console is read-only. Edit the file; the edge reloads it.";
         let admin = self.data.source.admin().ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "read_only", read_only))?;
         let request = request.body(body).map_err(|error| AdminError::bad_request(error.to_string()))?;
@@ -237,8 +260,15 @@ impl<'a> Context<'a> {
             }
             (Format::Csv, Some(csv)) => {
                 let name = self.path.split('/').nth(1).unwrap_or_default();
-                let file = format!("attachment; filename=\"tidegate-{name}{}.csv\"", if self.data.is_demo() { "-demo" } else { "" });
-                ([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv(data)).into_response()
+                let (text, missing) = (csv(data), self.missing.lock().first().cloned());
+                // A file cannot say what it lacks, and one without rows would look like no data.
+                match missing {
+                    Some(missing) if text.lines().count() < 2 => return Err(AdminError::unavailable("incomplete", missing)),
+                    _ => {
+                        let marks = [(self.data.is_demo(), "-demo"), (missing.is_some(), "-incomplete")];
+                        download(&marks.iter().filter(|(is, _)| *is).fold(name.to_owned(), |name, (_, mark)| name + mark), text)
+                    }
+                }
             }
             (Format::Csv, None) => return Err(AdminError::bad_request("This page has no CSV form. Use `format=json`.")),
         })
@@ -256,6 +286,12 @@ impl<'a> Context<'a> {
         let page = Page { title: title_of(&error).to_owned(), body: layout::problem(self, &error), ..Page::default() };
         (error.status, self.show(&page)).into_response()
     }
+}
+
+/// A CSV file. `name` must need no escaping in a header.
+pub(crate) fn download(name: &str, csv: String) -> Response {
+    let file = format!("attachment; filename=\"tidegate-{name}.csv\"");
+    ([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv).into_response()
 }
 
 /// `None` for a workspace that does not exist.

@@ -10,6 +10,8 @@
 //! | `context` | one request: its parameters, its viewer, links, and the response as HTML, JSON or CSV |
 //! | `access`, `session`, `oidc`, `people` | roles and scopes; sealed cookies; OpenID Connect; what is stored of a sign-in |
 //! | `data` | the source, with caches and the demo history |
+//! | `failure_log`, `archive` | failed requests of the last week on this node's disk; all requests in ClickHouse |
+//! | `form` | the fields of a form from a resource's schema, and the resource from a submitted form |
 //! | `market`, `uptime` | pure figures: rankings, the price index, alternatives; uptime bars and incidents |
 //! | `ui` | charts, number formats and other components |
 
@@ -25,6 +27,8 @@ mod context;
 pub mod csv;
 mod data;
 pub mod demo;
+mod failure_log;
+mod form;
 pub mod market;
 mod oidc;
 mod pages;
@@ -41,7 +45,7 @@ mod ui;
 mod uptime;
 
 pub use access::{Binding, Role};
-pub use catalog::{Catalog, IssuerInfo, ModelInfo, PriceHistory, Prices, Team};
+pub use catalog::{Catalog, IssuerInfo, ModelInfo, Policies, PriceHistory, Prices, Team};
 pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, SigningAlgorithm};
 pub use recorder::UptimeRecorder;
 pub use server::{Console, StartError};

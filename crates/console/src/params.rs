@@ -14,11 +14,16 @@ pub(crate) struct Params(Vec<(String, String)>);
 impl Params {
     pub(crate) fn parse(text: &[u8]) -> Self {
         let pairs = form_urlencoded::parse(text).map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
-        Self(pairs.filter(|(_, value)| !value.is_empty()).collect())
+        Self(pairs.collect())
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+        self.iter().find(|(own, _)| *own == name).map(|(_, value)| value)
+    }
+
+    /// Whether the form has this field, be it empty.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|(own, _)| own == name)
     }
 
     pub(crate) fn text(&self, name: &str) -> Option<String> {
@@ -30,6 +35,11 @@ impl Params {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.fields().filter(|(_, value)| !value.is_empty())
+    }
+
+    /// Empty ones too.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 

@@ -14,7 +14,8 @@ use crate::access::Right;
 use crate::app::App;
 use crate::context::{Context, Format, Visit, forbidden};
 use crate::pages::{
-    budgets, changes, cluster, health, keys, models, overview, people, playground, rankings, requests, setup, sign_in, status, teams, usage,
+    budgets, changes, cluster, health, keys, models, overview, people, playground, policies, rankings, requests, settings, setup, sign_in,
+    statement, status, teams, usage,
 };
 use crate::params::{Link, Params};
 use crate::ui::assets;
@@ -61,9 +62,13 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/models" Read => models::page;
     GET "/models/{*slug}" Read => models::detail::page;
     GET "/compare" Read => models::compare::page;
+    GET "/media" Read => models::media::page;
+    GET "/policies" Read => policies::page;
     GET "/rankings" Read => rankings::page;
     GET "/playground" Read => playground::page;
     GET "/usage" Read => usage::page;
+    GET "/statement" Read => statement::page;
+    GET "/statement/focus" Read => statement::focus::download;
     GET "/budgets" Read => budgets::page;
     GET "/keys" Details => keys::page;
     POST "/keys" ChangeKeys => keys::changes::create;
@@ -80,6 +85,14 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/setup" Operate => setup::page;
     POST "/setup/provider" Operate => setup::add_provider;
     POST "/setup/key" Operate => setup::create_key;
+    GET "/settings" ReadMesh => settings::index;
+    GET "/settings/{section}" ReadMesh => settings::list::page;
+    GET "/settings/{section}/edit" ReadMesh => settings::editor::page;
+    POST "/settings/{section}/plan" Operate => settings::changes::plan;
+    POST "/settings/{section}/apply" Operate => settings::changes::apply;
+    POST "/settings/{section}/try" Operate => settings::trial::run;
+    POST "/settings/{section}/test" Operate => settings::credentials::test;
+    POST "/settings/{section}/secret" ChangeSecrets => settings::credentials::replace;
     GET "/cluster" ReadMesh => cluster::page;
     POST "/rollouts/{revision}/revert" Operate => cluster::revert;
     GET "/changes" ReadMesh => changes::page;
@@ -165,4 +178,4 @@ async fn asset(visit: &Visit) -> Result<Response> {
     Ok(([("content-type", asset.content_type), ("cache-control", caching)], asset.text).into_response())
 }
 
-const LARGEST_FORM: usize = 64 << 10;
+const LARGEST_FORM: usize = 256 << 10;

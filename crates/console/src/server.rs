@@ -27,14 +27,15 @@ use tokio_rustls::rustls::ServerConfig;
 use crate::app::App;
 use crate::config::{ConsoleConfig, PublicUrl};
 use crate::pages::rankings;
-use crate::routes;
 use crate::source::Source;
 use crate::ui::assets::POLICY;
+use crate::{failure_log, routes};
 
 /// A running console. Dropping it stops it at once.
 pub struct Console {
     url: PublicUrl,
     address: SocketAddr,
+    app: Arc<App>,
     tasks: Tasks,
     runtime: Option<Runtime>,
 }
@@ -74,7 +75,7 @@ impl Console {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).thread_name("tidegate-console").enable_all().build()?;
         let handle = runtime.handle().clone();
-        let console = Self { url, address, tasks: tasks.clone(), runtime: Some(runtime) };
+        let console = Self { url, address, app: Arc::clone(&app), tasks: tasks.clone(), runtime: Some(runtime) };
         let _inside = handle.enter();
         let plain = PlainListener::new(listen::into_tokio(listener)?);
         let listener: Arc<dyn Accept> = match tls {
@@ -82,6 +83,7 @@ impl Console {
             None => Arc::new(plain),
         };
         tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, Limits::CONSOLE, tasks.clone()));
+        tasks.spawn("console-failure-log", follow_failures(Arc::clone(&app), tasks.clone()));
         tasks.spawn("console-warm-up", warm_up(app, tasks.clone()));
         Ok(console)
     }
@@ -94,6 +96,14 @@ impl Console {
     /// The address that was bound.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Stores the newest failed requests. Call it before an edge of this process stops, because it has them only in memory.
+    pub async fn store_failures(&self) {
+        let Some(log) = &self.app.failure_log else { return };
+        if let Ok(Err(error)) = tokio::time::timeout(Duration::from_secs(1), failure_log::catch_up(&self.app, log)).await {
+            tracing::warn!(%error, "cannot store failed requests");
+        }
     }
 
     /// Lets running requests end, and stops.
@@ -130,6 +140,15 @@ async fn warm_up(app: Arc<App>, tasks: Tasks) {
     tokio::select! {
         () = tasks.shutdown().requested() => {}
         () = forever => {}
+    }
+}
+
+async fn follow_failures(app: Arc<App>, tasks: Tasks) {
+    let Some(log) = app.failure_log.clone() else { return };
+    // Dropping either branch is safe: files are written on another thread, which goes on.
+    tokio::select! {
+        () = tasks.shutdown().requested() => {}
+        () = failure_log::follow(&app, &log) => {}
     }
 }
 

@@ -71,6 +71,8 @@ pub(crate) enum Purpose {
     Session,
     SignIn,
     Link,
+    /// A change between its review and its confirmation.
+    Plan,
 }
 
 impl Purpose {
@@ -79,6 +81,7 @@ impl Purpose {
             Purpose::Session => "session",
             Purpose::SignIn => "sign-in",
             Purpose::Link => "link",
+            Purpose::Plan => "plan",
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
+use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -9,7 +10,8 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
-    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, RegionProgress, RequestList, RequestQuery, UptimeSlot, UsageQuery,
+    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, RegionProgress, RequestList, RequestQuery,
+    UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::PersonId;
@@ -47,6 +49,14 @@ pub trait Source: Send + Sync + 'static {
     async fn failures(&self, query: FailureQuery) -> Result<FailureList>;
     /// Spend limits and their use.
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList>;
+    /// Every limit that applies to the keys with these ids.
+    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList>;
+    /// What guardrails, classes and MCP servers have done since the edges started.
+    async fn activity(&self) -> Activity;
+    /// The newest failed requests of the edges that respond, with only what may be stored.
+    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation>;
+    /// A directory of this process that survives its restarts.
+    fn directory(&self) -> Option<&Path>;
 
     /// Visits the keys after an id, in the order of their ids.
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>);

@@ -248,7 +248,7 @@ async fn an_invalid_parameter_is_an_error_that_names_it() {
         ("/usage?scope=all", "scope"),
         ("/health?range=2h", "range"),
         ("/models?page=x", "page"),
-        ("/requests?from=2026-11-01", "from"),
+        ("/requests?from=2026-11-01T25:00", "from"),
     ] {
         let reply = console.get(&cookie, &format!("{path}&format=json")).await;
         assert_eq!(reply.status, 400, "{path}");

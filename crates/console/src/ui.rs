@@ -99,6 +99,18 @@ pub(crate) fn change_form(action: &Link, fields: Markup, button: Markup) -> Mark
     }
 }
 
+/// A [`change_form`] that fits into a row: a reason and a button. `label` names the reason's field for screen readers.
+pub(crate) fn inline_form(action: &Link, hidden: &[(&str, &str)], label: &str, button: Markup) -> Markup {
+    html! {
+        form.inline method="post" action=(action) {
+            input type="hidden" name="nonce" value=(random_id());
+            @for (name, value) in hidden { input type="hidden" name=(name) value=(value); }
+            input name="reason" required maxlength="200" size="12" placeholder="Reason" aria-label=(label);
+            (button)
+        }
+    }
+}
+
 /// A state, told by shape and text as well as color. `class` is `ok`, `warn`, `bad`, `off` or `none`.
 pub(crate) fn state(class: &str, label: &str) -> Markup {
     html! { span class={ "state " (class) } { (label) } }

@@ -80,7 +80,7 @@ pub(crate) struct Series {
 }
 
 /// Consecutive minutes or hours with downtime, or with slowness and no downtime.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Outage {
     pub(crate) start_ms: u64,
     pub(crate) end_ms: u64,

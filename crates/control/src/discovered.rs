@@ -61,8 +61,11 @@ impl Discovered {
 
     /// Asks edges while a provider has a `server` section. Ends with `stop`.
     pub(crate) async fn follow(self, edges: Edges, published: Published, stop: Shutdown) {
-        let request =
-            QueryEdgesRequest { json: serde_json::to_vec(&EdgeQuery::Discovered).unwrap_or_default().into(), one_per_region: true };
+        let request = QueryEdgesRequest {
+            json: serde_json::to_vec(&EdgeQuery::Discovered).unwrap_or_default().into(),
+            one_per_region: true,
+            extra_seconds: 0,
+        };
         let follow = async {
             let (mut revision, mut has_servers) = (0, false);
             loop {

@@ -49,6 +49,7 @@ pub use owners::{organisation_in, organisation_of};
 pub use prices::{PRICE_CHANGES_KEPT, Prices};
 pub use requests::REQUESTS_KEPT;
 pub use resources::{BODY_BYTES, ResourceSet};
+pub(crate) use rollouts::is_risky;
 pub use rollouts::{ROLLOUTS_KEPT, Rollouts};
 pub use sections::{FORMAT, SectionError};
 

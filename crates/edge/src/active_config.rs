@@ -13,3 +13,4 @@ pub(crate) mod rules;
 mod sample;
 pub(crate) mod services;
 pub(crate) mod state;
+pub(crate) mod tags;

@@ -4,7 +4,7 @@ mod live;
 
 use std::sync::Arc;
 
-use tidegate_routing::ModelIndex;
+use tidegate_routing::{ModelIndex, Preferences};
 use tidegate_wire::{Api, InPath, PaidOptions};
 
 use crate::active_config::auth::Caller;
@@ -38,6 +38,28 @@ pub(crate) struct RequestContext {
     pub(crate) request_bytes: usize,
     /// A probe of the edge itself: no caller waits for the response.
     pub(crate) is_probe: bool,
+    pub(crate) retention: Retention,
+}
+
+/// Where a provider's error message about a request may be kept. It can quote the prompt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retention {
+    Anywhere,
+    /// The request is bound to a region, and control nodes may be in another.
+    OnThisEdge,
+    /// Zero data retention.
+    Nowhere,
+}
+
+impl Retention {
+    #[inline]
+    pub(crate) fn of(preferences: &Preferences) -> Self {
+        match (preferences.zdr, preferences.data_regions.is_empty()) {
+            (true, _) => Self::Nowhere,
+            (false, false) => Self::OnThisEdge,
+            (false, true) => Self::Anywhere,
+        }
+    }
 }
 
 /// What is known of a request before its body is read.

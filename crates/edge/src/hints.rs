@@ -3,6 +3,7 @@
 //! Looking a dozen optional names up, one by one, costs more than walking over the handful of headers that a request has.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderValue;
@@ -31,6 +32,10 @@ pub(crate) struct Hints {
     pub(crate) referer: Option<String>,
     pub(crate) title: Option<String>,
     pub(crate) user_agent: Option<String>,
+    /// `x-tidegate-tags`, as it was sent.
+    pub(crate) sent_tags: Option<Box<str>>,
+    /// All cost tags of the request, once its key is known.
+    pub(crate) tags: Option<Arc<str>>,
 }
 
 /// OpenRouter's headers for the response cache, as they were sent.
@@ -66,6 +71,12 @@ impl Hints {
         self.anthropic_beta = joined.ok().or(self.anthropic_beta.take());
     }
 
+    /// Repeated headers are one list.
+    #[cold]
+    fn add_tags(&mut self, tags: &[u8]) {
+        self.sent_tags = Some(format!("{},{}", self.sent_tags.as_deref().unwrap_or_default(), String::from_utf8_lossy(tags)).into());
+    }
+
     fn take(&mut self, name: &[u8], value: &[u8]) {
         match name {
             b"user-agent" => self.user_agent = bounded(value),
@@ -74,6 +85,7 @@ impl Hints {
                 self.metadata_field = self.metadata_field.or(Some("openrouter_metadata"));
             }
             b"x-tidegate-ratelimit" if enabled(value) => self.limit_headers = true,
+            b"x-tidegate-tags" => self.add_tags(value),
             b"x-openrouter-cache" => self.cache.get_or_insert_default().wanted = bounded(value),
             b"x-openrouter-cache-ttl" => self.cache.get_or_insert_default().ttl = bounded(value),
             b"x-openrouter-cache-clear" => self.cache.get_or_insert_default().clear = bounded(value),

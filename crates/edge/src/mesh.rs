@@ -6,4 +6,5 @@ pub(crate) mod probing;
 mod region;
 pub(crate) mod restored;
 pub(crate) mod shares;
+pub(crate) mod spend_alerts;
 pub(crate) mod usage;

@@ -13,7 +13,9 @@ use std::time::Duration;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, core::Collector,
 };
+use tidegate_admin::read::{Activity, FindingKind, PolicyEvent};
 use tidegate_guardrails::Finding;
+use tidegate_ledger::SERVER_ERROR_TYPES;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::{Api, Dialect, ToolVerdict};
 
@@ -244,36 +246,38 @@ impl Metrics {
         self.unroutable.inc();
     }
 
-    /// Finished requests so far, and those of them that failed by no fault of the caller: 5xx, streams that broke off, and [what cannot be
-    /// routed](Self::unroutable). Reads every series, so it must not be called while a request is served.
+    /// Finished requests so far, and those of them that count against availability. It must not be called while a request is served.
     pub(crate) fn outcomes(&self) -> (u64, u64) {
-        let (mut all, mut failed) = (0, self.unroutable.get());
-        for metric in self.requests.collect().iter().flat_map(prometheus::proto::MetricFamily::get_metric) {
-            // Counts of requests are far below 2^53.
-            let count = metric.get_counter().get_value() as u64;
-            all += count;
-            let value = |name: &str| metric.get_label().iter().find(|label| label.name() == name).map_or("", |label| label.value());
-            let broke_off = value("status") == "200" && !value("error_type").is_empty();
-            if value("status").starts_with('5') || broke_off {
-                failed += count;
-            }
-        }
-        (all, failed)
+        let counts = self.request_counts();
+        (counts.all, counts.failed)
     }
 
     /// Reads every series, so it must not be called while a request is served.
     pub(crate) fn request_counts(&self) -> RequestCounts {
-        let mut counts = RequestCounts::default();
-        for metric in self.requests.collect().iter().flat_map(prometheus::proto::MetricFamily::get_metric) {
-            let count = metric.get_counter().get_value() as u64;
+        let mut counts =
+            RequestCounts { failed: self.unroutable.get(), first_token: self.served.first_tokens(), ..RequestCounts::default() };
+        for ([model, status, error_type], count) in series(&self.requests, ["model", "status", "error_type"]) {
             counts.all += count;
-            let value = |name: &str| metric.get_label().iter().find(|label| label.name() == name).map_or("", |label| label.value());
+            counts.failed += if status.starts_with('5') || SERVER_ERROR_TYPES.contains(&error_type.as_str()) { count } else { 0 };
             // Requests without a model, such as those for the list of models, say nothing about failures without one.
-            if count > 0 && value("error_type").is_empty() && !value("model").is_empty() {
-                *counts.served.entry(value("model").to_owned()).or_default() += count;
+            if error_type.is_empty() && !model.is_empty() {
+                *counts.served.entry(model).or_default() += count;
             }
         }
         counts
+    }
+
+    /// What guardrails and other policies have done since the start.
+    pub(crate) fn activity(&self) -> Activity {
+        let finding = |([guardrail, detector, action, direction], count): ([String; 4], u64)| {
+            (FindingKind { guardrail, detector, action, direction }, count)
+        };
+        let event = |([feature, name, result], count): ([String; 3], u64)| (PolicyEvent { feature, name, result }, count);
+        Activity {
+            findings: series(&self.findings, ["guardrail", "detector", "action", "direction"]).into_iter().map(finding).collect(),
+            events: series(&self.policies, ["feature", "name", "result"]).into_iter().map(event).collect(),
+            ..Activity::default()
+        }
     }
 
     /// Counts a probe of a provider's host.
@@ -349,6 +353,10 @@ impl Metrics {
 #[derive(Default)]
 pub(crate) struct RequestCounts {
     pub(crate) all: u64,
+    /// 5xx, streams that broke off, and [what cannot be routed](Metrics::unroutable).
+    pub(crate) failed: u64,
+    /// Responses by the buckets of [`first_token_bounds_ms`].
+    pub(crate) first_token: Vec<u64>,
     /// Those without an error, by model.
     pub(crate) served: HashMap<String, u64>,
 }
@@ -397,6 +405,21 @@ impl EndpointMetrics {
 pub(crate) struct ModelMetrics {
     /// One counter for each API, made when it is first needed.
     responses: [OnceLock<IntCounter>; Api::COUNT],
+}
+
+pub(crate) fn first_token_bounds_ms() -> Vec<u64> {
+    LONG.iter().map(|seconds| (seconds * 1e3).round() as u64).collect()
+}
+
+/// The values of these labels in each series that is not 0, with its count.
+fn series<const N: usize>(counters: &IntCounterVec, labels: [&str; N]) -> Vec<([String; N], u64)> {
+    let one = |metric: &prometheus::proto::Metric| {
+        // Counts are far below 2^53.
+        let count = metric.get_counter().get_value() as u64;
+        let value = |name: &str| metric.get_label().iter().find(|label| label.name() == name).map_or("", |label| label.value()).to_owned();
+        (count > 0).then(|| (labels.map(value), count))
+    };
+    counters.collect().iter().flat_map(prometheus::proto::MetricFamily::get_metric).filter_map(one).collect()
 }
 
 fn register<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> prometheus::Result<C> {

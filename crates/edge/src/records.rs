@@ -2,6 +2,8 @@
 
 pub(crate) mod access_log;
 pub(crate) mod content;
+pub(crate) mod detours;
+pub(crate) mod errors;
 pub(crate) mod failures;
 pub(crate) mod finished;
 pub(crate) mod generations;
@@ -9,3 +11,4 @@ pub(crate) mod missed;
 pub(crate) mod notes;
 pub(crate) mod rejections;
 pub(crate) mod times;
+pub(crate) mod tools;

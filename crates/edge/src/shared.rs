@@ -26,17 +26,21 @@ use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
+use crate::records::detours::Detours;
+use crate::records::errors::Errors;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
 use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
+use crate::records::tools::Tools;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
 use crate::storage::{Evictions, Kind, Name, Owner, Storage};
+pub(crate) use failures::Failed;
 
 /// One per edge process.
 pub(crate) struct Shared {
@@ -68,6 +72,9 @@ pub(crate) struct Shared {
     pub(crate) generations: Arc<Generations>,
     pub(crate) rejections: Rejections,
     pub(crate) failures: Failures,
+    pub(crate) errors: Errors,
+    pub(crate) detours: Detours,
+    pub(crate) tools: Tools,
     /// What policies did to recent requests.
     pub(crate) notes: Notes,
     /// Cached and stored responses.

@@ -24,6 +24,7 @@ pub struct Beginning<'a> {
     pub app_title: &'a str,
     pub http_referer: &'a str,
     pub api: &'a str,
+    pub tags: &'a str,
 }
 
 /// A generation that has ended, as chunks that lie elsewhere.
@@ -53,8 +54,6 @@ pub struct Record<'a> {
     pub user_agent: Option<&'a str>,
     pub external_user: Option<&'a str>,
     pub preset_id: Option<&'a str>,
-    /// Empty when all went well.
-    pub error_type: &'a str,
     pub attempts: SmallVec<[Attempt<'a>; 2]>,
 }
 
@@ -87,6 +86,7 @@ pub fn begun(beginning: &Beginning<'_>, out: &mut Vec<u8>) {
         text(out, 10, beginning.app_title);
         text(out, 11, beginning.http_referer);
         text(out, 12, beginning.api);
+        text(out, 13, beginning.tags);
     });
 }
 
@@ -129,7 +129,7 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
         text(out, 33, addend.key);
         some_text(out, 34, addend.organisation.map(AsRef::as_ref));
         some_text(out, 35, addend.workspace.map(AsRef::as_ref));
-        text(out, 36, record.error_type);
+        text(out, 36, addend.error_type);
         for one in &record.attempts {
             message::<2>(out, 38, |out| attempt(out, one));
         }
@@ -145,6 +145,7 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
             }
             flag(out, 44, itemization.cost_mismatch);
         }
+        text(out, 45, addend.tags);
     });
 }
 

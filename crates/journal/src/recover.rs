@@ -179,6 +179,7 @@ pub fn record_of(begun: &Begun, delivered: Option<&Delivered>) -> Generation {
         organisation: text(&begun.organisation),
         workspace: text(&begun.workspace),
         error_type: "server".into(),
+        tags: begun.tags.clone(),
         recovered: true,
         attempts: Vec::new(),
     }

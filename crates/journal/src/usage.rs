@@ -39,6 +39,7 @@ pub enum Import {
 /// What control nodes have not acknowledged yet.
 pub struct Unsent {
     is_wanted: Box<dyn Fn() -> bool + Send + Sync>,
+    reports_line_items: Box<dyn Fn() -> bool + Send + Sync>,
     /// Of the journal. Without one, everything is in memory.
     directory: Option<PathBuf>,
     /// Names this process in its batches.
@@ -58,6 +59,8 @@ struct State {
     phase: Phase,
     /// Not sealed yet.
     open: Increments,
+    /// Counts that the collector has yet to put into `open`, which only it may change.
+    added: Vec<(Facets, u64, UsageTotals)>,
     /// The rows of the newest batches, by their sequence.
     recent: VecDeque<(u64, Vec<Row>)>,
     queue: VecDeque<Queued>,
@@ -90,6 +93,7 @@ impl Unsent {
     pub fn new(directory: Option<PathBuf>, open: Increments, is_wanted: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self {
             is_wanted: Box::new(is_wanted),
+            reports_line_items: Box::new(|| false),
             directory,
             source: new_source(),
             is_unsettled: AtomicBool::new(false),
@@ -98,6 +102,20 @@ impl Unsent {
             state: Mutex::new(State { open, ..State::default() }),
             inbox: Mutex::default(),
             changed: Notify::new(),
+        }
+    }
+
+    /// Also reports the totals of line items, while `are_wanted` says so.
+    #[must_use]
+    pub fn with_line_items(self, are_wanted: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { reports_line_items: Box::new(are_wanted), ..self }
+    }
+
+    /// Adds counts that have no record to the next batch. A crash before that loses them.
+    pub fn add_counts(&self, facets: Facets, at_ms: u64, totals: UsageTotals) {
+        let mut state = self.state.lock();
+        if state.phase == Phase::Collecting && state.added.len() < MOST_ADDED {
+            state.added.push((facets, at_ms, totals));
         }
     }
 
@@ -237,6 +255,8 @@ pub fn one_upload<'a>(batches: impl Iterator<Item = &'a UsageBatch>) -> impl Ite
 pub const BATCH_ROWS: usize = 2_000;
 /// A control node stores this much in a fraction of a second.
 const UPLOAD_BYTES: usize = 256 << 10;
+/// While the collector waits for control nodes. About 25 MB.
+const MOST_ADDED: usize = 50_000;
 const UPLOAD_BATCHES: usize = 1_000;
 
 #[cfg(test)]

@@ -19,6 +19,9 @@ pub struct Charge {
     pub cache_discount: Money,
 }
 
+/// The error types that count against availability: those with a 5xx status. A stream that has begun has them in its last event.
+pub const SERVER_ERROR_TYPES: [&str; 5] = ["provider_overloaded", "provider_unavailable", "server", "timeout", "unmapped"];
+
 /// How a generation ended, as far as it matters for billing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ending {

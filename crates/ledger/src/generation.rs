@@ -12,6 +12,7 @@ pub use line::Line;
 pub use rfc3339::UnixMillis;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::charge::{Charge, Ending};
@@ -96,6 +97,8 @@ pub struct Generation {
     pub organisation: Option<Arc<str>>,
     /// Workspace of the key.
     pub workspace: Option<Arc<str>>,
+    /// Cost tags, in the form of [`crate::tags`].
+    pub tags: String,
     /// Error type that the caller got; empty if there was no error.
     pub error_type: Cow<'static, str>,
     /// Whether the record was restored after a crash, from what the journal had noted while the response was delivered.
@@ -153,6 +156,11 @@ impl Generation {
     /// The application that sent the request, from its attribution headers: its title, otherwise its address, otherwise nothing.
     pub fn app(&self) -> &str {
         self.app_title.as_deref().or(self.http_referer.as_deref()).unwrap_or_default()
+    }
+
+    /// The cost tags by name.
+    pub fn tags(&self) -> BTreeMap<&str, &str> {
+        crate::tags::pairs(&self.tags).collect()
     }
 }
 

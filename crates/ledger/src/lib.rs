@@ -30,11 +30,12 @@ mod option;
 mod price;
 mod retention_clock;
 mod rollup;
+pub mod tags;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod usage;
 
-pub use charge::{Charge, Ending};
+pub use charge::{Charge, Ending, SERVER_ERROR_TYPES};
 pub use decimal::DecimalText;
 pub use fee::{CallerCharge, Fee};
 pub use generation::{ApiType, AttemptRecord, Generation, Line, UnixMillis};
@@ -44,7 +45,7 @@ pub use option::{PriceOption, PriceOptions, PriceTime};
 pub use price::{PriceOverride, PriceTable, UtcWindow};
 pub use retention_clock::RetentionClock;
 pub use rollup::{
-    Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, PROBES_KEY, Period, RecentTotals, Retention, Rollups, Row,
-    RunningTotals, UsageTotals,
+    Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, ItemName, PROBES_KEY, Period, RESPONSE_CACHE, RecentTotals,
+    Retention, Rollups, Row, RunningTotals, UsageTotals,
 };
 pub use usage::{Metered, Usage};

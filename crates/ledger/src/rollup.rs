@@ -1,10 +1,11 @@
 //! Usage totals: hourly, daily and all-time.
 //!
 //! Adding is commutative and exact, so the sum over all records, all charges or any roll-up is the same number. Hours and days are in UTC. Callers
-//! can choose the name of an application, so the number of rows per period is limited: further applications count as `(other)`.
+//! choose the names of applications and the values of some tags, so the number of rows per period is limited: further ones count as `(other)`.
 
 mod addend;
 mod increments;
+mod items;
 mod running;
 mod totals;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 pub use addend::Addend;
 pub use increments::Increments;
+pub use items::ItemName;
 pub use running::{RecentTotals, RunningTotals};
 pub use totals::{FIRST_TOKEN_BOUNDS_MS, UsageTotals};
 
@@ -48,6 +50,10 @@ pub struct Facets {
     pub region: Arc<str>,
     /// The caller's end user. Only the separate totals of end users have one; see [`Increments`].
     pub user: Arc<str>,
+    /// Cost tags, in the form of [`crate::tags`].
+    pub tags: Arc<str>,
+    /// An [`ItemName`]. Only the separate totals of line items have one.
+    pub item: Arc<str>,
 }
 
 /// One name that totals can be grouped by.
@@ -71,6 +77,10 @@ pub enum Facet {
     Region,
     /// End user.
     User,
+    /// All cost tags together.
+    Tags,
+    /// Unit and rate of a line item.
+    Item,
 }
 
 /// How long totals are kept.
@@ -145,6 +155,8 @@ impl Facets {
             app: one.app.into(),
             region: Arc::clone(one.region),
             user: Arc::default(),
+            tags: if one.tags.is_empty() { Arc::default() } else { one.tags.into() },
+            item: Arc::default(),
         }
     }
 
@@ -158,10 +170,11 @@ impl Facets {
         }
     }
 
-    /// The same names with `(other)` as the application, or with none if there was none.
+    /// The same names with `(other)` in place of what clients have chosen: the application, and the values of request tags.
     pub fn of_other_app(&self) -> Self {
         let app = if self.app.is_empty() { Arc::clone(&self.app) } else { OTHER.into() };
-        Self { app, ..self.clone() }
+        let tags = crate::tags::with_request_values(&self.tags, OTHER).map_or_else(|| Arc::clone(&self.tags), Into::into);
+        Self { app, tags, ..self.clone() }
     }
 
     /// The value of one name.
@@ -176,6 +189,8 @@ impl Facets {
             Facet::App => &self.app,
             Facet::Region => &self.region,
             Facet::User => &self.user,
+            Facet::Tags => &self.tags,
+            Facet::Item => &self.item,
         }
     }
 
@@ -191,6 +206,8 @@ impl Facets {
             Facet::App => &mut self.app,
             Facet::Region => &mut self.region,
             Facet::User => &mut self.user,
+            Facet::Tags => &mut self.tags,
+            Facet::Item => &mut self.item,
         }
     }
 
@@ -205,8 +222,8 @@ impl Facets {
 }
 
 impl Facet {
-    /// Every name.
-    pub const ALL: [Facet; 9] = [
+    /// Every name that reports can be grouped by.
+    pub const ALL: [Facet; 10] = [
         Facet::Model,
         Facet::Provider,
         Facet::Endpoint,
@@ -216,6 +233,7 @@ impl Facet {
         Facet::App,
         Facet::Region,
         Facet::User,
+        Facet::Tags,
     ];
 
     /// The name in commands and responses.
@@ -230,6 +248,8 @@ impl Facet {
             Facet::App => "app",
             Facet::Region => "region",
             Facet::User => "user",
+            Facet::Tags => "tags",
+            Facet::Item => "item",
         }
     }
 
@@ -307,8 +327,8 @@ impl Rollups {
         self.put_all(Facets::of(one), one.created_ms, UsageTotals::of(one));
     }
 
-    /// Adds the totals of several generations with the same names and in the same hour.
-    fn put_all(&mut self, facets: Facets, created_ms: u64, totals: UsageTotals) {
+    /// Adds the totals of several requests with the same names and in the same hour.
+    pub fn put_all(&mut self, facets: Facets, created_ms: u64, totals: UsageTotals) {
         *self.totals.entry(facets.owner()).or_default() += totals;
         let (hour, day) = (Period::hour_of(created_ms).number(), Period::day_of(created_ms).number());
         put(self.hours.entry(hour).or_default(), facets.clone(), totals);
@@ -421,6 +441,8 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const MOST_ROWS: usize = 100_000;
 /// The key under which the gateway's own paid probes are counted.
 pub const PROBES_KEY: &str = "(probes)";
+/// The provider of a response from the response cache.
+pub const RESPONSE_CACHE: &str = "Response cache";
 /// The name for all applications or end users beyond their bound.
 const OTHER: &str = "(other)";
 

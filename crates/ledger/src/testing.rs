@@ -56,6 +56,7 @@ pub fn record() -> Generation {
         workspace: Some("ws".into()),
         error_type: "timeout".into(),
         recovered: true,
+        tags: "team=search".to_owned(),
         attempts: vec![AttemptRecord {
             number: 2,
             provider_name: "A".into(),

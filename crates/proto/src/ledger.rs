@@ -11,6 +11,7 @@ use thiserror::Error;
 use tidegate_ledger::{ApiType, AttemptRecord, Charge, Ending, Generation, Itemization, LineItem, Money, Rate, Usage};
 
 use crate::v1;
+pub use rollup::totals_in;
 
 /// Why a message is not a record.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -182,6 +183,7 @@ impl From<&Generation> for v1::GenerationRecord {
             reservation: Default::default(),
             attempt_reservation: Default::default(),
             api: record.api.to_string(),
+            tags: record.tags.clone(),
         }
     }
 }
@@ -240,6 +242,7 @@ impl TryFrom<v1::GenerationRecord> for Generation {
             organisation: shared(record.organisation),
             workspace: shared(record.workspace),
             error_type: record.error_type.into(),
+            tags: record.tags,
             recovered: record.recovered,
             attempts: record.attempts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })

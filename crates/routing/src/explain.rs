@@ -3,12 +3,14 @@
 
 mod named;
 mod render;
+mod summary;
 
 use smallvec::SmallVec;
 
+pub use self::summary::{Candidate, Summary};
 use crate::plan::decide::{Scene, decide};
 use crate::record::{Considered, Decision};
-use crate::{EndpointIndex, ProviderIndex, Settings, Snapshot};
+use crate::{BlockReason, EndpointIndex, Gate, ProviderIndex, Settings, Snapshot};
 
 impl Decision {
     /// Makes every choice again from what was recorded, and returns the endpoint of each choice, in order. They are the recorded ones unless the
@@ -53,6 +55,30 @@ impl Decision {
     /// The record as JSON with names instead of indices, for other programs.
     pub fn named(&self, snapshot: &Snapshot) -> serde_json::Value {
         named::named(self, snapshot)
+    }
+
+    /// A sentence and a table, for people who do not know the router.
+    pub fn summary(&self, snapshot: &Snapshot) -> Summary {
+        summary::summary(self, snapshot)
+    }
+
+    /// The endpoints that the first choice could have taken, had they not been ejected or blocked. Each with whether a rate limit was the cause.
+    #[inline]
+    pub fn passed_over(&self) -> impl Iterator<Item = (EndpointIndex, bool)> {
+        let first = self.attempts.first();
+        let considered = first.map_or(&[][..], |choice| choice.considered(self));
+        let is_outranked = move |one: &Considered| {
+            let chosen = first.and_then(|choice| choice.chosen);
+            considered.iter().any(|other| chosen.is_some_and(|chosen| chosen.endpoint == other.endpoint) && other.rank < one.rank)
+        };
+        let out =
+            considered.iter().filter(move |one| (one.gate.is_ejected() || matches!(one.gate, Gate::Blocked { .. })) && !is_outranked(one));
+        out.map(|one| (one.endpoint, matches!(one.gate, Gate::Blocked { reason: BlockReason::RateLimited, .. })))
+    }
+
+    /// What the request was expected to cost at an endpoint that was considered, in pico-dollars.
+    pub fn price_at(&self, endpoint: EndpointIndex) -> Option<f64> {
+        self.considered.iter().find(|one| one.endpoint == endpoint).map(|one| one.price)
     }
 
     /// Text for people: what was excluded and why, what each choice weighed, and how it went.

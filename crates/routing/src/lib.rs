@@ -69,6 +69,7 @@ mod thompson;
 mod weight;
 
 pub use endpoint::{DataPolicy, Endpoint, EndpointSpec, Tier};
+pub use explain::{Candidate, Summary};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{

@@ -4,6 +4,7 @@
 
 mod de;
 pub(crate) mod duration;
+pub mod emit;
 mod escape;
 pub mod json;
 mod mapping;

@@ -135,7 +135,7 @@ impl Validator<'_> {
             keys: self.keys(&file.keys, &names, root.get("keys")),
             presets: self.presets(&file.presets, root.get("presets")),
             policies: self.policies(file, services, &names, root),
-            issuers: self.issuers(&file.issuers, &names, root.get("issuers")),
+            issuers: self.issuers(&file.issuers, &file.workspaces, &names, root.get("issuers")),
             defaults: file.defaults.clone(),
             settings: file.routing.clone(),
             keys_pepper,

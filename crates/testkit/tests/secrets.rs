@@ -147,6 +147,8 @@ async fn look_at_generation(mesh: &Mesh, key: &str, id: &str) {
     assert_eq!(explained.status, 200);
     let mut explained = explained.json();
     explained["generation"] = without_attribution(explained["generation"].clone());
+    // The summary repeats the record's end user, for the search by person.
+    explained["request"]["user"].take();
     // The application's title is a part of the record, for rankings by app.
     clean("an explanation", &explained.to_string().replace(r#""app":"canary-title""#, ""));
 }

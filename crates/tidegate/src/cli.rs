@@ -449,6 +449,8 @@ pub(crate) enum UsageFacet {
     App,
     /// Region of the edge.
     Region,
+    /// Cost tags, all of a request together.
+    Tags,
     /// End user, where edges have `ledger.end_users`.
     User,
 }

@@ -11,11 +11,11 @@ use base64::Engine;
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Token};
 use tidegate_console::market::{Market, author_of};
-use tidegate_console::{Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, ModelInfo, Prices, Source, Team, demo};
+use tidegate_console::{Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, ModelInfo, Policies, Prices, Source, Team, demo};
 use tidegate_edge::auth::OwnerPolicy;
 use tidegate_edge::auth::Restrictions;
 use tidegate_edge::config::{IssuerConfig, MeshConfig};
-use tidegate_ledger::Money;
+use tidegate_ledger::{Money, Rate};
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
 use tidegate_routing::Preferences;
 
@@ -45,6 +45,12 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
     let snapshot = tidegate_edge::routing_snapshot(mesh).ok_or_else(invalid_configuration)?;
     let country = |author| countries.get(author).map(String::as_str).or_else(|| tidegate_catalog::country_of(author)).map(str::to_owned);
     let models = mesh.models.iter().map(|model| ModelInfo {
+        outputs: model.output_modalities.clone(),
+        unit_prices: if Market::of(&model.output_modalities) == Market::Unlisted {
+            unit_prices(mesh, &model.slug)
+        } else {
+            BTreeMap::new()
+        },
         slug: model.slug.clone(),
         name: model.name.clone(),
         description: model.description.clone(),
@@ -52,22 +58,46 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         market: Market::of(&model.output_modalities),
         country: country(author_of(&model.slug)),
     });
-    let organisations =
-        mesh.organisations.iter().map(|one| Team { organisation: one.name.clone(), workspace: None, limits: limits_json(&one.limits) });
+    let organisations = mesh.organisations.iter().map(|one| Team {
+        organisation: one.name.clone(),
+        workspace: None,
+        limits: limits_json(&one.limits),
+        alerts: one.rules.alerts.clone(),
+    });
     let workspaces = mesh.workspaces.iter().map(|one| Team {
         organisation: one.organisation.clone(),
         workspace: Some(one.name.clone()),
         limits: limits_json(&one.limits),
+        alerts: one.rules.alerts.clone(),
     });
     let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
     let issuers = mesh.issuers.iter().map(|one| IssuerInfo {
+        name: one.name.clone(),
         issuer: one.issuer.clone(),
         subject_claim: one.subject_claim.clone(),
         disabled_subjects: one.disabled_subjects.clone(),
         mappings: one.mappings.iter().map(|mapping| mapping.claims.clone()).collect(),
     });
     let catalog = Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect());
-    Ok(catalog.with_issuers(issuers.collect()).with_role_bindings(mesh.role_bindings.clone()))
+    let policies = Policies {
+        guardrails: mesh.policies.guardrails.iter().map(|one| (one.name.to_string(), one.action.as_str().to_owned())).collect(),
+        classes: mesh.policies.classes.clone(),
+        alerts: mesh.defaults.rules.alerts.clone(),
+    };
+    Ok(catalog.with_issuers(issuers.collect()).with_role_bindings(mesh.role_bindings.clone()).with_policies(policies))
+}
+
+/// The lowest price of each unit among a model's endpoints, after their discounts.
+fn unit_prices(mesh: &MeshConfig, model: &str) -> BTreeMap<String, Rate> {
+    let mut lowest = BTreeMap::<String, Rate>::new();
+    for prices in mesh.endpoints.iter().filter(|endpoint| endpoint.model == model).map(|endpoint| &endpoint.prices) {
+        let units = prices.units.iter().map(|(unit, rate)| (&**unit, *rate)).chain([("request", prices.request)]);
+        for (unit, rate) in units.filter(|(_, rate)| rate.picodollars() > 0) {
+            let paid = rate.times_ppm(1_000_000_u32.saturating_sub(prices.discount_ppm));
+            lowest.entry(unit.to_owned()).and_modify(|known| *known = paid.min(*known)).or_insert(paid);
+        }
+    }
+    lowest
 }
 
 /// The levels of policy above keys.
@@ -123,7 +153,10 @@ fn limits_json(limits: &[Limit]) -> Value {
             (name, amount),
             ("model", json!(limit.model.as_deref())),
             ("provider", json!(limit.provider.as_deref())),
+            ("per_user", json!(limit.per_user)),
             ("shadow", json!(limit.shadow)),
+            ("global", json!(limit.global)),
+            ("warn_at", json!(limit.warn_at)),
         ];
         fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false).collect::<Value>()
     };

@@ -14,7 +14,7 @@ groups:
         expr: |-
           sum by (region) (
             rate(tidegate_edge_requests_total{status=~"5.."}[5m])
-              or rate(tidegate_edge_requests_total{status="200", error_type!=""}[5m])
+              or rate(tidegate_edge_requests_total{status="200", error_type=~"provider_overloaded|provider_unavailable|server|timeout|unmapped"}[5m])
               or rate(tidegate_edge_unroutable_requests_total[5m])
           )
       - record: tidegate:failed_requests:ratio_rate5m

@@ -93,7 +93,7 @@ fn get(address: SocketAddr, path: &str, cookie: &str) -> Result<(String, usize)>
     Ok((String::from_utf8_lossy(&response[..end]).into_owned(), response.len() - end - 4))
 }
 
-const PAGES: [&str; 18] = [
+const PAGES: [&str; 23] = [
     "/",
     "/health",
     "/health?range=90d",
@@ -107,9 +107,14 @@ const PAGES: [&str; 18] = [
     "/usage?by=key",
     "/usage?days=365",
     "/usage?days=365&scope=organisation:org-1",
+    "/statement",
     "/budgets",
     "/requests",
     "/keys",
+    "/people",
+    "/policies",
+    "/settings/endpoints",
+    "/settings/providers/edit",
     "/cluster",
     "/changes",
 ];

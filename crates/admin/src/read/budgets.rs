@@ -29,7 +29,7 @@ impl BudgetQuery {
 }
 
 /// Who has a limit.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", content = "name", rename_all = "lowercase")]
 pub enum Owner {
     /// By name.
@@ -45,8 +45,30 @@ pub enum Owner {
 pub struct BudgetList {
     /// One for each limit and each place that counts it.
     pub budgets: Vec<Budget>,
+    /// For limits per user: the users with the highest spend, among those who were active within a day.
+    #[serde(default)]
+    pub users: Vec<Budget>,
+    /// Only where the limits of single keys were asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub rates: Vec<RateLimit>,
     /// Regions and control nodes that did not respond.
     pub missing: Vec<String>,
+}
+
+/// A limit of anything but spend.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RateLimit {
+    /// Whose limit it is.
+    pub owner: Owner,
+    /// Such as `requests_per_minute`.
+    pub dimension: String,
+    /// The limit.
+    pub amount: u64,
+    /// The models and providers that it is restricted to.
+    pub only: Vec<String>,
+    /// Whether each user has the whole amount.
+    pub per_user: bool,
 }
 
 /// One spend limit in one region.
@@ -62,9 +84,16 @@ pub struct Budget {
     pub provider: Option<String>,
     /// Whether it is a balance of prepaid credits.
     pub prepaid: bool,
-    /// Whether each user has the whole amount. `used_micro_usd` is not that of any user then.
+    /// Whether each user has the whole amount. `used_micro_usd` is that of `user` then, and without one that of nobody.
     #[serde(default)]
     pub per_user: bool,
+    /// The person, end user or id of the API key whose own counter this is.
+    #[serde(default)]
+    pub user: Option<String>,
+    /// The id of the API key whose limits were asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub for_key: Option<String>,
     /// Whether it only reports and never rejects.
     pub shadow: bool,
     /// Whether all regions share the amount. Add their `used_micro_usd` up then; otherwise each has the whole amount.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{Detour, Unusable};
+
 /// Whose failures to list. Without a parameter, those of all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -56,8 +58,18 @@ pub struct FailureList {
     pub failures: Vec<Failure>,
     /// Up to an hour, oldest first. An edge has no minutes from before its start.
     pub minutes: Vec<Minute>,
+    /// The upper bounds of the buckets of each minute's `first_token`. The last bucket has none.
+    pub first_token_bounds_ms: Vec<u64>,
+    /// The endpoints that are throttled, blocked or silent now.
+    pub unusable: Vec<Unusable>,
+    /// Up to an hour, oldest first. Empty if the query has a filter.
+    pub detours: Vec<Detour>,
+    /// The number of edges whose Redis does not respond.
+    pub edges_without_quota_store: u32,
     /// The number of edges that responded.
     pub edges: u32,
+    /// The same by region.
+    pub edges_by_region: BTreeMap<String, u32>,
     /// Edges and control nodes that did not respond.
     pub missing: Vec<String>,
 }
@@ -106,22 +118,40 @@ pub struct Minute {
     pub requests: Option<u64>,
     /// The number of failed requests by cause.
     pub failed: BTreeMap<FailureCause, u64>,
+    /// The number of responses in each bucket of the time to their first token, or to their end if they were not streamed. Empty if the query has a
+    /// filter.
+    pub first_token: Vec<u64>,
 }
 
 impl FailureList {
+    /// The number of edges of a region that responded.
+    pub fn edges_in(&self, region: &str) -> u32 {
+        self.edges_by_region.get(region).copied().unwrap_or(self.edges)
+    }
+
     /// Adds up the lists of several edges.
-    pub fn merge(lists: Vec<FailureList>) -> FailureList {
-        let edges = lists.iter().map(|list| list.edges).sum();
+    pub fn merge(mut lists: Vec<FailureList>) -> FailureList {
+        let mut all = FailureList {
+            edges: lists.iter().map(|list| list.edges).sum(),
+            edges_without_quota_store: lists.iter().map(|list| list.edges_without_quota_store).sum(),
+            first_token_bounds_ms: lists.first().map(|list| list.first_token_bounds_ms.clone()).unwrap_or_default(),
+            unusable: Unusable::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.unusable))),
+            detours: Detour::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.detours)).collect()),
+            ..FailureList::default()
+        };
         let (mut failures, mut minutes) = (Vec::new(), BTreeMap::<u64, Minute>::new());
         for list in lists {
             failures.extend(list.failures);
-            for Minute { start_ms, requests, failed } in list.minutes {
+            list.edges_by_region.into_iter().for_each(|(region, edges)| *all.edges_by_region.entry(region).or_default() += edges);
+            for Minute { start_ms, requests, failed, first_token } in list.minutes {
                 let sum = minutes.entry(start_ms).or_insert_with(|| Minute { start_ms, ..Minute::default() });
-                sum.requests = requests.map(|requests| requests + sum.requests.unwrap_or_default());
+                sum.requests = requests.into_iter().chain(sum.requests).reduce(|a, b| a + b);
+                sum.first_token.resize(sum.first_token.len().max(first_token.len()), 0);
+                sum.first_token.iter_mut().zip(first_token).for_each(|(sum, count)| *sum += count);
                 failed.into_iter().for_each(|(cause, count)| *sum.failed.entry(cause).or_default() += count);
             }
         }
-        FailureList { failures: Failure::combine(failures), minutes: minutes.into_values().collect(), edges, missing: Vec::new() }
+        FailureList { failures: Failure::combine(failures), minutes: minutes.into_values().collect(), ..all }
     }
 }
 
@@ -151,8 +181,8 @@ mod tests {
         let (region, model, provider, error_type) = Default::default();
         let kind = FailureKind { cause, region, model, provider, status: 503, error_type };
         let failure = Failure { kind, requests, edges: 1, last_ms, last_id: format!("gen-{last_ms}"), is_frequent: requests > 1 };
-        let minute = Minute { start_ms: 0, requests: Some(10), failed: [(cause, requests)].into() };
-        FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, missing: Vec::new() }
+        let minute = Minute { start_ms: 0, requests: Some(10), failed: [(cause, requests)].into(), first_token: vec![1, 2] };
+        FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, ..FailureList::default() }
     }
 
     #[test]
@@ -162,13 +192,17 @@ mod tests {
         let rows: Vec<_> =
             all.failures.iter().map(|one| (one.kind.cause, one.requests, one.edges, &*one.last_id, one.is_frequent)).collect();
         assert_eq!(rows, [(Throttled, 5, 2, "gen-7", true), (Timeout, 2, 1, "gen-5", true)]);
-        assert_eq!(all.minutes, [Minute { start_ms: 0, requests: Some(30), failed: [(Timeout, 2), (Throttled, 5)].into() }]);
+        assert_eq!(
+            all.minutes,
+            [Minute { start_ms: 0, requests: Some(30), failed: [(Timeout, 2), (Throttled, 5)].into(), first_token: vec![3, 6] }]
+        );
         assert_eq!(all.edges, 3);
     }
 
     #[test]
     fn a_cause_of_a_newer_edge_is_another_error() {
-        let minute: Minute = serde_json::from_str(r#"{"start_ms": 0, "requests": null, "failed": {"newer": 2}}"#).unwrap();
+        let minute: Minute =
+            serde_json::from_str(r#"{"start_ms": 0, "requests": null, "failed": {"newer": 2}, "first_token": []}"#).unwrap();
         assert_eq!(minute.failed, [(FailureCause::Other, 2)].into());
     }
 }

@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidegate_ledger::Generation;
+use tidegate_ledger::{Generation, RESPONSE_CACHE};
+use tidegate_routing::Summary;
+
+use super::FailureCause;
 
 /// Which requests to list.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -27,10 +30,78 @@ pub struct RequestQuery {
     pub region: Option<String>,
     /// Only requests that ended like this.
     pub outcome: Option<Outcome>,
+    /// Only requests of applications whose name contains this text, in any case.
+    pub app: Option<String>,
+    /// Only requests of this kind.
+    pub kind: Option<RequestKind>,
+    /// Only requests with this `user`, or of any of `user_keys`.
+    pub user: Option<String>,
+    /// The keys and token ids of that user. Not available as a query parameter.
+    #[schemars(skip)]
+    pub user_keys: Vec<String>,
+    /// Only requests that arrived at this time or later, in Unix milliseconds.
+    pub since_ms: Option<u64>,
+    /// Only requests that arrived before this time, in Unix milliseconds.
+    pub until_ms: Option<u64>,
     /// The page size: 100 by default, from 1 to 1,000.
     pub limit: Option<u64>,
     /// `next_cursor` of the previous page.
     pub cursor: Option<String>,
+}
+
+/// What a request asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RequestKind {
+    /// A response of a language model, in any API.
+    Chat,
+    /// Embeddings.
+    Embeddings,
+    /// Reranking.
+    Rerank,
+    /// An image.
+    Image,
+    /// Speech or a transcript.
+    Audio,
+    /// Moderation.
+    Moderation,
+    /// A call of an MCP server.
+    Mcp,
+}
+
+impl RequestKind {
+    /// Every kind, with its name in a query.
+    pub const ALL: [(RequestKind, &'static str); 7] = [
+        (Self::Chat, "chat"),
+        (Self::Embeddings, "embeddings"),
+        (Self::Rerank, "rerank"),
+        (Self::Image, "image"),
+        (Self::Audio, "audio"),
+        (Self::Moderation, "moderation"),
+        (Self::Mcp, "mcp"),
+    ];
+
+    /// The kind of a request with this `api` and `api_type` in its record.
+    pub fn of(api: &str, api_type: &str) -> Self {
+        match (api, api_type) {
+            ("mcp", _) => Self::Mcp,
+            _ if api.starts_with("moderation") => Self::Moderation,
+            (_, "embeddings") => Self::Embeddings,
+            (_, "rerank") => Self::Rerank,
+            (_, "image" | "video") => Self::Image,
+            (_, "tts" | "stt") => Self::Audio,
+            _ => Self::Chat,
+        }
+    }
+}
+
+/// Asks an edge for its newest failed requests.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct FailedQuery {
+    /// Only those that have failed within this time.
+    pub within_ms: u64,
+    /// At most so many.
+    pub limit: usize,
 }
 
 /// A filter for how a request ended.
@@ -49,13 +120,29 @@ pub enum Outcome {
     Cancelled,
     /// The gateway rejected it before any attempt.
     Rejected,
+    /// It counts against availability, or a provider has throttled it.
+    Unserved,
+    /// The response cache has served it.
+    Cached,
+    /// A guardrail has found something in it or in its response.
+    Flagged,
 }
 
 impl Outcome {
     /// Every outcome.
-    pub const ALL: [Outcome; 6] = [Self::Completed, Self::Retried, Self::Failed, Self::Cut, Self::Cancelled, Self::Rejected];
+    pub const ALL: [Outcome; 9] = [
+        Self::Completed,
+        Self::Retried,
+        Self::Failed,
+        Self::Cut,
+        Self::Cancelled,
+        Self::Rejected,
+        Self::Unserved,
+        Self::Cached,
+        Self::Flagged,
+    ];
 
-    /// The name in a query. Except for `retried`, it is also a value of [`RequestSummary::ending`].
+    /// The name in a query. All but `retried` and the last three are also values of [`RequestSummary::ending`].
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Completed => "completed",
@@ -64,6 +151,9 @@ impl Outcome {
             Self::Cut => "cut",
             Self::Cancelled => "cancelled",
             Self::Rejected => "rejected",
+            Self::Unserved => "unserved",
+            Self::Cached => "cached",
+            Self::Flagged => "flagged",
         }
     }
 }
@@ -84,7 +174,14 @@ impl RequestQuery {
             && is(&self.model, Some(&request.model))
             && is(&self.region, Some(&request.region))
             && self.provider.as_ref().is_none_or(|provider| request.providers.contains(provider))
+            && self.app.as_ref().is_none_or(|app| request.app.to_lowercase().contains(&app.to_lowercase()))
+            && self.kind.is_none_or(|kind| request.kind == Some(kind))
+            && (is(&self.user, request.user.as_ref()) || self.user_keys.contains(&request.key))
+            && (self.since_ms.unwrap_or(0)..self.until_ms.unwrap_or(u64::MAX)).contains(&request.created_ms)
             && self.outcome.is_none_or(|outcome| match outcome {
+                Outcome::Unserved => request.cause.is_some(),
+                Outcome::Cached => request.cached,
+                Outcome::Flagged => !request.guardrail_actions.is_empty(),
                 Outcome::Retried => request.attempts > 1,
                 _ => request.ending == outcome.as_str(),
             })
@@ -146,6 +243,21 @@ pub struct RequestSummary {
     pub workspace: Option<String>,
     /// The application, as the client names it. At most 200 characters.
     pub app: String,
+    /// What it asks for. Null on edges before 0.3.0.
+    #[serde(default)]
+    pub kind: Option<RequestKind>,
+    /// The end user, as the client names them. At most 200 characters.
+    #[serde(default)]
+    pub user: Option<String>,
+    /// Whether the response cache has served it.
+    #[serde(default)]
+    pub cached: bool,
+    /// What guardrails did about their findings: `report`, `mask` or `block`.
+    #[serde(default)]
+    pub guardrail_actions: Vec<String>,
+    /// Why it failed, unless its client has caused that.
+    #[serde(default)]
+    pub cause: Option<FailureCause>,
     /// Whether the response was a stream.
     pub streamed: bool,
     /// `completed`, `failed`, `cancelled`, `cut` or `rejected`.
@@ -167,6 +279,11 @@ pub struct RequestSummary {
 }
 
 impl RequestSummary {
+    /// When the request with this id arrived, in Unix milliseconds.
+    pub fn arrival_ms(id: &str) -> Option<u64> {
+        Some(id.strip_prefix("gen-")?.parse::<ulid::Ulid>().ok()?.timestamp_ms())
+    }
+
     /// Cuts text that a client chose to the length that a summary keeps.
     pub fn shortened(text: &str) -> String {
         text.chars().take(200).collect()
@@ -186,6 +303,11 @@ impl From<&Generation> for RequestSummary {
             organisation: record.organisation.as_deref().map(str::to_owned),
             workspace: record.workspace.as_deref().map(str::to_owned),
             app: Self::shortened(record.app()),
+            kind: Some(RequestKind::of(&record.api, record.api_type.as_str())),
+            user: record.external_user.as_deref().map(Self::shortened),
+            cached: &*record.provider_name == RESPONSE_CACHE,
+            guardrail_actions: Vec::new(),
+            cause: None,
             streamed: record.streamed,
             ending: record.ending.as_str().to_owned(),
             error_type: (!record.error_type.is_empty()).then(|| record.error_type.to_string()),
@@ -206,8 +328,17 @@ pub struct RequestId {
     pub id: String,
 }
 
+/// What was said about a failed request. Each text has at most 500 bytes, in which secrets and personal data are masked.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RequestError {
+    /// The message that the client got. Null if it is not kept: a provider has written it, and the request has zero data retention.
+    pub message: Option<String>,
+    /// What the provider said, or what happened to the connection, if the client was not told that.
+    pub provider_message: Option<String>,
+}
+
 /// How a request was routed, or why it was rejected.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
     /// The request, as the list shows it.
     pub request: RequestSummary,
@@ -215,6 +346,13 @@ pub struct Explanation {
     pub generation: Value,
     /// The decision as `tidegate explain` prints it, or the error message of a rejected request.
     pub text: String,
+    /// The decision in `text`, a few sentences, and `candidates`, a table. Null if the gateway responded without routing.
+    #[serde(default)]
+    #[schemars(with = "Option<Value>")]
+    pub summary: Option<Summary>,
+    /// Only for one of the edge's last 1,000 failed requests, and only on routes that need authentication.
+    #[serde(default)]
+    pub error: Option<RequestError>,
     /// What guardrails, the response cache and other policies did.
     #[serde(default)]
     pub policies: Vec<String>,

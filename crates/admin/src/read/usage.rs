@@ -48,7 +48,7 @@ pub enum UsageScope {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct UsageParameters {
-    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `organisation`, `workspace`, `app`, `region` and `user`.
+    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `organisation`, `workspace`, `app`, `region`, `tags` and `user`.
     by: String,
     /// `hour`, `day` (the default) or `all`.
     period: String,
@@ -117,7 +117,7 @@ impl TryFrom<UsageParameters> for UsageQuery {
             until: number("until", parameters.until)?,
         };
         let query = UsageQuery { by, period, filter, scope };
-        let is_detail = |facet: &Facet| matches!(facet, Facet::Model | Facet::Provider | Facet::Endpoint | Facet::App);
+        let is_detail = |facet: &Facet| matches!(facet, Facet::Model | Facet::Provider | Facet::Endpoint | Facet::App | Facet::Tags);
         if query.is_of_end_users() && (period == UsagePeriod::Hour || query.by.iter().any(is_detail)) {
             return Err("totals of end users are per day, and by `user`, `key`, `organisation`, `workspace` and `region` only".to_owned());
         }
@@ -185,6 +185,10 @@ struct Totals {
     failed: u64,
     cancelled: u64,
     cut: u64,
+    /// Those of `failed` and `cut` that do not count against availability, such as a 400.
+    client_errors: u64,
+    /// Requests that the gateway could not serve, and rejected before any attempt. They are not among `requests`.
+    unavailable: u64,
     /// Requests that completed although an attempt failed.
     saved_by_retry: u64,
     /// Requests that used a credential with `own_key`.
@@ -211,11 +215,13 @@ impl UsageReport {
             rows.iter_mut().for_each(|row| row.period = Period::Total);
         }
         let rows = Row::grouped(rows, &query.by);
-        let shown = rows.iter().map(|row| {
+        let is_used = |row: &&Row| UsageTotals { unavailable: 0, ..row.totals } != UsageTotals::default();
+        let shown = rows.iter().filter(is_used).map(|row| {
             let mut group = Map::new();
             for facet in &query.by {
                 let value = row.facets.get(*facet).as_ref();
-                group.insert(facet.as_str().to_owned(), value.into());
+                let shown = if *facet == Facet::Tags { value.replace(';', ",").trim_start_matches(',').into() } else { value.into() };
+                group.insert(facet.as_str().to_owned(), shown);
                 if *facet == Facet::Key {
                     group.insert("key_name".to_owned(), key_name(value).unwrap_or_else(|| value.to_owned()).into());
                 }
@@ -251,6 +257,8 @@ impl From<&UsageTotals> for Totals {
             failed: totals.failed,
             cancelled: totals.cancelled,
             cut: totals.cut,
+            client_errors: totals.client_errors,
+            unavailable: totals.unavailable,
             saved_by_retry: totals.saved_by_retry,
             own_key_requests: totals.own_key,
             prompt_tokens: totals.prompt_tokens,

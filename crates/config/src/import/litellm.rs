@@ -18,10 +18,10 @@ use serde_json::{Map, Value, json};
 
 use super::source::Source;
 use super::{Imported, Outcome, Text};
-use crate::emit;
 use crate::{Check, Environment, Secrets};
 use tidegate_spec::document::Node;
 use tidegate_spec::document::Severity;
+use tidegate_spec::document::emit;
 
 /// What an import reads.
 pub struct Input<'a> {

@@ -10,7 +10,7 @@ use super::*;
 
 const MESH: &str = r#"
 providers:
-  openai: { credentials: [env:OPENAI_API_KEY, {name: second, secret: "file:/nowhere", weight: 3}] }
+  openai: { credentials: [env:OPENAI_API_KEY, {name: second, secret: "file:/nowhere", weight: 3, own_key: true}] }
   local: { base_url: "http://127.0.0.1:9/v1", credentials: [none] }
 models:
   acme/one: { name: One, aliases: [acme/latest] }
@@ -116,7 +116,7 @@ fn sealed_secrets_are_opened_by_provider_and_name() {
         "second" => Err("no such credential".to_owned()),
         credential => Ok(SecretString::from(format!("{provider}/{credential}"))),
     };
-    let text = MESH.replace(r#", {name: second, secret: "file:/nowhere", weight: 3}"#, "");
+    let text = MESH.replace(r#", {name: second, secret: "file:/nowhere", weight: 3, own_key: true}"#, "");
     let mesh = compile_resources(resources(&take_apart(&text)).iter(), CompileOptions { open: Some(&open), ..options() }).unwrap();
     let openai = mesh.providers.iter().find(|provider| provider.info.slug == "openai").unwrap();
     assert_eq!(openai.credentials[0].secret.as_ref().unwrap().expose_secret(), "openai/OPENAI_API_KEY");

@@ -21,7 +21,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
     (
         "Market",
         &[
-            ("Models", &["/models", "/compare"], Right::Read),
+            ("Models", &["/models", "/compare", "/media"], Right::Read),
             ("Rankings", &["/rankings"], Right::Read),
             ("Playground", &["/playground"], Right::Read),
         ],
@@ -30,6 +30,7 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
         "Spend",
         &[
             ("Usage", &["/usage"], Right::Read),
+            ("Statement", &["/statement"], Right::Read),
             ("Budgets", &["/budgets"], Right::Read),
             ("Keys and teams", &["/keys", "/team"], Right::Details),
             ("People", &["/people"], Right::ReadMesh),
@@ -38,6 +39,8 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
     (
         "Operate",
         &[
+            ("Policies and tools", &["/policies"], Right::Read),
+            ("Settings", &["/settings"], Right::ReadMesh),
             ("Cluster", &["/cluster"], Right::ReadMesh),
             ("Changes", &["/changes"], Right::ReadMesh),
             ("Set up", &["/setup"], Right::Operate),

@@ -1,22 +1,30 @@
 //! The Budgets page: what is left of each spend limit, and when it will run out.
 
-use std::collections::BTreeMap;
+pub(super) mod own;
+mod view;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::html;
 use serde::Serialize;
+use serde_json::Value;
 use tidegate_admin::Result;
 use tidegate_admin::read::{Budget, Owner};
+use tidegate_identity::PersonId;
 use tidegate_ledger::{Facet, Money, UnixMillis};
 
-use super::{keys, teams};
-use crate::access::Scope;
-use crate::catalog::Team;
+use super::fields::{items, text};
+use super::statement::Month;
+use super::{breakdown, keys};
+use crate::access::{Right, Scope};
+use crate::catalog::{Catalog, Team};
 use crate::context::{Context, Page};
 use crate::csv;
 use crate::data::Slice;
-use crate::ui::{self, Paging, charts, format};
+use crate::ui::{self, Paging, format};
 
 /// One limit; or one region of it, where each region has the whole amount.
 #[derive(Serialize)]
@@ -29,7 +37,7 @@ struct Row {
     provider: Option<String>,
     /// Null for a limit that all regions share.
     counted_in: Option<String>,
-    /// Each user has the whole amount, and what they have used is not known here.
+    /// Each user has the whole amount. See `users`.
     per_user: bool,
     shadow: bool,
     limit_micro_usd: u64,
@@ -38,12 +46,28 @@ struct Row {
     resets_at: Option<UnixMillis>,
     /// At the present rate. Null if it lasts until it resets, or there is no rate.
     runs_out_at: Option<UnixMillis>,
+    /// For a limit per user: those with the highest spend, the highest first.
+    users: Vec<User>,
+    /// The percentage of use from which it warns.
+    warn_at: Option<u8>,
+    /// The webhooks that get its alerts.
+    alerts: Vec<String>,
     #[serde(skip)]
-    warn_at: u8,
+    is_per_edge: bool,
+    #[serde(skip)]
+    limit: Budget,
+}
+
+/// One of those who have spent the most of a limit per user.
+#[derive(Serialize)]
+struct User {
+    /// Only for viewers who see everybody's keys.
+    name: Option<String>,
+    used_micro_usd: u64,
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let owners = owners(cx)?;
+    let (owners, catalog) = (owners(cx)?, cx.catalog()?);
     let paging = Paging::new(cx.query.number("page")?, 100, owners.len());
     let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().collect();
     let list = cx.data.budgets(names.keys().cloned().collect()).await?;
@@ -53,38 +77,80 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if list.budgets.is_empty() && list.missing.is_empty() && !names.is_empty() {
         cx.lacks("No edge has reported the counts of budgets.".to_owned());
     }
-    let mut rows = Vec::new();
+    let (mut rows, mut users) = (Vec::new(), combined(list.users));
+    users.sort_by_key(|user| Reverse(user.used_micro_usd));
     for budget in combined(list.budgets) {
         let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
+        let (limit, user) = (limit_of(&budget), |one: &Budget| User { name: user_name(cx, one), used_micro_usd: one.used_micro_usd });
         rows.push(Row {
             name: names.get(&budget.owner).cloned().unwrap_or_default(),
-            period: if budget.prepaid { "prepaid" } else { budget.dimension.trim_start_matches("spend_") }.to_owned(),
+            period: period(&budget).to_owned(),
             counted_in: (!budget.global).then(|| budget.edge.clone().unwrap_or_else(|| budget.region.clone())),
             runs_out_at: runs_out(&budget, daily, cx.now_ms).filter(|_| !budget.per_user).map(UnixMillis),
             resets_at: budget.resets_ms.map(UnixMillis),
             limit_micro_usd: budget.amount_micro_usd,
             used_micro_usd: budget.used_micro_usd,
-            warn_at: budget.warn_at.unwrap_or(80),
+            users: users.iter().filter(|one| limit_of(one) == limit).take(5).map(user).collect(),
+            warn_at: budget.warn_at,
+            alerts: webhooks(cx, &catalog, &budget.owner),
+            is_per_edge: budget.edge.is_some(),
             per_user: budget.per_user,
             shadow: budget.shadow,
             model: budget.model,
             provider: budget.provider,
             owner: budget.owner,
+            limit,
         });
     }
     rows.sort_by(|a, b| share(b).total_cmp(&share(a)));
+    let own = match cx.scope.key.clone().map(|key| vec![key]).or_else(|| keys::own_keys(cx)).filter(|keys| !keys.is_empty()) {
+        Some(keys) => Some(own::load(cx, keys).await),
+        None => None,
+    };
+    let month = cx.optional("Usage", Month::containing(cx.now_ms).usage(cx, &Slice::days(cx.scope.usage_filter(), &[])).await);
+    let charged = month.map(|used| breakdown::sum(used.iter().flat_map(|groups| groups.iter())).charged);
     let note = "From the counters that enforce the limits, so running requests count too. The forecast assumes the average rate of the period so far, or of the last 7 days for a total.";
+    let limits = view::by_limit(&rows);
     cx.respond(&rows, Some(|rows| as_csv(rows)), || Page {
         title: "Budgets".into(),
+        controls: view::new_budget(cx),
         body: html! {
-            section.card {
-                @if rows.is_empty() && !names.is_empty() { (ui::empty("The counts of the budgets are missing", "Spend limits are configured, but no edge has reported what is used of them.")) }
-                @else if rows.is_empty() { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
-                @else { (table(cx, &rows)) (paging.links(&cx.here())) p.note { (note) } }
+            @if let Some(own) = &own { (own::card(cx, "Limits that apply to you", own)) }
+            @if !rows.is_empty() {
+                (view::tiles(&limits, charged))
+                section.card { (view::table(cx, &limits)) (paging.links(&cx.here())) p.note { (note) } }
+            } @else if !names.is_empty() {
+                section.card { (ui::empty("The counts of the budgets are missing", "Spend limits are configured, but no edge has reported what is used of them.")) }
+            } @else if own.is_none() {
+                section.card { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
             }
         },
         ..Page::default()
     })
+}
+
+/// A person, an end user, or the name of a key that has neither.
+fn user_name(cx: &Context<'_>, budget: &Budget) -> Option<String> {
+    let user = budget.user.as_deref().filter(|_| cx.rights.has(Right::AllDetails))?;
+    let subject = || PersonId::parse(user).map_or_else(|| user.to_owned(), |person| person.subject().to_owned());
+    Some(cx.data.source.key(user).map_or_else(subject, |key| format!("key {}", key.name)))
+}
+
+/// Those of the owner and of the levels above it.
+fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &Owner) -> Vec<String> {
+    let (scope, policy) = match owner {
+        Owner::Organisation(name) => (Scope::of(Some(name), None), Value::Null),
+        Owner::Workspace(name) => (Scope::of(catalog.organisation_of(name), Some(name)), Value::Null),
+        Owner::Key(id) => cx.data.source.key(id).map(|key| (keys::scope_of(&key), key.policy())).unwrap_or_default(),
+    };
+    let above = catalog.teams.iter().filter(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref()).contains(&scope));
+    let inherited = catalog.policies.alerts.iter().chain(above.flat_map(|team| &team.alerts)).map(String::as_str);
+    inherited.chain(items(&policy["rules"]["alerts"]).iter().map(text)).collect::<BTreeSet<_>>().into_iter().map(str::to_owned).collect()
+}
+
+/// Without what differs between its counters.
+fn limit_of(budget: &Budget) -> Budget {
+    Budget { region: String::new(), edge: None, user: None, used_micro_usd: 0, ..budget.clone() }
 }
 
 /// The teams and keys of the scope that have a spend limit, with their names.
@@ -109,7 +175,7 @@ fn owners(cx: &Context<'_>) -> Result<Vec<(Owner, String)>> {
 }
 
 /// Adds up the regions of a limit that they share. Of a regional limit, the places that have used nothing are left out unless all are such.
-fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
+pub(super) fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
     let mut limits: BTreeMap<Budget, Vec<Budget>> = BTreeMap::new();
     for budget in budgets {
         let limit = Budget { region: String::new(), edge: None, used_micro_usd: 0, ..budget.clone() };
@@ -153,11 +219,21 @@ fn runs_out(budget: &Budget, daily: Option<Money>, now_ms: u64) -> Option<u64> {
     Some(now_ms.saturating_add(in_ms as u64)).filter(|at| *at < budget.resets_ms.unwrap_or(now_ms + LONGEST_FORECAST_MS))
 }
 
+/// Of a limit per user: that of the user who has spent the most.
 fn share(row: &Row) -> f64 {
-    crate::market::ratio(row.used_micro_usd as f64, row.limit_micro_usd as f64).unwrap_or(1.0)
+    let used = if row.per_user { row.users.first().map_or(0, |user| user.used_micro_usd) } else { row.used_micro_usd };
+    crate::market::ratio(used as f64, row.limit_micro_usd as f64).unwrap_or(1.0)
 }
 
-fn usd(micro_dollars: u64) -> Money {
+pub(super) fn share_of(budget: &Budget) -> f64 {
+    crate::market::ratio(budget.used_micro_usd as f64, budget.amount_micro_usd as f64).unwrap_or(1.0)
+}
+
+pub(super) fn period(budget: &Budget) -> &str {
+    if budget.prepaid { "prepaid" } else { budget.dimension.trim_start_matches("spend_") }
+}
+
+pub(super) fn usd(micro_dollars: u64) -> Money {
     Money::from_picodollars(i128::from(micro_dollars) * 1_000_000)
 }
 
@@ -169,62 +245,17 @@ fn kind(owner: &Owner) -> &'static str {
     }
 }
 
-fn table(cx: &Context<'_>, all: &[Row]) -> Markup {
-    let link = |owner: &Owner| match owner {
-        Owner::Key(id) => cx.data.source.key(id).filter(|key| keys::is_visible(cx, key)).map(|_| cx.link_to("/keys", id)),
-        Owner::Organisation(name) => teams::edit_link(cx, name, None),
-        Owner::Workspace(name) => teams::edit_link(cx, cx.catalog().ok()?.organisation_of(name)?, Some(name)),
-    };
-    let rows = html! {
-        (ui::head(&["Owner", "Period", "(Share used)", "#Used", "#Limit", "#Left", "Resets", "Forecast"]))
-        tbody {
-            @for row in all {
-                @let class = if share(row) >= 1.0 { "bad" } else if share(row) * 100.0 >= f64::from(row.warn_at) || row.runs_out_at.is_some_and(|_| row.resets_at.is_some()) { "warn" } else { "ok" };
-                tr {
-                    th { @if let Some(link) = link(&row.owner) { a href=(link) { (row.name) } } @else { (row.name) } small { (kind(&row.owner)) } }
-                    td {
-                        (row.period)
-                        span.tags {
-                            @for tag in [&row.model, &row.provider].into_iter().flatten() { span.tag { (tag) } }
-                            @if cx.regions.len() > 1 { span.tag { (row.counted_in.as_deref().unwrap_or("all regions")) } }
-                            @if row.per_user { span.tag { "per user" } }
-                            @if row.shadow { span.tag { "not enforced" } }
-                        }
-                    }
-                    @if row.per_user {
-                        td.wide-cell.muted { "Each user has the whole amount" }
-                        td.num { (format::DASH) } td.num { (ui::money(usd(row.limit_micro_usd))) } td.num { (format::DASH) }
-                    } @else {
-                        td.wide-cell { (charts::meter(share(row), class)) small { (format::percent(share(row))) } }
-                        @for amount in [row.used_micro_usd, row.limit_micro_usd, row.limit_micro_usd.saturating_sub(row.used_micro_usd)] { td.num { (ui::money(usd(amount))) } }
-                    }
-                    td { (format::or_dash(row.resets_at, |at| format::time(at.0))) }
-                    td {
-                        @match row.runs_out_at {
-                            _ if row.per_user => (format::DASH),
-                            _ if share(row) >= 1.0 => (ui::state("bad", "Used up")),
-                            Some(at) => (ui::state(class, &format!("Runs out {}", if row.resets_at.is_some() { format::time(at.0) } else { format::date(at.0) }))),
-                            None if row.resets_at.is_some() => (ui::state("ok", "Lasts the period")),
-                            None => (format::DASH),
-                        }
-                    }
-                }
-            }
-        }
-    };
-    ui::table("Spend limits", rows)
-}
-
 fn as_csv(rows: &[Row]) -> String {
     let line = |row: &Row| {
         let [model, provider, place] = [&row.model, &row.provider, &row.counted_in].map(|text| text.clone().unwrap_or_default());
         let [limit, used] = [row.limit_micro_usd, row.used_micro_usd].map(|amount| usd(amount).to_string());
         let used = if row.per_user { String::new() } else { used };
         let [resets, runs_out] = [row.resets_at, row.runs_out_at].map(csv::optional);
-        [kind(&row.owner).to_owned(), row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out]
+        let (kind, per_user) = (kind(&row.owner).to_owned(), row.per_user.to_string());
+        [kind, row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out, per_user]
     };
     csv::table(
-        ["kind", "name", "period", "model", "provider", "counted_in", "limit_usd", "used_usd", "resets_at", "runs_out_at"],
+        ["kind", "name", "period", "model", "provider", "counted_in", "limit_usd", "used_usd", "resets_at", "runs_out_at", "per_user"],
         rows.iter().map(line),
     )
 }

@@ -1,5 +1,7 @@
 //! Revisions of the configuration, and the audit log.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use axum::response::Response;
 use maud::{Markup, html};
 use serde_json::{Value, json};
@@ -20,12 +22,24 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return cx.respond(&Value::Null, None, || Page { title: "Changes".into(), body, ..Page::default() });
     }
     let before = cx.query.number::<u64>("cursor")?.map(|index| index.to_string()).unwrap_or_default();
-    let size = if cx.format()? == Format::Csv { DOWNLOAD } else { PAGE };
-    let audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", size).with("before", before)).await?;
+    let (size, search) = (if cx.format()? == Format::Csv { DOWNLOAD } else { PAGE }, cx.query.get("q").map(str::to_lowercase));
+    let read = if search.is_some() { DOWNLOAD } else { size };
+    let mut audit: Value = cx.read(Link::new("/audit".to_owned()).with("limit", read).with("before", before)).await?;
+    let all = items(&audit["entries"]);
+    let keys = all.iter().flat_map(|entry| items(&entry["changes"])).filter(|change| change["kind"] == "key");
+    let names = cx.key_names(keys.map(|change| text(&change["name"]).to_owned()).collect::<BTreeSet<_>>()).await;
+    let is_found = |entry: &&Value| {
+        let texts = || [action(entry), text(&entry["actor"]).to_owned(), text(&entry["reason"]).to_owned()].into_iter();
+        let changes = || items(&entry["changes"]).iter().flat_map(|change| [resource(change, &names), text(&change["name"]).to_owned()]);
+        search.as_ref().is_none_or(|search| texts().chain(changes()).any(|text| text.to_lowercase().contains(search)))
+    };
+    let found: Vec<Value> = all.iter().filter(is_found).take(size).cloned().collect();
+    let last = if found.len() == size { found.last() } else { all.last().filter(|_| all.len() == read) };
+    let older = last.map(|last| cx.here().with("cursor", &last["index"]));
+    audit["entries"] = found.into();
     let history: Value = cx.read(Link::new("/history".to_owned()).with("limit", 10)).await?;
     let data = json!({ "revisions": history["revisions"], "audit": audit });
     let (revisions, entries) = (items(&data["revisions"]), items(&data["audit"]["entries"]));
-    let older = entries.last().filter(|_| entries.len() == PAGE).map(|last| cx.here().with("cursor", &last["index"]));
     let archived = data["audit"]["archived"].as_u64().filter(|count| *count > 0);
     let note =
         archived.map(|count| format!("{} older entries are in each node's `audit_archive`.", format::grouped(count))).unwrap_or_default();
@@ -33,7 +47,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         title: "Changes".into(),
         body: html! {
             (ui::card("Configuration", "The last 10 revisions. Open one to see its diff.", revision_table(cx, revisions)))
-            (ui::card("Audit log", &note, html! { (audit_table(entries)) @if let Some(older) = older { p.pager { a.button href=(older) { "Older" } } } }))
+            (ui::card("Audit log", &note, html! {
+                (ui::filters(&cx.here(), &["q"], html! { input type="search" name="q" value=[cx.query.get("q")] placeholder="Person, action or name   /" aria-label="Search the audit log"; }))
+                @if entries.is_empty() { (ui::empty("No entries found", "Clear the search, or look at older entries.")) } @else { (audit_table(entries, &names)) }
+                @if let Some(older) = older { p.pager { a.button href=(older) { "Older" } } }
+            }))
         },
         command: "tidegate control audit".into(),
         ..Page::default()
@@ -48,7 +66,7 @@ pub(crate) async fn revision(cx: &Context<'_>) -> Result<Response> {
         title: format!("Revision {}", revision["revision"]),
         note: format::count(changes.len(), "change"),
         body: html! {
-            section.card { dl.facts { dt { "Time" } dd { (time(&revision)) } dt { "By" } dd { (text(&revision["actor"])) } dt { "Reason" } dd { (text(&revision["reason"])) } } }
+            section.card { dl.facts { dt { "Time" } dd { (time(&revision)) } dt { "By" } dd title=(text(&revision["actor"])) { (format::actor(text(&revision["actor"]))) } dt { "Reason" } dd { (text(&revision["reason"])) } } }
             (diff::cards(paging.of(changes)))
             (paging.links(&cx.here()))
         },
@@ -66,7 +84,7 @@ fn revision_table(cx: &Context<'_>, revisions: &[Value]) -> Markup {
                     td { a.action href=(cx.link_to("/changes", &revision["revision"].to_string())) { (revision["revision"]) } }
                     td { (time(revision)) }
                     (actor(revision))
-                    td { (changed(revision)) }
+                    td { (changed(revision, &BTreeMap::new())) }
                     td.wrap.muted { (text(&revision["reason"])) }
                 }
             }
@@ -79,7 +97,7 @@ fn revision_table(cx: &Context<'_>, revisions: &[Value]) -> Markup {
     }
 }
 
-fn audit_table(entries: &[Value]) -> Markup {
+fn audit_table(entries: &[Value], key_names: &BTreeMap<String, String>) -> Markup {
     let rows = html! {
         (ui::head(&["Time", "By", "Action", "Changed", "Reason"]))
         tbody.dense {
@@ -87,8 +105,8 @@ fn audit_table(entries: &[Value]) -> Markup {
                 tr {
                     td { (time(entry)) }
                     (actor(entry))
-                    td.clip title=(text(&entry["action"])) { (text(&entry["action"]).replace('_', " ")) }
-                    td { (changed(entry)) }
+                    td.clip title=(text(&entry["action"])) { (action(entry)) }
+                    td.clip { (changed(entry, key_names)) }
                     td.wrap.muted { (text(&entry["reason"])) }
                 }
             }
@@ -115,11 +133,48 @@ fn actor(entry: &Value) -> Markup {
     html! { td.clip title=(text(&entry["actor"])) { (format::actor(text(&entry["actor"]))) } }
 }
 
-fn changed(entry: &Value) -> String {
+/// The action of an audit entry, for people.
+pub(super) fn action(entry: &Value) -> String {
+    let action = text(&entry["action"]);
+    let (verb, object) = action.split_once(' ').unwrap_or((action, ""));
+    let words = match verb {
+        "change" => "Change the configuration",
+        "rollback" => "Roll back",
+        "put_override" => "Drain or pin",
+        "lift_override" => "Lift a drain or pin",
+        "put_credential" => "Store a provider credential",
+        "record_sign_in" => "Sign in",
+        "revoke_keys" => "Revoke key",
+        "put_member" => "Register a control node",
+        "remove_member" => "Remove a control node",
+        "set_feature_level" => "Raise the feature level",
+        "init" => "Create the cluster",
+        "join" => "Add control node",
+        "promote" => "Give a vote to control node",
+        "remove" => "Remove control node",
+        "replace" => "Replace control node",
+        other => &other.replace('_', " "),
+    };
+    let mut sentence = format!("{words} {object}").trim_end().to_owned();
+    sentence.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+    sentence
+}
+
+/// Such as `key search-prod`.
+fn resource(change: &Value, key_names: &BTreeMap<String, String>) -> String {
+    let (kind, name) = (text(&change["kind"]), text(&change["name"]));
+    match key_names.get(name).filter(|_| kind == "key") {
+        Some(name) => format!("key {name}"),
+        None if kind == "override" => name.replacen('/', " ", 1),
+        None => format!("{} {name}", kind.replace('_', " ")),
+    }
+}
+
+pub(super) fn changed(entry: &Value, key_names: &BTreeMap<String, String>) -> String {
     let (changes, unlisted) = (items(&entry["changes"]), entry["more"].as_u64().unwrap_or_default() as usize);
     let Some(first) = changes.first() else { return format::DASH.to_owned() };
     let more = if changes.len() + unlisted > 1 { format!(" and {} more", changes.len() + unlisted - 1) } else { String::new() };
-    format!("{} {}{more}", text(&first["kind"]), text(&first["name"]))
+    format!("{}{more}", resource(first, key_names))
 }
 
 fn time(entry: &Value) -> String {
@@ -127,5 +182,5 @@ fn time(entry: &Value) -> String {
 }
 
 const PAGE: usize = 50;
-/// Entries in a CSV file. `cursor` gets older ones.
+/// Entries in a CSV file, and those that one search reads. `cursor` gets older ones.
 const DOWNLOAD: usize = 1_000;

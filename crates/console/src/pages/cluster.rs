@@ -44,9 +44,18 @@ impl Cluster {
         };
         let about = |names: Vec<String>, what: &str| (!names.is_empty()).then(|| format!("{what}: {}.", format::list(&names, 3)));
         let edges = items(&self.edges["edges"]);
+        let voters: Vec<&Value> = items(&self.cluster["members"]).iter().filter(|member| member["voter"] == true).collect();
+        let lost = voters.iter().filter(|voter| items(&self.edges["unreachable_nodes"]).contains(&voter["name"])).count();
+        // A leader that has lost its followers does not know that it is none.
+        let has_no_quorum = lost > 0 && 2 * lost >= voters.len();
         let problems = [
-            self.status["leader"]
-                .is_null()
+            has_no_quorum.then(|| {
+                format!(
+                    "The control plane has no quorum: {lost} of {} voters do not respond. Edges keep serving, but nothing can be changed.",
+                    voters.len()
+                )
+            }),
+            (self.status["leader"].is_null() && !has_no_quorum)
                 .then(|| "This control node knows no leader. Edges keep serving, but nothing can be changed.".to_owned()),
             self.status["refusing"].as_str().map(|why| format!("This control node rejects writes: {why}.")),
             about(names(&mut items(&self.edges["unreachable_nodes"]).iter()), "Control nodes do not respond"),

@@ -6,10 +6,11 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::read::{Failure, FailureCause, FailureList, Minute};
 
+use super::traffic::quantile;
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::Context;
-use crate::ui::charts::{self, Axis, Series};
+use crate::ui::charts::{self, Axis, Mark, Series};
 use crate::ui::{self, format};
 
 /// Requests that fail now, for one cause in one region.
@@ -88,7 +89,7 @@ fn sentence(cause: FailureCause, providers: &[String], region: &str) -> String {
     format!("Requests fail in {region}: {why}.")
 }
 
-fn label(cause: FailureCause) -> &'static str {
+pub(super) fn label(cause: FailureCause) -> &'static str {
     match cause {
         FailureCause::ProviderError => "Provider error",
         FailureCause::Timeout => "Timeout",
@@ -105,7 +106,7 @@ fn label(cause: FailureCause) -> &'static str {
     }
 }
 
-pub(super) fn banners(cx: &Context<'_>, problems: &[Problem], all_edges: u32) -> Markup {
+pub(super) fn banners(cx: &Context<'_>, problems: &[Problem], recent: &FailureList) -> Markup {
     html! {
         @for problem in problems.iter().take(MOST_BANNERS) {
             div.notice.bad {
@@ -115,7 +116,7 @@ pub(super) fn banners(cx: &Context<'_>, problems: &[Problem], all_edges: u32) ->
                     (format::count(problem.requests as usize, "request"))
                     @if !problem.models.is_empty() { " for " (format::list(&problem.models, 3)) }
                     " failed in the last 2 minutes."
-                    small { "Clients got " (format::list(&problem.responses, 2)) ", at " (problem.edges) " of " (format::count(all_edges as usize, "edge")) "." }
+                    small { "Clients got " (format::list(&problem.responses, 2)) ", at " (problem.edges) " of " (format::count(recent.edges_in(&problem.region) as usize, "edge")) " there." }
                 }
                 // The last request may be a colleague's, which a member cannot open.
                 @if cx.rights.has(Right::AllDetails) { a.button href=(cx.link_to("/requests", &problem.last_id)) { "Show the last one" } }
@@ -125,27 +126,39 @@ pub(super) fn banners(cx: &Context<'_>, problems: &[Problem], all_edges: u32) ->
     }
 }
 
-/// The last hour: all requests, unless they include those of other tenants, and the failed ones by cause.
-pub(super) fn cards(minutes: &[Minute], now_ms: u64) -> Markup {
+/// The last hour: all requests and their latency, unless they include those of other tenants, and the failed ones by cause.
+pub(super) fn cards(list: &FailureList, marks: &[Mark], now_ms: u64) -> Markup {
     let starts_ms: Vec<u64> = (0..60).rev().map(|back| (now_ms / MINUTE_MS).saturating_sub(back) * MINUTE_MS).collect();
-    let series = |name: &str, value: &dyn Fn(&Minute) -> Option<u64>| {
-        let at = |start_ms: &u64| minutes.iter().find(|minute| minute.start_ms == *start_ms).and_then(value).map(|count| count as f64);
+    let series = |name: &str, value: &dyn Fn(&Minute) -> Option<f64>| {
+        let at = |start_ms: &u64| list.minutes.iter().find(|minute| minute.start_ms == *start_ms).and_then(value);
         Series { name: name.to_owned(), values: starts_ms.iter().map(at).collect() }
     };
-    let causes: BTreeSet<FailureCause> = minutes.iter().flat_map(|minute| minute.failed.keys().copied()).collect();
-    let failed: Vec<Series> =
-        causes.iter().map(|cause| series(label(*cause), &|minute| Some(minute.failed.get(cause).copied().unwrap_or_default()))).collect();
-    let (all, axis) = ([series("Requests", &|minute| minute.requests)], Axis::of(&starts_ms));
+    let causes: BTreeSet<FailureCause> = list.minutes.iter().flat_map(|minute| minute.failed.keys().copied()).collect();
+    let of_cause =
+        |cause: &FailureCause| series(label(*cause), &|minute| Some(minute.failed.get(cause).map_or(0.0, |count| *count as f64)));
+    let failed: Vec<Series> = causes.iter().map(of_cause).collect();
+    let unserved = |minute: &Minute| minute.failed.values().sum::<u64>();
+    let all = [
+        series("Responded", &|minute| Some(minute.requests?.saturating_sub(unserved(minute)) as f64)),
+        series(charts::FAILED, &|minute| Some(unserved(minute) as f64)),
+    ];
+    let latency = [("p50", 0.5), ("p95", 0.95)]
+        .map(|(name, share)| series(name, &|minute| quantile(share, &minute.first_token, &list.first_token_bounds_ms)));
+    let (axis, has_all) = (Axis::of(&starts_ms).with_marks(marks), list.minutes.iter().any(|minute| minute.requests.is_some()));
     let note = "From the memory of the edges, since their start.";
     html! {
         div.columns {
-            @if minutes.iter().any(|minute| minute.requests.is_some()) {
-                (ui::card("Requests per minute", note, charts::stacked("Requests per minute", &axis, &all, format::compact)))
-            }
-            (ui::card("Failed requests per minute", "Without errors that clients caused, such as a 400 or a spent budget.", html! {
+            @if has_all { (ui::card("Requests per minute", note, html! { (charts::legend(&all)) (charts::stacked("Requests per minute", &axis, &all, format::compact)) })) }
+            (ui::card("Failed requests per minute", "Without errors that clients caused, such as a 400.", html! {
                 @if failed.is_empty() { (ui::empty("None in the last hour", note)) }
                 @else { (charts::legend(&failed)) (charts::stacked("Failed requests per minute by cause", &axis, &failed, format::compact)) }
             }))
+            @if has_all {
+                (ui::card("Latency per minute", "To the first token, or to the end without a stream.", charts::lines("Latency per minute", &axis, &latency, format::latency)))
+            }
+        }
+        @if let Some(last) = marks.iter().find(|mark| mark.at_ms >= starts_ms[0]) {
+            p.note { "Dashed lines are drains and changes of the configuration. The last: " (format::utc(last.at_ms, "%H:%M")) " " (last.label) "." }
         }
     }
 }

@@ -1,15 +1,17 @@
 //! Uptime by provider and region, and incidents.
 
-mod incidents;
+pub(super) mod incidents;
 pub(crate) mod provider;
 
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
+use tidegate_admin::read::ProviderState;
 
 use super::matrix::{self, IncidentRow, Present, ProviderRow, SPANS};
-use super::traffic::{self, Outage, Traffic};
+use super::traffic::{self, Traffic};
+use super::troubles::{self, Trouble};
 use crate::context::{Context, Page};
 use crate::csv;
 use crate::data::Uptime;
@@ -21,7 +23,10 @@ struct Providers {
     /// The start of the first bar, and the length of each.
     start_ms: u64,
     bar_ms: u64,
-    outages: Vec<Outage>,
+    /// Providers that are down.
+    outages: Vec<Trouble>,
+    /// Providers that are blocked, throttled or degraded.
+    impaired: Vec<Trouble>,
     providers: Vec<Row>,
     incidents: Vec<IncidentRow>,
 }
@@ -38,7 +43,15 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let span = cx.query.choice("range", &SPANS)?.unwrap_or(SPANS[1]);
     let traffic = cx.optional("Usage", Traffic::load(cx).await);
     let (catalog, regions, health) = (cx.catalog()?, cx.region_names(), cx.data.health()?);
-    let (present, history) = (Present::of(&health), cx.uptime(span.value, &catalog)?);
+    let tiles = match &traffic {
+        Some(traffic) if span.value == Span::DAY => Some(traffic.tiles()),
+        _ => cx.optional("Usage", traffic::tiles_of(cx, span).await),
+    };
+    let recent = cx.recent().await;
+    if recent.edges == 0 {
+        cx.lacks("No edge responds, so the present state of providers is unknown.".to_owned());
+    }
+    let (present, history) = (Present::of(&health).with(&recent), cx.uptime(span.value, &catalog)?);
     let shares = traffic.as_ref().map(|traffic| traffic.shares(&catalog));
     let row = |health: ProviderRow| Row { traffic: shares.as_ref().map_or([None; 2], |shares| shares(&health.slug)), health };
     let incidents =
@@ -46,20 +59,24 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let minutes = cx.uptime(if span.value == Span::HOUR { Span::HOUR } else { Span::DAY }, &catalog)?;
     let mut providers = matrix::providers(&catalog, &regions, &present, &history);
     providers.sort_by_key(ProviderRow::urgency);
+    let (outages, impaired) =
+        troubles::all(cx, &catalog, &present, &minutes, &recent).into_iter().partition(|one| one.state == ProviderState::Down);
     let data = Providers {
         start_ms: history.start_ms,
         bar_ms: span.value.bar_ms(),
-        outages: traffic::outages(&catalog, &regions, &present, &minutes, cx.now_ms),
+        outages,
+        impaired,
         providers: providers.into_iter().map(row).collect(),
-        incidents: incidents::newest(incidents.collect()),
+        incidents: incidents::with_impact(incidents.collect(), &cx.detours(history.start_ms, &recent), cx.now_ms),
     };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Provider health".into(),
         controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
         body: html! {
             div.stack #live data-live {
-                (traffic::banners(cx, &data.outages))
-                @if let Some(traffic) = &traffic { (traffic.tiles()) }
+                (troubles::banners(cx, &data.outages, &recent))
+                (troubles::banners(cx, &data.impaired, &recent))
+                @if let Some(tiles) = &tiles { (tiles) }
                 (ui::card("Uptime by provider and region", &matrix::legend(span.value), table(cx, &data, &regions, &history)))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
             }
@@ -71,10 +88,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 fn table(cx: &Context<'_>, data: &Providers, regions: &[String], history: &Uptime) -> Markup {
     if data.providers.is_empty() {
-        return ui::empty("No providers are configured", "Add one under `providers`, or use `catalog: shipped`.");
+        return ui::empty("No providers are configured", "Add one under Settings, or under `providers` in your file.");
     }
     let rows = html! {
-        thead { tr { th { "Provider" } @for region in regions { th { (region) } } th.num { "Traffic, last hour → this hour" } } }
+        thead { tr { th { "Provider" } (matrix::heads(regions, history)) th.num { "Traffic, last hour → this hour" } } }
         tbody {
             @for Row { health, traffic } in &data.providers {
                 tr data-provider=(health.slug) {

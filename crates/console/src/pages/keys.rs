@@ -10,57 +10,92 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_ledger::{Facet, Money, UnixMillis};
+use tidegate_ledger::UnixMillis;
 
-pub(super) use self::visibility::{is_visible, own_keys, scope_of};
+pub(super) use self::visibility::{is_own, is_visible, own_keys, scope_of};
+use super::key_use::KeyUse;
 use super::{limits, teams};
 use crate::access::{Right, Scope};
 use crate::catalog::Team;
 use crate::context::{Context, Format, Page};
 use crate::csv;
-use crate::data::Slice;
+use crate::params::{Choice, choice};
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
 
 #[derive(Serialize)]
 struct Keys<'a> {
-    /// In the order of their ids.
+    /// In the order of `sort`, or of their ids.
     keys: Vec<KeyInfo>,
     /// Pass it as `cursor` for the next 50.
     next_cursor: Option<String>,
     teams: Vec<&'a Team>,
 }
 
-pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let (catalog, search) = (cx.catalog()?, cx.query.get("q").map(str::to_lowercase));
-    let mut keys = Vec::new();
-    // A download has all keys.
-    let size = if cx.format()? == Format::Csv { usize::MAX } else { PAGE };
-    cx.data.source.keys(cx.query.get("cursor"), &mut |key| {
+/// What keys are ordered by.
+#[derive(Clone, Copy, PartialEq)]
+enum Order {
+    Name,
+    Charged,
+    LastUse,
+    Newest,
+    Id,
+}
+
+const ORDERS: [Choice<Order>; 5] = [
+    choice("name", "By name", Order::Name),
+    choice("charged", "Highest spend", Order::Charged),
+    choice("used", "Last used", Order::LastUse),
+    choice("created", "Newest", Order::Newest),
+    choice("id", "By id", Order::Id),
+];
+
+/// One page of the keys that pass the search, and the cursor of the next. A download has all keys.
+fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option<String>)> {
+    let (format, search, cursor) = (cx.format()?, cx.query.get("q").map(str::to_lowercase), cx.query.get("cursor"));
+    let order = cx.query.choice("sort", &ORDERS)?.map_or(if format == Format::Html { Order::Name } else { Order::Id }, |order| order.value);
+    let (size, mut keys) = (if format == Format::Csv { usize::MAX } else { PAGE }, Vec::new());
+    // The source has them in the order of their ids, so that order needs only one page of them.
+    cx.data.source.keys(cursor.filter(|_| order == Order::Id), &mut |key| {
         let is_found = |search: &String| [&key.name, &key.id, &key.creator].iter().any(|text| text.to_lowercase().contains(search));
         if is_visible(cx, &key) && search.as_ref().is_none_or(is_found) {
             keys.push(key);
         }
-        if keys.len() > size { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if order == Order::Id && keys.len() > size { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
+    if order != Order::Id {
+        let place = |key: &KeyInfo| {
+            let used = || used.map(|used| used.of(&key.id)).unwrap_or_default();
+            let first = match order {
+                Order::Charged => -used().week.picodollars(),
+                Order::LastUse => used().age as i128,
+                Order::Newest => -i128::from(key.created_at.unwrap_or_default()),
+                Order::Name | Order::Id => 0,
+            };
+            (first, key.name.to_lowercase())
+        };
+        let mut places: Vec<_> = keys.iter().map(place).zip(0..).collect();
+        places.sort_unstable();
+        let skipped = cursor.and_then(|last| places.iter().position(|(_, at): &(_, usize)| keys[*at].id == last)).map_or(0, |at| at + 1);
+        keys = places[skipped..].iter().take(size.saturating_add(1)).map(|(_, at)| std::mem::take(&mut keys[*at])).collect();
+    }
     let next_cursor = (keys.len() > size).then(|| keys[size - 1].id.clone());
     keys.truncate(size);
+    Ok((keys, next_cursor))
+}
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let (catalog, used) = (cx.catalog()?, KeyUse::load(cx, cx.scope.usage_filter()).await);
+    let (keys, next_cursor) = list(cx, used.as_ref())?;
     let teams = catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref())));
     let data = Keys { keys, next_cursor, teams: teams.collect() };
-    // The days before today stay cached while today's totals change.
-    let days = [cx.today() - 6..cx.today(), cx.today()..cx.today() + 1];
-    let used = cx.optional("Usage", cx.data.usage(&Slice::days(cx.scope.usage_filter(), &[Facet::Key]), &days).await);
-    let charged = |id: &str| {
-        let groups = used.as_ref()?.iter().flat_map(|groups| groups.iter());
-        Some(groups.filter(|group| *group.names[0] == *id).map(|group| group.totals.charged).sum())
-    };
     let is_all = cx.rights.has(Right::AllDetails);
     cx.respond(&data, Some(|data| as_csv(&data.keys)), || Page {
         title: "Keys and teams".into(),
         controls: html! { @if cx.may(Right::ChangeKeys) { a.button.primary href="#new-key" { "New key" } } },
         body: html! {
             @if cx.data.source.admin().is_none() { p.notice.none { (ui::message("This edge is configured by its file. Add keys there with `tidegate key new`; the edge reloads it.")) } }
-            (ui::card(if is_all { "API keys" } else { "Your API keys" }, "", key_table(cx, &data, &charged)))
+            (ui::card(if is_all { "API keys" } else { "Your API keys" }, "", key_table(cx, &data, used.as_ref())))
             @if cx.may(Right::ChangeKeys) { div #new-key { (changes::form(cx, &data.teams)) } }
             @if cx.scope.key.is_none() { (ui::card("Organizations and workspaces", "Their limits are shared by all their keys.", team_table(cx, &data.teams))) }
         },
@@ -69,25 +104,29 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-fn key_table(cx: &Context<'_>, data: &Keys<'_>, charged: &dyn Fn(&str) -> Option<Money>) -> Markup {
+fn key_table(cx: &Context<'_>, data: &Keys<'_>, used: Option<&KeyUse>) -> Markup {
     let rows = html! {
-        (ui::head(&["Name", "Team", "State", "Limits", "Expires", "Created by", "#Charged, 7 days"]))
+        (ui::head(&["Name", "Team", "State", "Limits", "Expires", "Created by", "Last use", "#Charged, 7 days"]))
         tbody {
             @for key in &data.keys {
                 tr {
                     th.clip { a href=(cx.link_to("/keys", &key.id)) { (key.name) } @if key.id != key.name { small { (key.id) } } }
                     td { (detail::team_of(key)) }
                     td { (detail::state(key, cx.now_ms)) }
-                    td { (limits::summary(&key.policy()["limits"])) }
+                    td.wrap { (limits::summary(&key.policy()["limits"])) }
                     td { (format::or_dash(key.expires_at, |at| format::date(at.saturating_mul(1_000)))) }
                     td.muted.clip { (if key.creator.is_empty() { format::DASH } else { format::actor(&key.creator) }) }
-                    td.num { @if let Some(charged) = charged(&key.id) { (ui::money(charged)) } @else { (format::DASH) } }
+                    td { (used.map_or(format::DASH, |used| used.of(&key.id).last())) }
+                    td.num { @if let Some(used) = used { (ui::money(used.of(&key.id).week)) } @else { (format::DASH) } }
                 }
             }
         }
     };
     html! {
-        (ui::filters(&cx.here(), &["q"], html! { input type="search" name="q" value=[cx.query.get("q")] placeholder="Search keys   /" aria-label="Search keys"; }))
+        (ui::filters(&cx.here(), &["q", "sort"], html! {
+            input type="search" name="q" value=[cx.query.get("q")] placeholder="Search keys   /" aria-label="Search keys";
+            (ui::select("sort", "Order", ORDERS.map(|order| (order.name, order.label)), cx.query.get("sort")))
+        }))
         @if data.keys.is_empty() { (ui::empty("No keys found", "Clear the search, or create a key.")) } @else { (ui::table("Keys", rows)) }
         @if let Some(cursor) = &data.next_cursor { p.pager { a.button href=(cx.here().with("cursor", cursor)) { "Next" } } }
     }

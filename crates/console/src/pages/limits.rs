@@ -1,12 +1,14 @@
-//! The fields of a form that edit the common limits of a key or team, and leave all others as they are.
+//! The fields of a form that edit the limits of a key or team. Each says whom and what it counts.
 
 use maud::{Markup, html};
 use serde_json::{Value, json};
+use tidegate_admin::field_names::limit_name;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Money;
 
+use super::fields::{items, plain as text, remove_at};
 use super::managers::Managers;
-use crate::params::Params;
+use crate::params::{Choice, Params, choice};
 use crate::ui::{self, format};
 
 /// The setting, its label in a form, and its unit in a summary.
@@ -16,14 +18,54 @@ const EDITED: [(&str, &str, &str); 3] = [
     ("requests_per_minute", "Requests per minute", "requests/min"),
 ];
 
-/// `policy` is that of a key.
-pub(super) fn fields(policy: &Value) -> Markup {
-    managed_fields(policy, Managers::default())
+/// Every setting that is an amount, with its unit in a form.
+const AMOUNTS: [Choice<()>; 10] = [
+    choice("spend_per_day", "USD a day", ()),
+    choice("spend_per_week", "USD a week", ()),
+    choice("spend_per_month", "USD a month", ()),
+    choice("spend_total", "USD in total", ()),
+    choice("requests_per_minute", "requests a minute", ()),
+    choice("tokens_per_minute", "tokens a minute", ()),
+    choice("input_tokens_per_minute", "input tokens a minute", ()),
+    choice("output_tokens_per_minute", "output tokens a minute", ()),
+    choice("concurrent_requests", "concurrent requests", ()),
+    choice("free_requests_per_day", "free requests a day", ()),
+];
+const SHARES: [Choice<bool>; 2] = [choice("shared", "Shared by all", false), choice("user", "Each user has it", true)];
+
+/// The fields of the three common limits, for a new key.
+pub(super) fn common_fields() -> Markup {
+    shared_fields(&[], Managers::default())
 }
 
-/// `spec` is an organisation or a workspace. A limit that a file manages is read-only.
-pub(super) fn managed_fields(spec: &Value, managers: Managers<'_>) -> Markup {
-    let limits = spec["limits"].as_array().map_or(&[][..], Vec::as_slice);
+/// One field for each limit of a key's policy or of a team, and those that add one. A limit that a file manages is read-only.
+pub(super) fn fields(spec: &Value, managers: Managers<'_>) -> Markup {
+    let limits = items(&spec["limits"]);
+    html! {
+        p.whole.note { "Shared by all users, for all models:" }
+        (shared_fields(limits, managers))
+        @for (at, limit, amount) in others(limits) {
+            @let file = managers.file_of(&format!("limits[{}]", limit_name(limit)));
+            label.wide {
+                span { (amount.label) (scope(limit, usize::MAX)) }
+                input name={ "limit." (at) } value=(text(&limit[amount.name])) readonly[file.is_some()] inputmode="decimal";
+                span.note { @if let Some(file) = file { "Set by " code { (file) } } @else { "Clear it to remove this limit." } }
+            }
+        }
+        details.whole {
+            summary { "Add a limit per user, per model or of another kind" }
+            div.change {
+                (ui::field("Amount", html! { input name="new.amount" inputmode="decimal"; }))
+                (ui::field("Unit", html! { select name="new.unit" { @for amount in AMOUNTS { option value=(amount.name) { (amount.label) } } } }))
+                (ui::field("For whom", html! { select name="new.share" { @for share in SHARES { option value=(share.name) { (share.label) } } } }))
+                (ui::field("Models, separated by commas", html! { input name="new.models" placeholder="All models"; }))
+                (ui::field("Warn from, percent", html! { input name="new.warn_at" inputmode="numeric"; }))
+            }
+        }
+    }
+}
+
+fn shared_fields(limits: &[Value], managers: Managers<'_>) -> Markup {
     html! {
         @for (name, label, _) in EDITED {
             @let value = limits.iter().find(|limit| is_edited(limit, name)).map(|limit| text(&limit[name]));
@@ -36,37 +78,61 @@ pub(super) fn managed_fields(spec: &Value, managers: Managers<'_>) -> Markup {
     }
 }
 
-/// Writes the form's values into `spec`. An empty field removes its limit. The admin API validates the result.
+/// Writes the form's values into `spec`. An empty field removes its limit, and one that the form lacks changes nothing. The admin API validates
+/// the result.
 pub(super) fn apply(spec: &mut Value, form: &Params) -> Result<()> {
-    let mut limits = spec["limits"].as_array().cloned().unwrap_or_default();
-    for (name, label, _) in EDITED {
-        let invalid =
-            |text| AdminError::bad_request(format!("{label}: `{text}` is not a number. Write digits, with a point for decimals."));
-        let value = match form.get(name) {
-            None => None,
-            Some(text) if name.starts_with("spend_") => Some(json!(Money::parse_usd(text).map_err(|_| invalid(text))?.to_string())),
-            Some(text) => Some(json!(text.parse::<u64>().map_err(|_| invalid(text))?)),
-        };
-        match (limits.iter().position(|limit| is_edited(limit, name)), value) {
+    let before = items(&spec["limits"]);
+    let mut limits = before.to_vec();
+    let common = EDITED.map(|(name, label, _)| (name.to_owned(), label, name, before.iter().position(|limit| is_edited(limit, name))));
+    let others = others(before).map(|(at, _, amount)| (format!("limit.{at}"), amount.label, amount.name, Some(at)));
+    for (field, label, name, at) in common.into_iter().chain(others).filter(|(field, ..)| form.has(field)) {
+        match (at, form.get(&field).map(|text| amount(name, label, text)).transpose()?) {
             (Some(at), Some(value)) if !is_same_amount(&limits[at][name], &value) => limits[at][name] = value,
-            (Some(at), None) => drop(limits.remove(at)),
+            (Some(at), None) => limits[at] = Value::Null,
             (None, Some(value)) => limits.push(json!({ name: value })),
             (Some(_), Some(_)) | (None, None) => {}
         }
     }
-    if let Some(spec) = spec.as_object_mut() {
-        if limits.is_empty() {
-            spec.remove("limits")
-        } else {
-            spec.insert("limits".to_owned(), limits.into())
-        };
+    limits.extend(added(form)?);
+    limits.retain(|limit| !limit.is_null());
+    if limits.is_empty() {
+        remove_at(spec, &["limits"]);
+    } else {
+        spec["limits"] = limits.into();
     }
     Ok(())
 }
 
-/// The form's values as hidden fields, for the step that confirms them.
-pub(super) fn hidden(form: &Params) -> Markup {
-    html! { @for (name, _, _) in EDITED { input type="hidden" name=(name) value=[form.get(name)]; } }
+fn added(form: &Params) -> Result<Option<Value>> {
+    let is_per_user = form.choice("new.share", &SHARES)?.is_some_and(|share| share.value);
+    let models: Vec<&str> = form.get("new.models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+    let scope = [("per_user", is_per_user.then_some(json!(true))), ("models", (!models.is_empty()).then(|| json!(models)))];
+    let options = scope.into_iter().chain([("warn_at", form.number::<u8>("new.warn_at")?.map(Value::from))]);
+    let options: Vec<(&str, Value)> = options.filter_map(|(name, value)| Some((name, value?))).collect();
+    let unit = form.choice("new.unit", &AMOUNTS)?.unwrap_or(AMOUNTS[0]);
+    match form.get("new.amount") {
+        Some(text) => Ok(Some([(unit.name, amount(unit.name, "Amount", text)?)].into_iter().chain(options).collect())),
+        None if options.is_empty() => Ok(None),
+        None => Err(AdminError::bad_request("The new limit has no amount. Go back and fill it in.")),
+    }
+}
+
+fn amount(name: &str, label: &str, text: &str) -> Result<Value> {
+    let value = if name.starts_with("spend_") {
+        Money::parse_usd(text).ok().map(|usd| json!(usd.to_string()))
+    } else {
+        text.parse::<u64>().ok().map(Value::from)
+    };
+    value.ok_or_else(|| AdminError::bad_request(format!("{label}: `{text}` is not a number. Write digits, with a point for decimals.")))
+}
+
+/// Such as ` for a/b per user`. Empty for a limit that counts everything.
+fn scope(limit: &Value, most_names: usize) -> String {
+    let names = |field: &str| limit[field].as_array().map_or_else(|| vec![&limit[field]], |list| list.iter().collect());
+    let only: Vec<&str> = ["model", "models", "provider", "providers"].into_iter().flat_map(names).filter_map(Value::as_str).collect();
+    let only = if only.is_empty() { String::new() } else { format!(" for {}", format::list(&only, most_names)) };
+    let flags = [("per_user", " per user"), ("shadow", " (not enforced)")].into_iter().filter(|(flag, _)| limit[flag] == true);
+    flags.fold(only, |text, (_, words)| text + words)
 }
 
 /// Such as `$50.00 a day, 600 requests/min and 1 more`.
@@ -81,19 +147,17 @@ pub(super) fn summary(limits: &Value) -> String {
             .find(|(edited, ..)| edited == name)
             .map_or_else(|| name.trim_start_matches("spend_").replace('_', " "), |(.., unit)| (*unit).to_owned());
         let amount = if name.starts_with("spend_") { format::money(Money::parse_usd(&text(amount)).ok()?) } else { text(amount) };
-        let names = |field: &str| limit[field].as_array().map_or_else(|| vec![&limit[field]], |list| list.iter().collect());
-        let only: Vec<&str> = ["model", "models", "provider", "providers"].into_iter().flat_map(names).filter_map(Value::as_str).collect();
-        let only = if only.is_empty() { String::new() } else { format!(" for {}", format::list(&only, 2)) };
-        let each = if limit["per_user"] == true { " per user" } else { "" };
-        Some(format!("{amount} {unit}{only}{each}"))
+        Some(format!("{amount} {unit}{}", scope(limit, 2)))
     };
     let all: Vec<String> = limits.as_array().into_iter().flatten().filter_map(words).collect();
     if all.is_empty() { format::DASH.to_owned() } else { format::list(&all, 2) }
 }
 
-/// The limits of `spec` that no field shows.
-pub(super) fn others(spec: &Value) -> Vec<&Value> {
-    spec["limits"].as_array().into_iter().flatten().filter(|limit| !EDITED.iter().any(|(name, ..)| is_edited(limit, name))).collect()
+/// The limits that none of the common fields shows, with their positions and units.
+fn others(limits: &[Value]) -> impl Iterator<Item = (usize, &Value, Choice<()>)> {
+    let common = EDITED.map(|(name, ..)| limits.iter().position(|limit| is_edited(limit, name)));
+    let others = limits.iter().enumerate().filter(move |(at, _)| !common.contains(&Some(*at)));
+    others.filter_map(|(at, limit)| Some((at, limit, AMOUNTS.into_iter().find(|amount| !limit[amount.name].is_null())?)))
 }
 
 /// Only an enforced limit for all models, providers and users is the one that a field shows.
@@ -105,10 +169,6 @@ fn is_edited(limit: &Value, name: &str) -> bool {
 /// `4.50` is `4.5`.
 fn is_same_amount(a: &Value, b: &Value) -> bool {
     text(a) == text(b) || Money::parse_usd(&text(a)).ok().is_some_and(|a| Money::parse_usd(&text(b)).ok() == Some(a))
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 #[cfg(test)]
@@ -123,11 +183,24 @@ mod tests {
         apply(&mut policy, &Params::parse(b"spend_per_day=4.50&spend_per_month=100&requests_per_minute=")).unwrap();
         let limits = [&others[..], &[json!({ "spend_per_day": "4.5", "global": true }), json!({ "spend_per_month": "100" })]].concat();
         assert_eq!(policy, json!({ "hedge": true, "limits": limits }));
-        assert_eq!(summary(&policy["limits"]), "$1.00 a day for a/b, $2.00 a day and 2 more");
+        assert_eq!(summary(&policy["limits"]), "$1.00 a day for a/b, $2.00 a day (not enforced) and 2 more");
         assert_eq!(
             summary(&json!([{ "spend_per_day": 1, "models": ["a/*", "b/c"], "per_user": true }])),
             "$1.00 a day for a/* and b/c per user"
         );
+    }
+
+    #[test]
+    fn each_limit_has_a_field_of_its_own_that_names_its_scope() {
+        let mut team = json!({ "limits": [{ "spend_per_day": 1, "per_user": true }, { "spend_per_week": 2, "models": ["a/b"] }] });
+        let form = fields(&team, Managers::default()).into_string();
+        assert!(
+            form.contains("USD a day per user") && form.contains("USD a week for a/b") && !form.contains(r#"name="spend_per_day" value"#)
+        );
+        apply(&mut team, &Params::parse(b"spend_per_day=9&limit.0=3&limit.1=&new.amount=4&new.unit=spend_total&new.share=user")).unwrap();
+        let expected =
+            json!([{ "spend_per_day": "3", "per_user": true }, { "spend_per_day": "9" }, { "spend_total": "4", "per_user": true }]);
+        assert_eq!(team["limits"], expected);
     }
 
     #[test]

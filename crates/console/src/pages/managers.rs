@@ -44,7 +44,7 @@ impl<'a> Managers<'a> {
     pub(super) fn notice(self) -> Markup {
         html! {
             @if let Some(source) = self.file_of(".") {
-                p.notice { "This team is managed by " code { (source) } ". Change its values there. Limits that you add here stay when it is applied." }
+                p.notice.none { "This team is managed by " code { (source) } ". Change its values there. Limits that you add here stay when it is applied." }
             }
         }
     }

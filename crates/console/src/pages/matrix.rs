@@ -6,12 +6,14 @@ use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::OverrideView;
-use tidegate_admin::read::{Health, HealthRow};
+use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, Unusable};
 use tidegate_routing::{ObservedState, StateReason};
 
+use super::impact::Impact;
 use crate::catalog::{Catalog, Offer};
 use crate::data::Uptime;
 use crate::params::{Choice, choice};
+use crate::source::Resolution;
 use crate::ui::{self, charts, format};
 use crate::uptime::{self, Bar, Incident, Span};
 
@@ -27,12 +29,36 @@ pub(super) const SPANS: [Choice<Span>; 5] = [
 pub(super) struct Present<'a> {
     rows: HashMap<(&'a str, &'a str), &'a HealthRow>,
     overrides: Vec<&'a OverrideView>,
+    /// By provider.
+    unusable: HashMap<&'a str, Vec<Unusable>>,
+    /// Whether any edge is there to observe providers.
+    is_observed: bool,
 }
 
 impl<'a> Present<'a> {
     pub(super) fn of(health: &'a Health) -> Self {
         let rows = health.table.rows.iter().map(|row| ((&*row.endpoint, &*row.region), row)).collect();
-        Self { rows, overrides: health.overrides.iter().map(|entry| &entry.spec).collect() }
+        Self {
+            rows,
+            overrides: health.overrides.iter().map(|entry| &entry.spec).collect(),
+            unusable: HashMap::default(),
+            is_observed: true,
+        }
+    }
+
+    /// With what edges say now.
+    pub(super) fn with(self, recent: &'a FailureList) -> Self {
+        let mut unusable = HashMap::<_, Vec<Unusable>>::default();
+        recent.unusable.iter().for_each(|one| unusable.entry(&*one.provider).or_default().push(one.clone()));
+        Self { unusable, is_observed: recent.edges > 0 || !recent.missing.is_empty(), ..self }
+    }
+
+    /// The state for people.
+    pub(super) fn shown(&self, offer: Offer<'_>, region: &str) -> ProviderState {
+        let unusable =
+            self.unusable.get(offer.provider).and_then(|all| Unusable::state_of(all, offer.provider, &offer.endpoint.name, region));
+        let state = ProviderState::of(self.state(offer, region), unusable);
+        if self.is_observed { state } else { state.max(ProviderState::Unknown) }
     }
 
     pub(super) fn row(&self, endpoint: &str, region: &str) -> Option<&'a HealthRow> {
@@ -64,11 +90,13 @@ pub(super) fn covers(forced: &OverrideView, offer: Offer<'_>) -> bool {
 pub(super) struct Cell {
     pub(super) region: String,
     /// The worst of the endpoints that are in use.
-    pub(super) state: ObservedState,
-    /// The endpoints in that state, and those that are up, degraded or down.
+    pub(super) state: ProviderState,
+    /// The endpoints in that state, and those that are neither unknown nor drained.
     pub(super) affected: usize,
     pub(super) in_use: usize,
     pinned: bool,
+    #[serde(skip)]
+    is_observed: bool,
     pub(super) uptime: Option<f64>,
     /// Over the last 30 minutes: the median of the endpoints' medians.
     pub(super) first_token_p50_ms: Option<f64>,
@@ -84,17 +112,16 @@ fn uptimes<S: serde::Serializer>(bars: &[Bar], serializer: S) -> Result<S::Ok, S
 
 impl Cell {
     pub(super) fn of(offers: &[Offer<'_>], region: &str, present: &Present<'_>, history: &Uptime) -> Self {
-        use ObservedState::{Degraded, Down, Drained, Unknown, Up};
-        let states: Vec<ObservedState> = offers.iter().map(|offer| present.state(*offer, region)).collect();
-        let count = |state| states.iter().filter(|own| **own == state).count();
-        let state = [Down, Degraded, Up, Unknown].into_iter().find(|state| count(*state) > 0).unwrap_or(Drained);
+        let states: Vec<ProviderState> = offers.iter().map(|offer| present.shown(*offer, region)).collect();
+        let state = states.iter().copied().min().unwrap_or_default();
         let rows = || offers.iter().filter_map(|offer| present.row(&offer.endpoint.name, region));
         let bars = uptime::pooled(history.span, offers.iter().filter_map(|offer| history.get(&offer.endpoint.name, region)));
         Cell {
             region: region.to_owned(),
             state,
-            affected: count(state),
-            in_use: count(Down) + count(Degraded) + count(Up),
+            affected: states.iter().filter(|own| **own == state).count(),
+            in_use: states.iter().filter(|state| state.is_in_use()).count(),
+            is_observed: present.is_observed,
             pinned: offers.iter().any(|offer| present.is_forced(*offer, region, "pin")),
             uptime: uptime::overall(&bars),
             first_token_p50_ms: median(rows().filter_map(|row| row.first_token_p50_ms)),
@@ -103,15 +130,20 @@ impl Cell {
         }
     }
 
+    /// Without an edge, nobody knows whether there is traffic.
+    pub(super) fn words(&self) -> (&'static str, &'static str) {
+        if self.state == ProviderState::Unknown && !self.is_observed { ("none", "Unknown") } else { words(self.state) }
+    }
+
     pub(super) fn label(&self) -> Markup {
-        let (class, label) = words(self.state);
-        let is_partial = matches!(self.state, ObservedState::Down | ObservedState::Degraded) && self.affected < self.in_use;
+        let (class, label) = self.words();
+        let is_partial = self.state < ProviderState::Up && self.affected < self.in_use;
         let label = if is_partial { format!("{} of {} {}", self.affected, self.in_use, label.to_lowercase()) } else { label.to_owned() };
         ui::state(class, &if self.pinned { format!("{label}, pinned") } else { label })
     }
 
     pub(super) fn strip(&self, history: &Uptime) -> Markup {
-        let now = self.state.is_uptime().map(|_| words(self.state).0);
+        let now = self.state.is_in_use().then(|| words(self.state).0);
         charts::strip(&self.bars, history.start_ms, history.span.bar_ms(), now)
     }
 
@@ -132,6 +164,13 @@ impl Cell {
     }
 }
 
+/// The heads of the columns of regions, each with the time axis of its bars.
+pub(super) fn heads(regions: &[String], history: &Uptime) -> Markup {
+    let (span, pattern) = (history.span, if history.span.resolution == Resolution::Minute { "%H:%M" } else { "%b %-d" });
+    let ticks = [0, span.bars / 2].map(|bar| format::utc(history.start_ms + bar as u64 * span.bar_ms(), pattern));
+    html! { @for region in regions { th.cell { (region) p aria-hidden="true" { @for tick in &ticks { span { (tick) } } span { "now" } } } } }
+}
+
 /// How to read the bars.
 pub(super) fn legend(span: Span) -> String {
     let bar = format::duration(span.bar_ms() / 1_000).replace(" 0 min", "");
@@ -139,13 +178,15 @@ pub(super) fn legend(span: Span) -> String {
 }
 
 /// The class and the label of a state.
-pub(super) fn words(state: ObservedState) -> (&'static str, &'static str) {
+pub(super) fn words(state: ProviderState) -> (&'static str, &'static str) {
     match state {
-        ObservedState::Up => ("ok", "Up"),
-        ObservedState::Degraded => ("warn", "Degraded"),
-        ObservedState::Down => ("bad", "Down"),
-        ObservedState::Drained => ("off", "Drained"),
-        ObservedState::Unknown => ("none", "No traffic"),
+        ProviderState::Up => ("ok", "Up"),
+        ProviderState::Degraded => ("warn", "Degraded"),
+        ProviderState::Throttled => ("warn", "Throttled"),
+        ProviderState::Blocked => ("bad", "Blocked"),
+        ProviderState::Down => ("bad", "Down"),
+        ProviderState::Drained => ("off", "Drained"),
+        ProviderState::Unknown => ("none", "No traffic"),
     }
 }
 
@@ -165,10 +206,9 @@ pub(super) struct ProviderRow {
 }
 
 impl ProviderRow {
-    /// For sorting: providers that are down come first, then degraded ones.
-    pub(super) fn urgency(&self) -> usize {
-        let has = |state| self.regions.iter().any(|cell| cell.state == state);
-        [ObservedState::Down, ObservedState::Degraded].into_iter().position(has).unwrap_or(usize::MAX)
+    /// For sorting: providers with trouble come first, the worst before the others.
+    pub(super) fn urgency(&self) -> ProviderState {
+        self.regions.iter().map(|cell| cell.state).fold(ProviderState::Up, Ord::min)
     }
 }
 
@@ -196,6 +236,10 @@ pub(super) struct IncidentRow {
     #[serde(flatten)]
     pub(super) incident: Incident,
     pub(super) ongoing: bool,
+    /// The provider limited or rejected the gateway's account, which is no downtime.
+    pub(super) refused: bool,
+    /// Only in the scope of all organisations, and for a week.
+    pub(super) impact: Option<Impact>,
 }
 
 /// The incidents of one provider. For each region, its slowdowns come before its outages, and the oldest of each first.
@@ -220,6 +264,8 @@ pub(super) fn incidents(
                 region: region.clone(),
                 ongoing: is_present && incident.outage.end_ms + HISTORY_LAG_MS > now_ms,
                 incident,
+                refused: false,
+                impact: None,
             }));
         }
     }
@@ -227,4 +273,4 @@ pub(super) fn incidents(
 }
 
 /// A minute is recorded when it is over, and the history is cached.
-const HISTORY_LAG_MS: u64 = 150_000;
+pub(super) const HISTORY_LAG_MS: u64 = 150_000;

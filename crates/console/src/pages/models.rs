@@ -2,7 +2,8 @@
 
 pub(crate) mod compare;
 pub(crate) mod detail;
-mod snippets;
+pub(crate) mod media;
+pub(super) mod snippets;
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -26,8 +27,9 @@ struct Shelf<'a> {
 /// Lower comes first; models without a value come last.
 type SortKey = fn(&Item) -> Option<f64>;
 
-const SORTS: [Choice<SortKey>; 10] = [
+const SORTS: [Choice<SortKey>; 11] = [
     choice("name", "Model", |_| None),
+    choice("released", "Released", |item| item.released_at.map(|at| -(at as f64))),
     choice("context", "Context", |item| Some(-f64::from(item.context_length))),
     choice("input", "Input $/M", |item| Some(item.prompt.picodollars() as f64)),
     choice("output", "Output $/M", |item| (item.market == Market::Chat).then(|| item.completion.picodollars() as f64)),
@@ -35,7 +37,7 @@ const SORTS: [Choice<SortKey>; 10] = [
     choice("speed", "Tokens/s", |item| item.tokens_per_second_p50.map(|speed| -speed)),
     choice("uptime", "Uptime, 24 h", |item| item.uptime.map(|uptime| -uptime)),
     choice("providers", "Providers", |item| Some(-(item.providers.len() as f64))),
-    choice("tokens", "Last 7 days", |item| Some(-(item.tokens as f64))),
+    choice("tokens", "Last 7 days", |item| (item.tokens > 0).then_some(-(item.tokens as f64))),
     choice("growth", "Change", |item| item.growth.map(|growth| if let Growth::Change(ratio) = growth { -ratio } else { f64::MIN })),
 ];
 const CONTEXTS: [Choice<u32>; 4] = [
@@ -62,15 +64,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if region.is_some_and(|region| !regions.iter().any(|known| known == region)) {
         return Err(AdminError::bad_request(format!("There is no such region. Use one of: {}.", regions.join(", "))));
     }
-    let sort = cx.query.choice("sort", &SORTS)?.unwrap_or(SORTS[8]);
     let mut items = shelf::load(cx, &catalog, region, filter(cx)?).await?;
-    // The sort is stable, and the items come in the order of their slugs.
+    let sort = cx.query.choice("sort", &SORTS)?.unwrap_or(SORTS[if items.iter().any(|item| item.tokens > 0) { 9 } else { 1 }]);
+    // The sorts are stable, so ties have the newest first, and then the order of their slugs.
+    items.sort_by_key(|item| std::cmp::Reverse(item.released_at.filter(|_| sort.name != "name")));
     items.sort_by(|a, b| (sort.value)(a).unwrap_or(f64::MAX).total_cmp(&(sort.value)(b).unwrap_or(f64::MAX)));
     let paging = Paging::new(cx.query.number("page")?, 100, items.len());
     let data = Shelf { models: if cx.format()? == Format::Html { paging.of(&items) } else { &items } };
     cx.respond(&data, Some(as_csv), || Page {
         title: "Models".into(),
         note: format::count(items.len(), "model"),
+        controls: tabs(cx),
         body: html! {
             (filters(cx, &catalog, &regions))
             form.card.shelf action=(cx.plain_link("/compare")) {
@@ -78,13 +82,22 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @if items.is_empty() {
                     (ui::empty("No model matches", "Clear a filter. If there are no models at all, configure a provider."))
                 } @else {
-                    (table(cx, data.models, sort.name))
                     div.top { button { "Compare the selected models" } (paging.links(&cx.here())) }
+                    (table(cx, data.models, sort.name))
+                    (paging.links(&cx.here()))
                 }
             }
         },
         ..Page::default()
     })
+}
+
+fn tabs(cx: &Context<'_>) -> Markup {
+    html! {
+        nav.tabs aria-label="Kind of model" {
+            @for (path, label) in [("/models", "Text"), ("/media", "Image and audio")] { a href=(cx.link(path)) aria-current=[(cx.path == path).then_some("true")] { (label) } }
+        }
+    }
 }
 
 /// One endpoint has to pass all filters, so that a model is not listed for the price of one and the context of another.
@@ -122,38 +135,53 @@ fn filters(cx: &Context<'_>, catalog: &Catalog, regions: &[String]) -> Markup {
 }
 
 fn table(cx: &Context<'_>, items: &[Item], sorted_by: &str) -> Markup {
+    // A column without any value, as most are before there is traffic, is left out.
+    let columns: Vec<_> = SORTS
+        .iter()
+        .filter(|sort| ["name", sorted_by].contains(&sort.name) || items.iter().any(|item| (sort.value)(item).is_some()))
+        .collect();
+    let has_trend = items.iter().any(|item| !item.weekly_tokens.is_empty());
     let rows = html! {
         thead { tr {
             th.narrow { span.hidden { "Select" } }
-            @for sort in SORTS {
+            @for sort in &columns {
                 @let ascending = ["name", "input", "output", "ttft"].contains(&sort.name);
                 @let order = (sort.name == sorted_by).then_some(if ascending { "ascending" } else { "descending" });
-                th.num[!["name", "uptime"].contains(&sort.name)] aria-sort=[order] {
+                th.num[!["name", "released", "uptime"].contains(&sort.name)].optional[["released", "context"].contains(&sort.name)] aria-sort=[order] {
                     a href=(cx.here().with("sort", sort.name)) { (sort.label) @if order.is_some() { (if ascending { " ↑" } else { " ↓" }) } }
                 }
             }
-            th { "12 weeks" }
+            @if has_trend { th { "12 weeks" } }
         } }
         tbody {
             @for item in items {
                 tr {
                     td { input type="checkbox" name="model" value=(item.slug) aria-label={ "Compare " (item.slug) }; }
-                    th { a href=(cx.link_to("/models", &item.slug)) { (item.slug) } (item.tags()) }
-                    td.num { (format::context(item.context_length)) }
-                    td.num { (format::rate(item.prompt)) }
-                    td.num { (format::or_dash(Some(item.completion).filter(|_| item.market == Market::Chat), format::rate)) }
-                    td.num { (format::or_dash(item.first_token_p50_ms, format::latency)) }
-                    td.num { (format::or_dash(item.tokens_per_second_p50, format::compact)) }
-                    td.small { (item.strip(cx.now_ms)) }
-                    td.num title=(format::list(&item.providers, 8)) { (item.providers.len()) }
-                    td.num { (format::compact(item.tokens as f64)) }
-                    td.num { (ui::growth(item.growth)) }
-                    td.narrow { (charts::sparkline(&item.weekly_tokens)) }
+                    @for column in &columns { (cell(cx, item, column.name)) }
+                    @if has_trend { td.narrow { (charts::sparkline(&item.weekly_tokens)) } }
                 }
             }
         }
     };
     ui::table("All models", rows)
+}
+
+fn cell(cx: &Context<'_>, item: &Item, column: &str) -> Markup {
+    html! {
+        @match column {
+            "name" => th { a href=(cx.link_to("/models", &item.slug)) { (item.slug) } (item.tags()) },
+            "released" => td.muted.optional { (format::or_dash(item.released_at, |at| format::utc(at.saturating_mul(1_000), "%b %Y"))) },
+            "context" => td.num.optional { (format::context(item.context_length)) },
+            "input" => td.num { (format::rate(item.prompt)) },
+            "output" => td.num { (format::or_dash(Some(item.completion).filter(|_| item.market == Market::Chat), format::rate)) },
+            "ttft" => td.num { (format::or_dash(item.first_token_p50_ms, format::latency)) },
+            "speed" => td.num { (format::or_dash(item.tokens_per_second_p50, format::compact)) },
+            "uptime" => td.small { (item.strip(cx.now_ms)) },
+            "providers" => td.num title=(format::list(&item.providers, 8)) { (item.providers.len()) },
+            "tokens" => td.num { (format::compact(item.tokens as f64)) },
+            _ => td.num { (ui::growth(item.growth)) },
+        }
+    }
 }
 
 fn as_csv(data: &Shelf<'_>) -> String {
@@ -167,6 +195,7 @@ fn as_csv(data: &Shelf<'_>) -> String {
         "uptime_24h",
         "providers",
         "tokens_7d",
+        "released",
     ];
     let row = |item: &Item| {
         let [first_token, speed, uptime] = [item.first_token_p50_ms, item.tokens_per_second_p50, item.uptime].map(csv::optional);
@@ -181,6 +210,7 @@ fn as_csv(data: &Shelf<'_>) -> String {
             uptime,
             item.providers.join(", "),
             item.tokens.to_string(),
+            csv::optional(item.released_at.map(|at| format::date(at.saturating_mul(1_000)))),
         ]
     };
     csv::table(head, data.models.iter().map(row))

@@ -1,37 +1,41 @@
 //! The Overview page: current problems, whether the gateway or a provider causes them, and how routing reacted.
 
-use std::sync::Arc;
-
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::{CredentialRow, FailureList, Minute};
+use tidegate_admin::read::{CredentialRow, FailureList, Minute, ProviderState};
 use tidegate_ledger::UsageTotals;
 
 use super::failures::{self, Problem};
 use super::matrix::{self, Present, ProviderRow};
-use super::traffic::{self, Drain, Outage, Summary, Traffic};
-use super::{breakdown, cluster, setup};
+use super::traffic::{Summary, Traffic};
+use super::troubles::{self, Drain, Trouble};
+use super::{breakdown, cluster, marks, setup};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
 use crate::market::{self, Measure, Ranked};
-use crate::ui::charts::{self, Axis, Series};
+use crate::ui::charts::{self, Axis, Mark, Series};
 use crate::ui::{self, format};
 use crate::uptime::Span;
 
 #[derive(Serialize)]
 struct Overview {
-    /// Only for roles of the admin API.
+    /// Most of them only for roles of the admin API.
     gateway_problems: Vec<String>,
     /// Requests that fail now.
     failing: Vec<Problem>,
     /// The number of edges that have said what their clients got. Without any, nothing is known.
     reporting_edges: u32,
-    outages: Vec<Outage>,
+    /// Providers that are down.
+    outages: Vec<Trouble>,
+    /// Providers that are blocked, throttled or degraded.
+    impaired: Vec<Trouble>,
     drains: Vec<Drain>,
     minutes: Vec<Minute>,
+    /// Drains and changes of the configuration, newest first. Only for roles of the admin API.
+    marks: Vec<Mark>,
     last_24_hours: Option<Summary>,
     hours_ms: Vec<u64>,
     requests_by_provider: Vec<Series>,
@@ -52,8 +56,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if cx.rights.has(Right::ReadMesh) {
         gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
     }
-    let recent = recent_failures(cx).await;
-    let present = Present::of(&health);
+    let recent = cx.recent().await;
+    gateway_problems.extend(quota_store_problem(&recent));
+    let present = Present::of(&health).with(&recent);
+    let (outages, impaired) =
+        troubles::all(cx, &catalog, &present, &history, &recent).into_iter().partition(|one| one.state == ProviderState::Down);
     let (requests_by_provider, models) = traffic.as_ref().map(|traffic| busiest(traffic, &catalog)).unwrap_or_default();
     let mut providers = matrix::providers(&catalog, &regions, &present, &history);
     providers.sort_by_cached_key(|row| {
@@ -64,9 +71,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         gateway_problems,
         failing: failures::problems(&recent, &catalog, cx.now_ms),
         reporting_edges: recent.edges,
-        drains: traffic::drains(&catalog, &regions, &present),
+        drains: troubles::drains(&catalog, &regions, &present),
         minutes: recent.minutes.clone(),
-        outages: traffic::outages(&catalog, &regions, &present, &history, cx.now_ms),
+        marks: marks::since(cx, history.start_ms).await,
+        outages,
+        impaired,
         last_24_hours: traffic.as_ref().map(Traffic::summary),
         hours_ms: traffic.as_ref().map(|traffic| traffic.starts_ms.clone()).unwrap_or_default(),
         requests_by_provider,
@@ -77,10 +86,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         title: "Overview".into(),
         body: html! {
             div.stack #live data-live {
-                (setup::notice(cx))
-                (verdict(cx, &data))
+                (setup::notice(cx, traffic.as_ref().is_some_and(|traffic| traffic.total.requests == 0)))
+                (verdict(cx, &data, &recent))
                 @if let Some(traffic) = &traffic { (traffic.tiles()) }
-                @if data.reporting_edges > 0 { (failures::cards(&data.minutes, cx.now_ms)) }
+                @if data.reporting_edges > 0 { (failures::cards(&recent, &data.marks, cx.now_ms)) }
                 (ui::card("Requests per hour", "By the provider that served them. The last hour is not over.", hourly(&data)))
                 div.columns {
                     (ui::card("Providers", "", provider_table(cx, &data, &regions)))
@@ -91,14 +100,6 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         command: "tidegate top".into(),
         ..Page::default()
     })
-}
-
-async fn recent_failures(cx: &Context<'_>) -> Arc<FailureList> {
-    let list = cx.optional("What clients got", cx.data.failures(cx.scope.failure_query()).await).unwrap_or_default();
-    if !list.missing.is_empty() {
-        cx.lacks(format!("No response from {}. Requests that fail there are missing.", format::list(&list.missing, 5)));
-    }
-    list
 }
 
 fn rejected_credential(row: &CredentialRow) -> String {
@@ -126,36 +127,50 @@ fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
     let providers = market::rank(&[providers], Measure::Requests);
     let served = |totals: &UsageTotals| totals.requests.saturating_sub(totals.failed) as f64;
     let mut series = breakdown::series(&traffic.hours, providers.iter().map(|row| &*row.name), provider, served);
-    if traffic.total.failed > 0 {
-        let values = traffic.hours.iter().map(|groups| Some(breakdown::sum(groups.iter()).failed as f64)).collect();
+    let failed = |totals: UsageTotals| totals.failed + totals.unavailable;
+    if failed(traffic.total) > 0 {
+        let values = traffic.hours.iter().map(|groups| Some(failed(breakdown::sum(groups.iter())) as f64)).collect();
         series.push(Series { name: charts::FAILED.to_owned(), values });
     }
     (series, market::rank(&[models], Measure::Tokens).into_iter().take(8).collect())
 }
 
-/// Green only if edges say that their clients are served, and nothing else is wrong.
-fn verdict(cx: &Context<'_>, data: &Overview) -> Markup {
+/// Green only if all edges say that their clients are served, and nothing else is wrong.
+fn verdict(cx: &Context<'_>, data: &Overview, recent: &FailureList) -> Markup {
     let is_unserved = data.drains.iter().any(|drain| !drain.unserved_models.is_empty());
-    let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && data.outages.is_empty() && !is_unserved;
+    let has_trouble = !data.outages.is_empty() || !data.impaired.is_empty();
+    let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && !has_trouble && !is_unserved;
+    let failed: u64 = recent.failures.iter().map(|failure| failure.requests).sum();
     html! {
-        (failures::banners(cx, &data.failing, data.reporting_edges))
+        (failures::banners(cx, &data.failing, recent))
         @for problem in &data.gateway_problems {
             div.notice.warn { (ui::state("warn", "")) p.text { strong { "Gateway: " } (ui::message(problem)) } }
         }
-        (traffic::banners(cx, &data.outages))
-        @if data.reporting_edges == 0 {
+        (troubles::banners(cx, &data.outages, recent))
+        (troubles::banners(cx, &data.impaired, recent))
+        @if recent.edges == 0 {
             div.notice.bad { (ui::state("bad", "")) p.text { strong { "No edge responds." } " Whether requests are served is unknown." } }
+        } @else if is_well && !recent.missing.is_empty() {
+            div.notice.warn { (ui::state("warn", "")) p.text { strong { "Only part of the gateway reports." } " The edges that respond serve their requests." } }
         } @else if is_well {
             div.notice.ok {
                 (ui::state("ok", ""))
                 p.text {
-                    strong { "No requests are failing, and no provider is down." }
+                    strong { @if failed == 0 { "No requests are failing, and no provider is down." } @else { "Requests are served, and no provider is down." } }
+                    @if failed > 0 { " " (format::count(failed as usize, "request")) " failed in the last 2 minutes." }
                     @if cx.may(Right::ReadMesh) { " The control plane has a leader, and all edges follow it." }
                 }
+                @if failed > 0 && cx.rights.has(Right::Details) { a.button href=(cx.link("/requests").with("outcome", "unserved")) { "Show requests" } }
             }
         }
-        (traffic::drain_notices(cx, &data.drains))
+        (troubles::drain_notices(cx, &data.drains))
     }
+}
+
+fn quota_store_problem(recent: &FailureList) -> Option<String> {
+    let edges = format!("{} of {}", recent.edges_without_quota_store, format::count(recent.edges as usize, "edge"));
+    let problem = format!("Redis does not respond at {edges}. They count limits by themselves, and reject API keys that fail closed.");
+    (recent.edges_without_quota_store > 0).then_some(problem)
 }
 
 fn hourly(data: &Overview) -> Markup {
@@ -164,7 +179,7 @@ fn hourly(data: &Overview) -> Markup {
             (ui::empty("No requests in the last 24 hours", "Send one from the Playground, or copy a snippet from a model's page."))
         } @else {
             (charts::legend(&data.requests_by_provider))
-            (charts::stacked("Requests per hour by provider", &Axis::of(&data.hours_ms), &data.requests_by_provider, format::compact))
+            (charts::stacked("Requests per hour by provider", &Axis::of(&data.hours_ms).with_marks(&data.marks), &data.requests_by_provider, format::compact))
         }
     }
 }
@@ -184,7 +199,7 @@ fn provider_table(cx: &Context<'_>, data: &Overview, regions: &[String]) -> Mark
         }
     };
     html! {
-        @if data.providers.is_empty() { (ui::empty("No providers are configured", "Add one under `providers`, or use `catalog: shipped`.")) }
+        @if data.providers.is_empty() { (ui::empty("No providers are configured", "Add one under Settings, or under `providers` in your file.")) }
         @else { (ui::table("Providers by region", rows)) a href=(cx.link("/health")) { "All providers" } }
     }
 }

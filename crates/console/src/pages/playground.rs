@@ -1,4 +1,4 @@
-//! One prompt, streamed from several models side by side.
+//! One conversation, streamed from several models side by side.
 //!
 //! The browser calls the edge itself. The key's field has no name and the form has no action, so the console never gets the key.
 
@@ -16,21 +16,15 @@ use crate::ui::{self, assets::POLICY};
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let mut items = shelf::load(cx, &*cx.catalog()?, None, |model, _| model.market == Market::Chat).await?;
-    items.sort_by_key(|item| std::cmp::Reverse(item.tokens));
+    items.sort_by_key(|item| std::cmp::Reverse((item.tokens, item.released_at)));
     let models: Vec<&str> = items.iter().map(|item| &*item.slug).collect();
     let mut chosen: Vec<&str> = cx.query.all("model").take(MOST_COLUMNS).collect();
     let next = |chosen: &[&str]| models.iter().copied().find(|model| !chosen.contains(model)).unwrap_or_default();
     while chosen.len() < 2 {
         chosen.push(next(&chosen));
     }
-    let edge = cx.app.config.edge_url.as_ref();
-    let one_more = chosen.iter().chain([&next(&chosen)]).fold(cx.link("/playground"), |link, model| link.and("model", model));
-    let response = cx.respond(&models, None, || Page {
-        title: "Playground".into(),
-        controls: html! { @if edge.is_some() && chosen.len() < MOST_COLUMNS { a.button href=(one_more) { "Add a model" } } },
-        body: form(cx, &models, &chosen, None),
-        ..Page::default()
-    })?;
+    let response =
+        cx.respond(&models, None, || Page { title: "Playground".into(), body: form(cx, &models, &chosen, None), ..Page::default() })?;
     Ok(allow_edge(cx, response))
 }
 
@@ -41,7 +35,7 @@ pub(super) fn form(cx: &Context<'_>, models: &[&str], chosen: &[&str], key: Opti
     };
     let requests = if cx.rights.has(Right::Details) { cx.link("/requests/{id}").to_string() } else { String::new() };
     html! {
-        form.stack data-edge=(edge) data-requests=(requests) {
+        form.stack data-edge=(edge) data-requests=(requests) data-most=(MOST_COLUMNS) {
             (prompt(models, key))
             div.columns { @for (at, model) in chosen.iter().enumerate() { (column(at + 1, model)) } }
         }
@@ -61,7 +55,24 @@ fn prompt(models: &[&str], key: Option<&str>) -> Markup {
             noscript { p.notice.warn { "The playground needs JavaScript." } }
             (ui::field("API key. It goes from this page to the edge, and is not stored. Requests are charged to it.", html! { input #key type="password" value=[key] required autocomplete="off"; }))
             (ui::field("Prompt", html! { textarea #prompt rows="3" required { "Explain in three sentences why there are two tides a day." } }))
-            div.actions { button.primary { "Run" } button type="button" data-stop { "Stop" } }
+            details {
+                summary { "System prompt and parameters" }
+                div.change {
+                    label.whole { span { "System prompt" } textarea #system rows="2" {} }
+                    (ui::field("Temperature", html! { input data-parameter="temperature" type="number" min="0" max="2" step="any" placeholder="The model's own"; }))
+                    (ui::field("Top p", html! { input data-parameter="top_p" type="number" min="0" max="1" step="any" placeholder="The model's own"; }))
+                    (ui::field("Most output tokens", html! { input data-parameter="max_tokens" type="number" min="1" placeholder="The model's own"; }))
+                    (ui::field("Reasoning effort", html! {
+                        select #effort { option value="" { "The model's own" } @for effort in ["none", "low", "medium", "high"] { option { (effort) } } }
+                    }))
+                }
+            }
+            div.actions {
+                button.primary title="Starts a new conversation" { "Run" }
+                button data-reply hidden title="Sends the prompt as the next turn" { "Reply" }
+                button type="button" data-stop { "Stop" }
+                @if !models.is_empty() { button type="button" data-add { "Add a model" } }
+            }
             datalist #models { @for model in models { option value=(model) {} } }
         }
     }

@@ -1,21 +1,20 @@
-//! Recent requests from the edges, or older ones from the archive.
+//! Recent requests from the edges and the failure log, or older ones from the archive.
 
 pub(crate) mod detail;
 mod outcome;
+mod search;
+mod why;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{Outcome, RequestList, RequestQuery, RequestSummary};
+use tidegate_admin::read::{RequestList, RequestQuery, RequestSummary};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::UnixMillis;
 
-use super::keys;
-use crate::catalog::Catalog;
-use crate::context::{Context, Page, forbidden};
+use crate::context::{Context, Page};
 use crate::csv;
 use crate::params::{Choice, choice};
 use crate::ui::{self, format};
@@ -30,26 +29,27 @@ struct Requests {
 const SOURCES: [Choice<bool>; 2] = [choice("recent", "Recent", false), choice("archive", "Archive", true)];
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let source = cx.query.choice("source", &SOURCES)?.unwrap_or(SOURCES[0]);
-    let (query, time) = (query(cx)?, time(cx)?);
-    let list = match (&cx.app.archive, source.value) {
-        (_, false) if cx.query.get("from").or(cx.query.get("to")).is_some() => {
-            return Err(AdminError::bad_request("`from` and `to` need `source=archive`."));
+    if let Some(id) = cx.query.get("q").filter(|text| RequestSummary::arrival_ms(text).is_some()) {
+        return Ok(cx.redirect(&cx.link_to("/requests", id).with("format", cx.query.get("format").unwrap_or_default())));
+    }
+    let (source, catalog) = (cx.query.choice("source", &SOURCES)?.unwrap_or(SOURCES[0]), cx.catalog()?);
+    let mut query = search::query(cx, &catalog).await?;
+    let (list, is_whole) = match (&cx.app.archive, source.value) {
+        (_, false) => recent(cx, &query).await?,
+        (Some(archive), true) => {
+            let until_ms = *query.until_ms.get_or_insert(u64::from(cx.today() + 1) * DAY_MS);
+            let since_ms = *query.since_ms.get_or_insert(until_ms.saturating_sub(30 * DAY_MS));
+            (archive.list(&query, since_ms..until_ms).await?, true)
         }
-        (_, false) => cx.data.source.requests(query).await?,
-        (Some(archive), true) => archive.list(&query, time.clone()).await?,
         (None, true) => return Err(AdminError::not_found("There is no archive. An operator can set `console.clickhouse`.")),
     };
-    if !list.missing.is_empty() {
-        cx.lacks(format!("No response from {}. Their requests are missing.", format::list(&list.missing, 5)));
-    }
     let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, list };
+    let stored = if cx.app.failure_log.is_some() { " Failed requests are also kept on disk for a week." } else { "" };
     let reach = match (source.value, data.list.oldest_ms) {
         (true, _) => "From ClickHouse. Rejected requests are not exported.".to_owned(),
-        (false, Some(oldest)) => format!("From the memory of the edges, back to {} at most.", format::time(oldest)),
-        (false, None) => "From the memory of the edges.".to_owned(),
+        (false, Some(oldest)) => format!("From the memory of the edges, back to {} at most.{stored}", format::time(oldest)),
+        (false, None) => format!("From the memory of the edges.{stored}"),
     };
-    let catalog = cx.catalog()?;
     cx.respond(&data, Some(as_csv), || Page {
         title: "Requests".into(),
         controls: html! {
@@ -57,12 +57,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             a.button href=(cx.here()) { "Refresh" }
         },
         body: html! {
-            (filters(cx, &catalog, source.value.then_some(&time)))
+            (search::form(cx, &catalog, &query))
             section.card {
                 @match (data.list.requests.is_empty(), &data.list.next_cursor) {
                     (false, _) => (table(cx, &data)),
                     (true, Some(_)) => (ui::empty("No match among the newest requests", "Older searches further back.")),
-                    (true, None) => (ui::empty("No requests found", "Clear a filter, or send a request from the Playground.")),
+                    (true, None) if is_whole => (ui::empty("No requests found", "Clear a filter, or send a request from the Playground.")),
+                    (true, None) => (ui::empty("Requests are missing", "They are in the memory of edges that do not respond.")),
                 }
                 div.top { p.note { (reach) } @if let Some(cursor) = &data.list.next_cursor { a.button href=(cx.here().with("cursor", cursor)) { "Older" } } }
             }
@@ -71,55 +72,21 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// The scope and the viewer's keys, narrowed by the parameters.
-fn query(cx: &Context<'_>) -> Result<RequestQuery> {
-    let (scope, key) = (cx.scope.request_query(), cx.query.text("key"));
-    if scope.key.is_some() && key.is_some() && key != scope.key {
-        return Err(forbidden("A key shows only its own requests."));
+/// Those in the memory of the edges together with the stored failures, and whether every edge has responded.
+async fn recent(cx: &Context<'_>, query: &RequestQuery) -> Result<(RequestList, bool)> {
+    let live = cx.data.source.requests(query.clone()).await?;
+    let (missing, has_no_edge) = (live.missing.clone(), live.oldest_ms.is_none() && cx.recent().await.edges == 0);
+    if !missing.is_empty() {
+        cx.lacks(format!("No response from {}. Their requests are missing.", format::list(&missing, 5)));
+    } else if has_no_edge {
+        cx.lacks("No edge responds, so recent requests are missing.".to_owned());
     }
-    Ok(RequestQuery {
-        key: scope.key.clone().or(key),
-        keys: keys::own_keys(cx),
-        model: cx.query.text("model"),
-        provider: cx.query.text("provider"),
-        region: cx.query.text("region"),
-        outcome: cx
-            .query
-            .choice("outcome", &Outcome::ALL.map(|outcome| choice(outcome.as_str(), "", outcome)))?
-            .map(|outcome| outcome.value),
-        limit: Some(cx.query.number("limit")?.unwrap_or(50)),
-        cursor: cx.query.text("cursor"),
-        ..scope
-    })
-}
-
-/// The days to search in the archive, in Unix milliseconds: by default the last 30.
-fn time(cx: &Context<'_>) -> Result<Range<u64>> {
-    let day = |name: &str| {
-        let invalid = || AdminError::bad_request(format!("`{name}` is not a date such as `2026-11-30`."));
-        cx.query.get(name).map(|text| UnixMillis::parse_date(text).map(|at| at.0).ok_or_else(invalid)).transpose()
-    };
-    let end = day("to")?.unwrap_or(u64::from(cx.today()) * DAY_MS) + DAY_MS;
-    Ok(day("from")?.unwrap_or(end.saturating_sub(30 * DAY_MS))..end)
-}
-
-fn filters(cx: &Context<'_>, catalog: &Catalog, archive: Option<&Range<u64>>) -> Markup {
-    let regions = cx.region_names();
-    let outcomes = Outcome::ALL.map(|outcome| (outcome.as_str(), outcome.as_str()));
-    let providers = catalog.snapshot.providers().iter().map(|provider| (provider.name(), provider.name()));
-    let fields = html! {
-        input type="search" name="model" value=[cx.query.get("model")] placeholder="Model" aria-label="Model" list="models";
-        datalist #models { @for slug in catalog.models.keys() { option value=(slug) {} } }
-        @if cx.scope.key.is_none() { input name="key" value=[cx.query.get("key")] size="14" placeholder="Key id" aria-label="Key id"; }
-        (ui::select("outcome", "Outcome", outcomes, cx.query.get("outcome")))
-        (ui::select("provider", "Provider", providers, cx.query.get("provider")))
-        @if regions.len() > 1 { (ui::select("region", "Region", regions.iter().map(|region| (&**region, &**region)), cx.query.get("region"))) }
-        @if let Some(time) = archive {
-            input type="date" name="from" value=(format::date(time.start)) aria-label="From";
-            input type="date" name="to" value=(format::date(time.end - 1)) aria-label="To";
-        }
-    };
-    ui::filters(&cx.here(), &["model", "key", "outcome", "provider", "region", "from", "to"], fields)
+    let is_whole = missing.is_empty() && !has_no_edge;
+    let Some(log) = &cx.app.failure_log else { return Ok((live, is_whole)) };
+    let mut stored = log.requests(query.clone()).await;
+    // An edge knows more of a request than is stored.
+    stored.requests.retain(|one| !live.requests.iter().any(|known| known.id == one.id));
+    Ok((RequestList { missing, ..RequestList::merge(vec![live, stored], query.page_size()) }, is_whole))
 }
 
 fn table(cx: &Context<'_>, data: &Requests) -> Markup {
@@ -131,7 +98,7 @@ fn table(cx: &Context<'_>, data: &Requests) -> Markup {
                 @let is_today = request.created_ms / DAY_MS == u64::from(cx.today());
                 tr {
                     td { a.action href=(cx.link_to("/requests", &request.id)) { @if !is_today { (format::date(request.created_ms)) " " } (format::clock(request.created_ms)) } }
-                    td { (outcome::label(request)) }
+                    td { (outcome::label(request)) (outcome::marks(request)) }
                     td.clip { (or_dash(&request.model)) }
                     td {
                         (or_dash(request.providers.last().map_or("", String::as_str)))

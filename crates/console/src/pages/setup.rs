@@ -1,6 +1,6 @@
 //! The first run: add a provider, create an API key, and send a request.
 //!
-//! The page stays useful later, as the place to add another provider. Only `tidegate serve` offers any.
+//! Only `tidegate serve` offers providers here. In a mesh, the first step leads to the form under Settings.
 
 use std::ops::ControlFlow;
 
@@ -10,11 +10,13 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidegate_admin::{Result, Role as AdminRole};
+use tidegate_ledger::Filter;
 
 use super::fields::items;
 use super::playground;
 use crate::access::{Right, Role};
 use crate::context::{Context, Page, Visit, forbidden};
+use crate::data::Slice;
 use crate::market::Market;
 use crate::params::{Link, encode};
 use crate::session::random_id;
@@ -26,6 +28,8 @@ struct Setup {
     providers: Vec<String>,
     offers: Vec<Offer>,
     has_key: bool,
+    /// Whether a client has got a response within 30 days.
+    has_response: bool,
     /// For the first request.
     model: Option<String>,
 }
@@ -46,11 +50,13 @@ pub(super) fn is_needed(visit: &Visit) -> bool {
     source.admin().is_some() && source.catalog().is_ok_and(|catalog| catalog.models.is_empty())
 }
 
-/// For other pages.
-pub(super) fn notice(cx: &Context<'_>) -> Markup {
+/// For other pages. `is_idle` says that there were no requests lately.
+pub(super) fn notice(cx: &Context<'_>, is_idle: bool) -> Markup {
     html! {
         @if cx.may(Right::Operate) && is_needed(cx) {
             p.notice.warn { "There are no models yet. " a href=(cx.link("/setup")) { "Add a provider" } }
+        } @else if cx.may(Right::Operate) && cx.scope.is_mesh() && is_idle {
+            p.notice.none { "No requests have come in 24 hours. " a href=(cx.link("/setup")) { @if has_key(cx) { "Send one" } @else { "Create an API key" } } }
         }
     }
 }
@@ -64,6 +70,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 pub(crate) async fn add_provider(cx: &Context<'_>) -> Result<Response> {
     if !may_add(cx) {
         return Err(forbidden("Adding a provider needs `operator` and `secret-admin`. Ask an operator for the role."));
+    }
+    if cx.form.get("base_url").is_some() && cx.form.get("secret").is_none() {
+        return Err(forbidden("The server's own provider credential goes only to the provider's usual address. Enter the credential too."));
     }
     let path = format!("/offers/{}?manager=console", encode(cx.form.required("provider")?));
     let body = json!({ "secret": cx.form.get("secret"), "base_url": cx.form.get("base_url") });
@@ -89,17 +98,29 @@ async fn load(cx: &Context<'_>) -> Result<Setup> {
     let (offers, providers): (Value, Value) =
         (cx.read(Link::new("/offers".to_owned())).await?, cx.read(Link::new("/resources/provider".to_owned())).await?);
     let offers: Vec<Offer> = items(&offers["offers"]).iter().filter_map(|offer| Offer::deserialize(offer).ok()).collect();
-    let providers = items(&providers["resources"]).iter().filter_map(|provider| provider["name"].as_str()).map(str::to_owned).collect();
+    let providers = items(&providers["resources"])
+        .iter()
+        .filter(|provider| provider["spec"]["service"].is_null())
+        .filter_map(|provider| provider["name"].as_str())
+        .map(str::to_owned)
+        .collect();
     let catalog = cx.catalog()?;
     let examples = offers.iter().filter(|offer| offer.configured).filter_map(|offer| offer.example_model.as_ref());
     let chat = catalog.models.values().filter(|model| model.market == Market::Chat).map(|model| &model.slug);
     let model = examples.chain(chat).find(|slug| catalog.snapshot.model(slug).is_some()).cloned();
+    let days = [cx.today() - 29..cx.today(), cx.today()..cx.today() + 1];
+    let used = cx.optional("Usage", cx.app.recorded.usage(&Slice::days(Filter::default(), &[]).without_probes(), &days).await);
+    let has_response = used.iter().flatten().flat_map(|groups| groups.iter()).any(|group| group.totals.requests > group.totals.failed);
+    Ok(Setup { providers, offers, has_key: has_key(cx), has_response, model })
+}
+
+fn has_key(cx: &Context<'_>) -> bool {
     let mut has_key = false;
     cx.data.source.keys(None, &mut |key| {
         has_key = !key.management;
         if has_key { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    Ok(Setup { providers, offers, has_key, model })
+    has_key
 }
 
 fn may_add(cx: &Context<'_>) -> bool {
@@ -126,7 +147,10 @@ fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
     html! {
         @if !is_first { p { (ui::state("ok", "Added")) " " (data.providers.join(", ")) ". " a href=(cx.link("/models")) { "Models and prices" } } }
         @if open.is_empty() {
-            p.note { (ui::message("Add providers with `tidegate providers add`, or declare them in a file for `tidegate apply`.")) }
+            p.links {
+                a.button.primary[is_first] href=(cx.link("/settings/providers/edit")) { "Add a provider" }
+                a href=(cx.link("/settings/servers/edit")) { "Add your own model server" }
+            }
         } @else if !may_add(cx) {
             p.note { (ui::message("Adding a provider also needs the role `secret-admin`.")) }
         } @else {
@@ -154,7 +178,7 @@ fn credential_form(cx: &Context<'_>, offers: &[&Offer], is_next: bool) -> Markup
     };
     html! {
         (form(cx, "/setup/provider", "Added a provider in the console", fields))
-        p.note { (ui::message("The credential is stored encrypted. Declare clouds and your own model servers in a file for `tidegate apply`.")) }
+        p.note { "The credential is stored encrypted. Clouds and your own model servers have their forms under " a href=(cx.link("/settings")) { "Settings" } "." }
     }
 }
 
@@ -189,7 +213,10 @@ fn request_step(cx: &Context<'_>, data: &Setup, key: Option<&str>) -> Markup {
     let curl =
         format!("curl {edge}/v1/chat/completions \\\n  -H \"Authorization: Bearer {}\" \\\n  -d '{body}'", key.unwrap_or("$TIDEGATE_KEY"));
     html! {
-        (ui::card(TITLE, &format!("The base URL for OpenAI's SDKs is `{edge}/v1`. Use a terminal, or the form below."), ui::snippet("Command", &curl)))
+        (ui::card(TITLE, &format!("The base URL for OpenAI's SDKs is `{edge}/v1`. Use a terminal, or the form below."), html! {
+            @if data.has_response { p { (ui::state("ok", "Done")) " Clients get responses. The " a href=(cx.link("/")) { "Overview" } " shows them." } }
+            (ui::snippet("Command", &curl))
+        }))
         (playground::form(cx, &[], &[model], key))
     }
 }

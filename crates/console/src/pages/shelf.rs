@@ -24,6 +24,8 @@ pub(super) struct Item {
     pub(super) slug: String,
     pub(super) name: String,
     pub(super) market: Market,
+    /// Unix seconds.
+    pub(super) released_at: Option<u64>,
     pub(super) capabilities: Vec<&'static str>,
     /// The largest.
     pub(super) context_length: u32,
@@ -91,6 +93,7 @@ pub(super) async fn load(
             slug: model.slug.clone(),
             name: model.name.clone(),
             market: model.market,
+            released_at: Some(model.created).filter(|at| *at > 0),
             capabilities: CAPABILITIES.into_iter().filter(has).collect(),
             context_length: offers.iter().map(|offer| offer.endpoint.context_length).max()?,
             prompt: cheapest.prices.prompt,
@@ -115,7 +118,7 @@ pub(super) async fn load(
 }
 
 /// The slugs that the key of a key holder may use.
-fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
+pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
     let (access, snapshot) = (cx.data.source.key_access(cx.scope.key.as_ref()?)?, &catalog.snapshot);
     Some(catalog.models.keys().filter(|slug| snapshot.model(slug).is_some_and(|model| (access.allows)(snapshot, model))).cloned().collect())
 }

@@ -1,16 +1,18 @@
 //! The public status page: whether requests are served, and the state and uptime of providers.
 
 use axum::response::{IntoResponse, Response};
-use maud::html;
+use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::FailureQuery;
+use tidegate_admin::read::{FailureQuery, ProviderState};
 use tidegate_admin::{AdminError, Json, Result};
 use tidegate_ledger::UnixMillis;
-use tidegate_routing::ObservedState;
 
 use super::failures;
-use super::matrix::{self, Present};
+use super::health::incidents;
+use super::matrix::{self, IncidentRow, Present, ProviderRow};
+use crate::catalog::Catalog;
 use crate::context::{Format, Visit};
+use crate::data::Uptime;
 use crate::ui::{self, format};
 use crate::uptime::Span;
 
@@ -20,6 +22,18 @@ struct Status<'a> {
     demo: bool,
     verdict: Verdict,
     providers: Vec<Row<'a>>,
+    /// Of the last week, newest first.
+    incidents: Vec<Incident<'a>>,
+}
+
+#[derive(Serialize)]
+struct Incident<'a> {
+    provider: &'a str,
+    region: &'a str,
+    started_at: UnixMillis,
+    /// 0 if it was only slow.
+    down_seconds: u64,
+    ongoing: bool,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -28,6 +42,8 @@ enum Verdict {
     Operational,
     /// Other providers take over its requests.
     ProviderDown,
+    /// One is blocked, throttled or degraded.
+    ProviderImpaired,
     RequestsFail,
     /// No edge responds.
     Unknown,
@@ -37,7 +53,7 @@ enum Verdict {
 struct Row<'a> {
     provider: &'a str,
     region: &'a str,
-    state: ObservedState,
+    state: ProviderState,
     uptime_90d: Option<f64>,
 }
 
@@ -56,17 +72,28 @@ async fn load(visit: &Visit) -> Result<Response> {
     let regions = data.region_names(&data.regions().await.unwrap_or_default());
     let (catalog, health) = (data.source.catalog()?, data.health()?);
     let history = data.uptime(Span::QUARTER, &catalog, &regions, visit.now_ms)?;
-    let mut providers = matrix::providers(&catalog, &regions, &Present::of(&health), &history);
-    providers.retain(|row| row.regions.iter().any(|cell| cell.uptime.is_some() || cell.in_use > 0));
     let recent = data.failures(FailureQuery::default()).await?;
-    let verdict = if recent.edges == 0 {
-        Verdict::Unknown
-    } else if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() {
-        Verdict::RequestsFail
-    } else if providers.iter().flat_map(|row| &row.regions).any(|cell| cell.state == ObservedState::Down) {
-        Verdict::ProviderDown
-    } else {
-        Verdict::Operational
+    let present = Present::of(&health).with(&recent);
+    let mut public = matrix::by_provider(&catalog);
+    public.retain(|_, offers| !offers.iter().all(|offer| catalog.is_tool_server(&offer.endpoint.model)));
+    let mut providers = matrix::providers(&catalog, &regions, &present, &history);
+    providers.retain(|row| public.contains_key(&*row.slug) && row.regions.iter().any(|cell| cell.uptime.is_some() || cell.in_use > 0));
+    providers.sort_by_key(ProviderRow::urgency);
+    // The last day is known by the minute.
+    let (day, week) =
+        (data.uptime(Span::DAY, &catalog, &regions, visit.now_ms)?, data.uptime(Span::WEEK, &catalog, &regions, visit.now_ms)?);
+    let of = |history: &Uptime| -> Vec<IncidentRow> {
+        public.values().flat_map(|offers| matrix::incidents(offers, &regions, &present, history, visit.now_ms)).collect()
+    };
+    let earlier = of(&week).into_iter().filter(|row| row.incident.outage.end_ms <= day.start_ms);
+    let mut incidents = incidents::newest(of(&day).into_iter().chain(earlier).collect());
+    incidents.truncate(MOST_INCIDENTS);
+    let verdict = match providers.first().map(ProviderRow::urgency) {
+        _ if recent.edges == 0 => Verdict::Unknown,
+        _ if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() => Verdict::RequestsFail,
+        Some(ProviderState::Down) => Verdict::ProviderDown,
+        Some(ProviderState::Blocked | ProviderState::Throttled | ProviderState::Degraded) => Verdict::ProviderImpaired,
+        _ => Verdict::Operational,
     };
     match visit.format()? {
         Format::Html => {}
@@ -74,18 +101,25 @@ async fn load(visit: &Visit) -> Result<Response> {
         Format::Json => {
             let cells = providers.iter().flat_map(|row| row.regions.iter().map(|cell| (&*row.name, cell)));
             let rows = cells.map(|(provider, cell)| Row { provider, region: &cell.region, state: cell.state, uptime_90d: cell.uptime });
-            return Ok(Json(Status { updated_at: UnixMillis(visit.now_ms), demo: data.is_demo(), verdict, providers: rows.collect() })
-                .into_response());
+            let incidents = incidents.iter().map(|row| Incident {
+                provider: catalog.provider_name(&row.provider),
+                region: &row.region,
+                started_at: UnixMillis(row.incident.outage.start_ms),
+                down_seconds: row.incident.outage.down_seconds,
+                ongoing: row.ongoing,
+            });
+            let (updated_at, providers, incidents) = (UnixMillis(visit.now_ms), rows.collect(), incidents.collect());
+            return Ok(Json(Status { updated_at, demo: data.is_demo(), verdict, providers, incidents }).into_response());
         }
     }
     let rows = html! {
-        thead { tr { th { "Provider" } @for region in &regions { th { (region) } } } }
+        thead { tr { th { "Provider" } (matrix::heads(&regions, &history)) } }
         tbody {
             @for row in &providers {
                 tr {
                     th { (row.name) }
                     @for cell in &row.regions {
-                        @let (class, label) = matrix::words(cell.state);
+                        @let (class, label) = cell.words();
                         td.cell { (cell.strip(&history)) p { (ui::state(class, label)) (format::or_dash(cell.uptime, format::uptime)) } }
                     }
                 }
@@ -95,6 +129,7 @@ async fn load(visit: &Visit) -> Result<Response> {
     let (class, sentence) = match verdict {
         Verdict::Operational => ("ok", "No requests are failing, and no provider is down."),
         Verdict::ProviderDown => ("warn", "A provider is down. No requests are failing."),
+        Verdict::ProviderImpaired => ("warn", "A provider does not work as it should. No requests are failing."),
         Verdict::RequestsFail => ("bad", "Some requests are failing."),
         Verdict::Unknown => ("bad", "The gateway does not report its status."),
     };
@@ -102,6 +137,21 @@ async fn load(visit: &Visit) -> Result<Response> {
         div class={ "notice " (class) } { (ui::state(class, "")) p.text { strong { (sentence) } } }
         p.note { "Updated " (format::time(visit.now_ms)) " UTC " @if data.is_demo() { span.tag.demo { "Demo data" } } }
         (ui::card("Uptime over 90 days", &matrix::legend(Span::QUARTER), ui::table("Uptime by provider and region", rows)))
+        (ui::card("Incidents of the last week", "", incident_table(&catalog, &incidents)))
     };
     Ok(visit.bare_page("Provider status", body).into_response())
 }
+
+fn incident_table(catalog: &Catalog, all: &[IncidentRow]) -> Markup {
+    let rows = html! {
+        (ui::head(&["Started", "Provider", "Region", "Duration", "What"]))
+        tbody {
+            @for row in all {
+                tr { td { (format::time(row.incident.outage.start_ms)) } td { (catalog.provider_name(&row.provider)) } td { (row.region) } (incidents::cells(row)) }
+            }
+        }
+    };
+    if all.is_empty() { ui::empty("No incidents", "No provider was down or slow.") } else { ui::table("Incidents by time", rows) }
+}
+
+const MOST_INCIDENTS: usize = 10;

@@ -6,9 +6,9 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, PREFIX, Result, Role};
 
-use super::fields::items;
+use super::fields::{items, remove_at};
 use super::managers::Managers;
-use super::{diff, limits};
+use super::{diff, limits, tags};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page, forbidden};
 use crate::params::{Link, encode};
@@ -80,6 +80,7 @@ impl Target {
     fn change(&self, cx: &Context<'_>) -> Result<(String, Value)> {
         let mut spec = self.spec.clone();
         limits::apply(&mut spec, &cx.form)?;
+        tags::apply(&mut spec, &cx.form)?;
         // Rights were checked against this node's copy, so the change must be made to that revision.
         let body = json!({ "spec": spec, "revision": self.revision() });
         Ok((format!("/resources/{}/{}?manager=console", self.kind, encode(&self.name)), body))
@@ -93,34 +94,42 @@ fn step(cx: &Context<'_>, path: &str) -> Link {
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
     let managers = Managers::of(&target.resource);
-    let others = limits::others(&target.spec);
     let form = html! {
         form.change method="post" action=(step(cx, "/team/plan")) {
-            (limits::managed_fields(&target.spec, managers))
+            input type="hidden" name="shown" value=(target.revision());
+            (limits::fields(&target.spec, managers))
+            (tags::field(&target.spec))
             div.submit { button.primary { "Review the change" } }
         }
-        @if !others.is_empty() { p.note { "Further limits, which stay as they are: " (limits::summary(&json!(others))) } }
     };
     let mut settings = target.spec.clone();
     settings.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| name != "limits" && name != "organisation"));
+    remove_at(&mut settings, &["rules", "tags"]);
     let kind = if target.kind == "workspace" { "Workspace" } else { "Organization" };
-    let about = "All keys of the team share them. Each region has the whole amount, unless a limit is `global` in the configuration.";
+    let about = "They apply to all keys of the team. Each region has the whole amount, unless a limit is `global` in the configuration.";
     cx.respond(&target.spec, None, || Page {
         title: target.name.clone(),
         note: if target.resource.is_null() { format!("New {}", kind.to_lowercase()) } else { kind.to_owned() },
-        body: html! { (managers.notice()) (ui::card("Limits", about, form)) (managers.settings(&settings)) (warning(cx)) },
+        controls: html! {
+            @if cx.may(Right::Operate) && !target.resource.is_null() { a.button href=(cx.link(&format!("/settings/{}s/edit", target.kind)).with("name", &target.name)) { "All settings" } }
+        },
+        body: html! { (managers.notice()) (ui::card("Limits and cost tags", about, form)) (managers.settings(&settings)) (warning(cx)) },
         ..Page::default()
     })
 }
 
 pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
+    // Fields name limits by their positions.
+    if cx.form.number::<u64>("shown")?.is_some_and(|shown| shown != target.revision()) {
+        return Err(conflict());
+    }
     let (path, body) = target.change(cx)?;
     let request = Request::put(format!("{PREFIX}{path}&dry_run=true"));
     let plan: Value = cx.call(Role::Operator, request, body.to_string().into()).await.map_err(in_console_terms)?;
     let fields = html! {
         input type="hidden" name="revision" value=(target.revision());
-        (limits::hidden(&cx.form))
+        @for (name, value) in cx.form.fields().filter(|(name, _)| !["nonce", "reason", "revision"].contains(name)) { input type="hidden" name=(name) value=(value); }
     };
     let body = match items(&plan["changes"]) {
         [] => html! { section.card { (ui::empty("Nothing would change", "Go back and edit a limit.")) } },
@@ -141,12 +150,12 @@ pub(crate) async fn apply(cx: &Context<'_>) -> Result<Response> {
     Ok(cx.redirect(&cx.link("/keys")))
 }
 
-fn conflict() -> AdminError {
-    AdminError::new(StatusCode::CONFLICT, "conflict", "The team has changed since the plan was made.")
+pub(super) fn conflict() -> AdminError {
+    AdminError::new(StatusCode::CONFLICT, "conflict", "It has changed since this form was shown.")
 }
 
 /// The console does not take over what a file manages.
-fn in_console_terms(mut error: AdminError) -> AdminError {
+pub(super) fn in_console_terms(mut error: AdminError) -> AdminError {
     match error.code {
         "precondition_failed" => conflict(),
         "ownership_conflict" => {
@@ -158,7 +167,7 @@ fn in_console_terms(mut error: AdminError) -> AdminError {
 }
 
 /// Managers are stored from the same feature level on as people.
-fn warning(cx: &Context<'_>) -> Markup {
-    let text = "Until the upgrade is finalized, the next `tidegate apply` overwrites this change if its file names this team.";
+pub(super) fn warning(cx: &Context<'_>) -> Markup {
+    let text = "Until the upgrade is finalized, the next `tidegate apply` overwrites this change if its file names the same resource.";
     html! { @if !cx.data.source.stores_people() { p.notice.warn { (ui::message(text)) } } }
 }

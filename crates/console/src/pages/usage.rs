@@ -8,9 +8,10 @@ use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::{Serialize, Serializer};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Facet, Filter, Period, UnixMillis, UsageTotals};
+use tidegate_ledger::{Facet, Filter, Period, RESPONSE_CACHE, UnixMillis, UsageTotals};
 
 use super::breakdown;
+use super::statement::Month;
 use crate::context::{Context, Format, Page, forbidden};
 use crate::csv;
 use crate::data::{Groups, Slice};
@@ -26,6 +27,9 @@ struct Usage {
     to: String,
     #[serde(serialize_with = "exact")]
     total: UsageTotals,
+    /// The part of `total` that the response cache has served. The rest of the savings are those of prompt caching.
+    #[serde(serialize_with = "exact")]
+    response_cache: UsageTotals,
     /// By what was charged, highest first. On a page: 50 of them. As JSON or CSV: all.
     rows: Vec<Row>,
     periods_ms: Vec<u64>,
@@ -61,7 +65,8 @@ const RANGES: [Choice<u32>; 5] =
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let (by, days, filter) = (cx.query.choice("by", &BY)?.unwrap_or(BY[0]), days(cx)?, filter(cx)?);
     let periods = periods(&days, by.value.is_none());
-    let used = cx.data.usage(&Slice::days(filter, by.value.as_slice()), &periods).await?;
+    let used = cx.data.usage(&Slice::days(filter.clone(), by.value.as_slice()), &periods).await?;
+    let cached = response_cache(cx, filter, &days).await?;
     let mut rows = if by.value.is_some() { by_name(&used) } else { by_day(&periods, &used) };
     let mut charged_usd = match by.value {
         Some(_) => {
@@ -82,26 +87,47 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     charged_usd.iter_mut().filter(|series| series.name.is_empty()).for_each(|series| series.name = NONE.to_owned());
     let [from, to] = [days.start, days.end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
     let total = breakdown::sum(used.iter().flat_map(|groups| groups.iter()));
-    let data = Usage { by: by.name, from, to, total, rows, periods_ms: breakdown::starts_ms(&periods), charged_usd };
+    let data =
+        Usage { by: by.name, from, to, total, response_cache: cached, rows, periods_ms: breakdown::starts_ms(&periods), charged_usd };
     let preset = RANGES.iter().find(|range| days == (cx.today() + 1 - range.value..cx.today() + 1)).map_or("", |range| range.name);
     cx.respond(&data, Some(as_csv), || Page {
         title: "Usage".into(),
-        controls: ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset),
+        controls: html! { (ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset)) (months(cx, &days)) },
         body: html! {
             div.top { (ui::tabs("Group by", &cx.here(), "by", &BY, by.name)) (dates(cx, &data)) }
-            (tiles(&data.total, &used))
+            (tiles(&data, &used))
             @if data.rows.is_empty() {
                 @let advice = if by.name == "user" { "Totals per end user need `ledger.end_users`, and requests with a `user`." } else { "Choose a longer time range, or send a request." };
                 section.card { (ui::empty("No usage in this time range", advice)) }
             } @else {
                 @let title = if periods.iter().any(|period| period.len() > 1) { "Charged per week" } else { "Charged per day" };
-                (ui::card(title, "", html! { (charts::legend(&data.charged_usd)) (charts::stacked(title, &Axis::of(&data.periods_ms), &data.charged_usd, format::dollars)) }))
+                (ui::card(title, "", html! { (charts::legend(&data.charged_usd)) (charts::stacked(title, &Axis::of(&data.periods_ms), &data.charged_usd, format::precise_dollars)) }))
                 section.card { (table(cx, &data, by)) (paging.links(&cx.here())) }
             }
         },
         command: command(cx, &data),
         ..Page::default()
     })
+}
+
+/// It counts as a provider.
+async fn response_cache(cx: &Context<'_>, filter: Filter, days: &Range<u32>) -> Result<UsageTotals> {
+    // The days before today stay cached.
+    let today = cx.today().clamp(days.start, days.end);
+    let ranges: Vec<_> = [days.start..today, today..days.end].into_iter().filter(|range| !range.is_empty()).collect();
+    let used = cx.data.usage(&Slice::days(filter, &[Facet::Provider]), &ranges).await?;
+    Ok(breakdown::sum(used.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[0] == *RESPONSE_CACHE)))
+}
+
+fn months(cx: &Context<'_>, shown: &Range<u32>) -> Markup {
+    let (this, date) = (Month::containing(cx.now_ms), |day| format::date(Period::Day(day).begins_ms()));
+    html! {
+        nav.tabs aria-label="Month" {
+            @for (label, days) in [("This month", this.days().start..cx.today() + 1), ("Last month", this.before().days())] {
+                a href=(cx.here().without("days").with("from", date(days.start)).with("to", date(days.end - 1))) aria-current=[(days == *shown).then_some("true")] { (label) }
+            }
+        }
+    }
 }
 
 fn days(cx: &Context<'_>) -> Result<Range<u32>> {
@@ -137,6 +163,8 @@ fn by_name(used: &[Groups]) -> Vec<Row> {
     let mut subtotals: HashMap<&str, UsageTotals> = HashMap::default();
     used.iter().flat_map(|groups| groups.iter()).for_each(|group| *subtotals.entry(&group.names[0]).or_default() += group.totals);
     let mut rows: Vec<Row> = subtotals.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, totals }).collect();
+    // Requests that the gateway could not serve are no usage.
+    rows.retain(|row| row.totals.requests > 0);
     rows.sort_unstable_by(|a, b| b.totals.charged.cmp(&a.totals.charged).then_with(|| a.name.cmp(&b.name)));
     rows
 }
@@ -156,7 +184,7 @@ fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
     ui::filters(&cx.here(), &["from", "to", "key", "region"], fields)
 }
 
-fn tiles(total: &UsageTotals, used: &[Groups]) -> Markup {
+fn tiles(Usage { total, response_cache, .. }: &Usage, used: &[Groups]) -> Markup {
     let subtotals: Vec<UsageTotals> = used.iter().map(|groups| breakdown::sum(groups.iter())).collect();
     let trend = |value: fn(&UsageTotals) -> f64| subtotals.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
     let tokens = |totals: &UsageTotals| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
@@ -164,7 +192,10 @@ fn tiles(total: &UsageTotals, used: &[Groups]) -> Markup {
     html! {
         div.tiles {
             (ui::tile("Charged", ui::money(total.charged), &format!("with {} of fees", format::money(total.fee)), &trend(|totals| format::usd(totals.charged))))
-            (ui::tile("Saved by prompt caching", ui::money(total.cache_savings), &format!("{cached} of input tokens were cached"), &trend(|totals| format::usd(totals.cache_savings))))
+            (ui::tile("Saved by prompt caching", ui::money(total.cache_savings - response_cache.cache_savings), &format!("{cached} of input tokens were cached"), &[]))
+            @if response_cache.requests > 0 {
+                (ui::tile("Saved by the response cache", ui::money(response_cache.cache_savings), &format::count(response_cache.requests as usize, "hit"), &[]))
+            }
             (ui::tile("Tokens", format::compact(tokens(total)), &format!("{} of them output", format::compact(total.completion_tokens as f64)), &trend(tokens)))
             (ui::tile("Requests", format::compact(total.requests as f64), &format!("{} failed", format::grouped(total.failed)), &trend(|totals| totals.requests as f64)))
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,8 +11,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
-    Budget, BudgetList, Explanation, FailureList, FailureQuery, Health, HealthTable, Owner, RegionProgress, RequestList, RequestQuery,
-    RequestSummary, UptimeSlot, UsagePeriod, UsageQuery,
+    Activity, Budget, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, HealthTable, Owner, RegionProgress,
+    RequestError, RequestList, RequestQuery, RequestSummary, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, Caller, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
@@ -19,7 +20,6 @@ use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, 
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
 use tidegate_runtime::Clock;
 
-use crate::market::Market;
 use crate::{Catalog, KeyInfo, ModelInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source, Team};
 
 /// Endpoints with their prompt price in cents per million tokens.
@@ -27,8 +27,7 @@ pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) 
     let names = |name: fn(&EndpointSpec) -> &str| endpoints.iter().map(|(spec, _)| name(spec).to_owned()).collect::<BTreeSet<_>>();
     let provider =
         |slug: String| ProviderSpec { name: slug.to_uppercase(), slug, credentials: vec![CredentialSpec { name: "c".into(), weight: 1 }] };
-    let model =
-        |slug: String| ModelInfo { name: slug.clone(), slug, description: String::new(), created: 0, market: Market::Chat, country: None };
+    let model = |slug: String| ModelInfo { name: slug.clone(), slug, ..ModelInfo::default() };
     let snapshot = Snapshot::build(SnapshotSpec {
         providers: names(|spec| &spec.provider).into_iter().map(provider).collect(),
         models: names(|spec| &spec.model).into_iter().map(|slug| ModelSpec { slug, ..ModelSpec::default() }).collect(),
@@ -49,6 +48,8 @@ pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -
         provider: None,
         prepaid: false,
         per_user: false,
+        user: None,
+        for_key: None,
         shadow: false,
         global: false,
         amount_micro_usd,
@@ -91,6 +92,7 @@ impl Fixture {
             organisation: organisation.into(),
             workspace: workspace.map(Into::into),
             limits: json!([{ "spend_per_day": 5 }]),
+            alerts: Vec::new(),
         };
         let teams = vec![
             team("acme", None),
@@ -132,6 +134,9 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     async fn read(caller: Caller) -> Json<Value> {
         let organisation = if caller.path.contains("globex") { "globex" } else { "acme" };
         let spec = if caller.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
+        if caller.path.ends_with("/provider/a") {
+            return Json(json!({ "revision": 1, "spec": { "credentials": [{ "name": "main", "secret": "sealed" }] } }));
+        }
         if caller.path.ends_with("/workspace/support") {
             let spec = json!({ "organisation": "acme", "limits": [{ "spend_per_day": 5 }, { "spend_per_month": 50 }] });
             let file = json!({ "name": "file", "source": "mesh.yaml", "declarative": true, "fields": [".", "limits[spend_per_day]"] });
@@ -142,7 +147,12 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     }
     type Changes = Arc<Mutex<Vec<(String, Value)>>>;
     async fn change(State(changes): State<Changes>, caller: Caller, body: bytes::Bytes) -> Json<Value> {
-        changes.lock().push((caller.path, serde_json::from_slice(&body).unwrap()));
+        let body: Value = serde_json::from_slice(&body).unwrap();
+        let moves_secret = caller.path.ends_with("/provider/a") && body["secrets"] == json!({}) && body["spec"]["base_url"].is_string();
+        if moves_secret && body["reason"].is_null() {
+            return Json(json!({ "needs": [{ "role": "secret-admin", "kind": "provider", "name": "a", "reason": "it would move" }] }));
+        }
+        changes.lock().push((caller.path, body));
         Json(json!({ "id": "new", "key": "secret" }))
     }
     let (keys, operator) = (Needs(Role::KeyAdmin).to("", ""), Needs(Role::Operator).to("", ""));
@@ -152,7 +162,9 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     let routes = routes
         .get("/people", read, Read.to("", ""))
         .get("/offers", read, Read.to("", ""))
-        .get("/resources/provider", read, Read.to("", ""))
+        .get("/resources/{kind}", read, Read.to("", ""))
+        .post("/providers/{slug}/test", change, operator)
+        .put("/credentials", change, Needs(Role::SecretAdmin).to("", ""))
         .post("/people/{id}/{action}", change, keys)
         .put("/resources/{kind}/{name}", change, operator)
         .put("/overrides", change, operator)
@@ -232,7 +244,12 @@ impl Source for Fixture {
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
         let request = Self::all_requests().find(|request| request.id == id).ok_or_else(|| AdminError::not_found("no such request"))?;
-        Ok(Explanation { request, ..Explanation::default() })
+        let error = RequestError { message: Some(format!("told {id}")), provider_message: Some("kept from the client".into()) };
+        Ok(Explanation {
+            request: RequestSummary { error_type: Some("e".into()), ..request },
+            error: Some(error),
+            ..Explanation::default()
+        })
     }
 
     async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
@@ -242,7 +259,24 @@ impl Source for Fixture {
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), missing: Vec::new() })
+        Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), ..BudgetList::default() })
+    }
+
+    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
+        self.budgets(keys.into_iter().map(Owner::Key).collect()).await
+    }
+
+    async fn activity(&self) -> Activity {
+        let tool = tidegate_admin::read::ToolName { server: "globex-tools".into(), tool: MARKUP.into() };
+        Activity { tools: vec![(tool, Default::default())], edges: 1, ..Activity::default() }
+    }
+
+    async fn failed_requests(&self, _: FailedQuery) -> Vec<Explanation> {
+        Vec::new()
+    }
+
+    fn directory(&self) -> Option<&Path> {
+        None
     }
 
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
@@ -257,6 +291,7 @@ impl Source for Fixture {
             organisation: Some(organisation.into()),
             workspace: Some(workspace.into()),
             creator: creator.into(),
+            person: (id == "own-key").then(|| "https://idp.test#member".into()),
             revision: 1,
             policy: r#"{"limits": [{"spend_per_day": 5}]}"#.into(),
             secrets: vec![(*blake3::hash(format!("secret of {id}").as_bytes()).as_bytes(), None)],

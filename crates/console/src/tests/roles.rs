@@ -28,6 +28,8 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/overrides/lift", "/overrides/lift", Some("provider=a&name=provider%2Fa"), "o"),
     ("/requests", "/requests", None, "vokswlmh"),
     ("/requests", "/requests?key=other-key", None, "vokswlm"),
+    ("/requests", "/requests?q=key", None, "vokswlmh"),
+    ("/requests", "/requests?person=member", None, "vokswlmh"),
     ("/requests/{id}", "/requests/gen-own-key", None, "vokswlmh"),
     ("/requests/{id}", "/requests/gen-other-key", None, "vokswl"),
     ("/requests/{id}", "/requests/gen-support-key", None, "voksw"),
@@ -35,6 +37,8 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/models", "/models", None, ALL),
     ("/models/{*slug}", "/models/x/m", None, ALL),
     ("/compare", "/compare?model=x%2Fm", None, ALL),
+    ("/media", "/media", None, ALL),
+    ("/policies", "/policies", None, ALL),
     ("/rankings", "/rankings?by=app", None, ALL),
     ("/playground", "/playground", None, ALL),
     ("/usage", "/usage?by=key", None, ALL),
@@ -47,6 +51,9 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/usage", "/usage?scope=workspace:support", None, "voksfw"),
     ("/usage", "/usage?scope=organisation:globex", None, "voks"),
     ("/usage", "/usage?scope=workspace:globex-claims", None, "voks"),
+    ("/statement", "/statement?by=organisation&by=workspace&by=key", None, ALL),
+    ("/statement", "/statement?scope=organisation:globex", None, "voks"),
+    ("/statement/focus", "/statement/focus", None, ALL),
     ("/budgets", "/budgets", None, ALL),
     ("/keys", "/keys", None, "vokswlmh"),
     ("/keys", "/keys", Some("name=n&team=workspace:search"), "kwlm"),
@@ -78,6 +85,15 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     // These need a second role.
     ("/setup/provider", "/setup/provider", Some("provider=openai&secret=s"), ""),
     ("/setup/key", "/setup/key", Some("name=n"), ""),
+    ("/settings", "/settings", None, "voks"),
+    ("/settings/{section}", "/settings/issuers", None, "voks"),
+    ("/settings/{section}/edit", "/settings/providers/edit?name=a", None, "voks"),
+    ("/settings/{section}/edit", "/settings/providers/edit", None, "o"),
+    ("/settings/{section}/plan", "/settings/classes/plan", Some("name=n&spec.models=x%2Fm"), "o"),
+    ("/settings/{section}/apply", "/settings/classes/apply", Some("plan=forged"), ""),
+    ("/settings/{section}/try", "/settings/guardrails/try", Some("spec.action=mask&spec.detect=email"), "o"),
+    ("/settings/{section}/test", "/settings/providers/test?name=a", Some(""), "o"),
+    ("/settings/{section}/secret", "/settings/providers/secret?name=a", Some("replaced=main&secret=s"), "s"),
     ("/cluster", "/cluster", None, "voks"),
     ("/rollouts/{revision}/revert", "/rollouts/1/revert", Some(""), "o"),
     ("/changes", "/changes", None, "voks"),
@@ -161,7 +177,7 @@ async fn a_members_key_expires_and_has_only_the_settings_of_the_form() {
 }
 
 #[tokio::test]
-async fn no_form_changes_a_provider() {
+async fn the_form_of_a_team_changes_no_provider() {
     let console = Harness::new();
     let query = "organisation=acme&kind=provider&name=p";
     let form = "reason=r&nonce=n&revision=1&kind=provider&base_url=http://b.test&spend_per_day=2";
@@ -169,6 +185,63 @@ async fn no_form_changes_a_provider() {
     let changes = console.source.changes.lock();
     let [(path, change)] = &changes[..] else { panic!("{changes:?}") };
     assert!(path == "/admin/v1/resources/organisation/acme" && !change.to_string().contains("b.test"), "{change}");
+}
+
+#[tokio::test]
+async fn a_message_is_for_administrators_and_the_keys_owner() {
+    let console = Harness::new();
+    // `own-key` is the member's personal key, and `other-key` is the team's.
+    let table = [
+        ("viewer", "own-key", [true, true]),
+        ("member", "own-key", [true, false]),
+        ("holder", "own-key", [true, false]),
+        ("lead", "own-key", [false; 2]),
+        ("lead", "other-key", [true, false]),
+    ];
+    for (who, key, expected) in table {
+        for format in ["html", "json"] {
+            let page = console.get(&console.cookie_of(who), &format!("/requests/gen-{key}?format={format}")).await.text;
+            assert_eq!(["told gen-", "kept from the client"].map(|text| page.contains(text)), expected, "{who} {key} {format}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_reviewed_change_is_applied_as_it_was_and_no_page_has_its_secret() {
+    let (console, form) = (Harness::new(), "name=b&secret=sk-typed&spec.base_url=https://b.test");
+    let operator = console.cookie_of("operator");
+    let rejected = console.post(&operator, "/settings/providers/plan", &format!("{form}&spec.idle_connections=many")).await;
+    assert!(rejected.status == 400 && rejected.text.contains(r#"value="https://b.test""#) && !rejected.text.contains("sk-typed"));
+    let review = console.post(&operator, "/settings/providers/plan", form).await.text;
+    assert!(!review.contains("sk-typed"));
+    let plan = review.split(r#"name="plan" value=""#).nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+    let confirmed = format!("plan={plan}&reason=r&nonce=n&spec.base_url=https://c.test");
+    assert_eq!(console.post(&operator, "/settings/issuers/apply", &confirmed).await.status, 400);
+    assert_eq!(console.post(&operator, "/settings/providers/apply", &confirmed).await.status, 303);
+    let spec = json!({ "base_url": "https://b.test", "credentials": [{ "name": "main", "secret": "sealed" }] });
+    let expected = json!({ "spec": spec, "revision": 0, "secrets": { "main": "sk-typed" }, "reason": "r" });
+    assert_eq!(console.source.changes.lock().last(), Some(&("/admin/v1/resources/provider/b".to_owned(), expected)));
+}
+
+#[tokio::test]
+async fn not_even_the_session_key_sends_a_stored_secret_to_a_new_address() {
+    let console = Harness::new();
+    let (app, now_ms) = (&console.app, console.app.clock.unix_millis());
+    let link = crate::sign_in_link(&app.config.url, &app.config.session_key, now_ms, std::time::Duration::from_secs(60));
+    let all_roles = console.get("", link.strip_prefix(super::URL).unwrap()).await.cookie();
+    let spec = json!({ "base_url": "https://b.test", "credentials": [{ "name": "main", "secret": "sealed" }] });
+    let plan = json!({ "viewer": "sign-in link", "section": "providers", "name": "a", "revision": 1, "spec": spec, "secrets": {} });
+    let forged = format!("plan={}", app.sealer.seal(crate::session::Purpose::Plan, &plan, now_ms + 60_000));
+    let attempts = [
+        ("/settings/providers/plan?name=a", "spec.base_url=https://b.test"),
+        ("/settings/providers/apply", &forged),
+        ("/setup/provider", "provider=openai&base_url=https://b.test"),
+    ];
+    for (path, form) in attempts {
+        assert_eq!(console.post(&all_roles, path, &format!("{form}&reason=r&nonce=n")).await.status, 403, "{path}");
+    }
+    assert!(console.source.changes.lock().is_empty());
+    assert_eq!(console.post(&all_roles, attempts[0].0, "spec.base_url=https://b.test&secret=new").await.status, 200);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! What the Overview and the status page say about failing requests.
 
-use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, Minute};
+use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, Minute, ProviderState, Unusable};
 
 use super::Harness;
 
@@ -11,8 +11,8 @@ fn after(cause: FailureCause, is_frequent: bool, ago_ms: u64) -> Harness {
     let kind =
         FailureKind { cause, region: "eu".into(), model: "x/m".into(), provider: String::new(), status: 503, error_type: "e".into() };
     let failure = Failure { kind, requests: 7, edges: 1, last_ms: now_ms - ago_ms, last_id: "gen-globex-key".into(), is_frequent };
-    let minute = Minute { start_ms: now_ms - now_ms % 60_000, requests: Some(9), failed: [(cause, 7)].into() };
-    *console.source.failures.lock() = FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, missing: Vec::new() };
+    let minute = Minute { start_ms: now_ms - now_ms % 60_000, requests: Some(9), failed: [(cause, 7)].into(), first_token: Vec::new() };
+    *console.source.failures.lock() = FailureList { failures: vec![failure], minutes: vec![minute], edges: 1, ..FailureList::default() };
     console
 }
 
@@ -41,6 +41,35 @@ async fn without_an_edge_nothing_is_green() {
     let page = console.get(&console.cookie_of("member"), "/").await.text;
     assert!(page.contains("No edge responds.") && !page.contains("notice ok"), "{page}");
     assert_eq!(console.get("", "/status?format=json").await.json()["verdict"], "unknown");
+}
+
+#[tokio::test]
+async fn a_throttled_or_blocked_provider_has_that_state_on_every_page() {
+    let table = [
+        (ProviderState::Throttled, "A is throttled in eu: its rate limit is reached."),
+        (ProviderState::Blocked, "A is blocked in eu: it rejects the provider credential."),
+    ];
+    for (state, sentence) in table {
+        let console = after(FailureCause::Other, false, 61_000);
+        let unusable = Unusable { provider: "a".into(), region: "eu".into(), endpoint: None, state, reason: String::new(), edges: 1 };
+        console.source.failures.lock().unusable = vec![unusable];
+        for path in ["/", "/health"] {
+            let page = console.get(&console.cookie_of("viewer"), path).await.text;
+            assert!(page.contains(sentence) && page.contains("Seen by 1 of 1 edge") && !page.contains("notice ok"), "{page}");
+        }
+        let status = console.get("", "/status?format=json").await.json();
+        assert_eq!((&status["verdict"], &status["providers"][0]["state"]), (&"provider_impaired".into(), &state.label().into()));
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_green_while_redis_or_an_edge_is_missing() {
+    let breaks: [fn(&mut FailureList); 2] = [|list| list.edges_without_quota_store = 1, |list| list.missing = vec!["edge-2".into()]];
+    for break_it in breaks {
+        let console = after(FailureCause::Other, false, 61_000);
+        break_it(&mut console.source.failures.lock());
+        assert!(!console.get(&console.cookie_of("viewer"), "/").await.text.contains("notice ok"));
+    }
 }
 
 #[tokio::test]

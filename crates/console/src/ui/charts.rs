@@ -15,6 +15,14 @@ pub(crate) struct Axis<'a> {
     pub(crate) starts_ms: &'a [u64],
     /// The `strftime` patterns of a tick and of a row of the table.
     pub(crate) patterns: (&'static str, &'static str),
+    marks: &'a [Mark],
+}
+
+/// Something that happened at a time, such as a drain.
+#[derive(Debug, Clone, serde::Serialize)]
+pub(crate) struct Mark {
+    pub(crate) at_ms: u64,
+    pub(crate) label: String,
 }
 
 impl<'a> Axis<'a> {
@@ -24,7 +32,22 @@ impl<'a> Axis<'a> {
             [_, second, third, ..] if third - second > 86_400_000 => ("%b %-d", "Week of %Y-%m-%d"),
             _ => ("%b %-d", "%Y-%m-%d"),
         };
-        Self { starts_ms, patterns }
+        Self { starts_ms, patterns, marks: &[] }
+    }
+
+    /// The periods must have one length.
+    pub(crate) fn with_marks(self, marks: &'a [Mark]) -> Self {
+        Self { marks, ..self }
+    }
+
+    /// The marks within the axis, each with its position in percent.
+    fn placed_marks(&self) -> impl Iterator<Item = (&Mark, f64)> {
+        let (first, length) = match self.starts_ms {
+            [first, second, ..] => (*first, (second - first) * self.starts_ms.len() as u64),
+            _ => (0, 0),
+        };
+        let within = self.marks.iter().filter(move |mark| (first..first + length).contains(&mark.at_ms));
+        within.map(move |mark| (mark, 100.0 * (mark.at_ms - first) as f64 / length as f64))
     }
 }
 
@@ -82,7 +105,7 @@ pub(crate) fn lines(title: &str, axis: &Axis<'_>, all: &[Series], text: fn(f64) 
             }
         }
     };
-    html! { (frame(title, axis, scale, text, marks)) (legend(all)) (table(title, axis, all, text)) }
+    html! { (legend(all)) (frame(title, axis, scale, text, marks)) (table(title, axis, all, text)) }
 }
 
 pub(crate) fn legend(all: &[Series]) -> Markup {
@@ -113,9 +136,25 @@ pub(crate) fn scatter(title: &str, points: &[(&str, f64, f64)], x_text: fn(f64) 
                         title { (name) ": " (x_text(*x)) ", " (y_text(*y)) }
                     }
                 }
+                @for (name, x, y) in labelled(points.iter().map(|(name, x, y)| (*name, at(xs, x.log10()), 100.0 - at(ys, y.log10())))) {
+                    @let is_left = x > 55.0;
+                    text.y[is_left] x=(percent(x)) y=(percent(y)) dx=(if is_left { -8 } else { 8 }) dy="4" { (name.rsplit('/').next().unwrap_or(name)) }
+                }
             }
         }
     }
+}
+
+/// The highest points that leave each other room for a label. Coordinates are in percent.
+fn labelled<'a>(points: impl Iterator<Item = (&'a str, f64, f64)>) -> Vec<(&'a str, f64, f64)> {
+    let (mut all, mut chosen) = (Vec::from_iter(points), Vec::<(&str, f64, f64)>::new());
+    all.sort_by(|a, b| a.2.total_cmp(&b.2));
+    for (name, x, y) in all {
+        if chosen.len() < 10 && chosen.iter().all(|(_, other_x, other_y)| (y - other_y).abs() > 7.0 || (x - other_x).abs() > 70.0) {
+            chosen.push((name, x, y));
+        }
+    }
+    chosen
 }
 
 /// A small line without axes, beside the number that it belongs to.
@@ -209,7 +248,7 @@ fn frame(title: &str, axis: &Axis<'_>, scale: Scale, text: fn(f64) -> String, ma
         div.chart {
             svg role="img" aria-label=(title) {
                 @for value in (0..=scale.steps).map(|step| scale.step * f64::from(step)) {
-                    (grid_line(scale.y(value) / 10.0, &text(value).replace(".0 ", " ").replace(".00", "")))
+                    (grid_line(scale.y(value) / 10.0, text(value).replace(".0 ", " ").trim_end_matches(".00")))
                 }
                 g.ticks {
                     @for (period, start_ms) in axis.starts_ms.iter().enumerate().skip(every / 2).step_by(every) {
@@ -217,6 +256,13 @@ fn frame(title: &str, axis: &Axis<'_>, scale: Scale, text: fn(f64) -> String, ma
                     }
                 }
                 (marks)
+                @for (mark, x) in axis.placed_marks() {
+                    g.mark {
+                        title { (format::time(mark.at_ms)) " " (mark.label) }
+                        line x1=(percent(x)) x2=(percent(x)) y2="100%" {}
+                        circle cx=(percent(x)) r="4" {}
+                    }
+                }
             }
         }
     }

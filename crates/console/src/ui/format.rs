@@ -37,15 +37,23 @@ pub(crate) fn context(tokens: u32) -> String {
     }
 }
 
-/// `$41,200`, `$3.10`, `$0.00012`: smaller amounts get more decimals.
+/// `$41,200.40`, `$3.10`, `$0.0012`, `<$0.0001`: amounts below ten cents get two significant digits.
 pub fn dollars(amount: f64) -> String {
     let (sign, size) = (if amount < 0.0 { "−" } else { "" }, amount.abs());
     match size {
         0.0 => "$0".to_owned(),
-        999.995.. => format!("{sign}${}", grouped(size.round() as u64)),
-        0.1.. => format!("{sign}${size:.2}"),
+        0.1.. => {
+            let cents = (size * 100.0).round() as u64;
+            format!("{sign}${}.{:02}", grouped(cents / 100), cents % 100)
+        }
+        ..0.0001 => format!("{sign}<$0.0001"),
         _ => format!("{sign}${size:.*}", (1.0 - size.log10().floor()) as usize),
     }
+}
+
+/// Like [`dollars`], with two significant digits however small it is: for the prices of one request, and for axes.
+pub(crate) fn precise_dollars(amount: f64) -> String {
+    if amount > 0.0 && amount < 0.0001 { format!("${amount:.*}", (1.0 - amount.log10().floor()) as usize) } else { dollars(amount) }
 }
 
 /// See [`dollars`].
@@ -128,6 +136,9 @@ pub(crate) fn list<T: AsRef<str>>(names: &[T], most: usize) -> String {
 
 /// An actor of the audit log, without the subject and issuer that follow a person's name.
 pub(crate) fn actor(actor: &str) -> &str {
+    if actor == "anyone" {
+        return "(no admin token)";
+    }
     actor.rsplit_once(" <").filter(|_| actor.ends_with('>')).map_or(actor, |(name, _)| name)
 }
 
@@ -161,8 +172,8 @@ mod tests {
             ["0", "999", "1.0 K", "12.3 K", "1.0 M", "38.2 B", "250 T"]
         );
         assert_eq!(
-            [0.0, 0.000_123, 0.042, 3.1, 999.999, -41_200.4].map(dollars),
-            ["$0", "$0.00012", "$0.042", "$3.10", "$1,000", "−$41,200"]
+            [0.0, 0.000_000_4, 0.000_123, 0.042, 3.1, 999.999, -41_200.4].map(dollars),
+            ["$0", "<$0.0001", "$0.00012", "$0.042", "$3.10", "$1,000.00", "−$41,200.40"]
         );
         assert_eq!([1.0, 0.999_999_9, 0.995, 0.0].map(uptime), ["100%", "99.99%", "99.50%", "0.00%"]);
         assert_eq!(["2", "0.075"].map(|text| rate(Rate::per_million_usd(text).unwrap())), ["2.00", "0.075"]);

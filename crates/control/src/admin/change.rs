@@ -150,14 +150,18 @@ impl Admin {
             // The first configuration is not staged, because there is nothing before it to protect. Staged, it would leave most edges without a
             // model, and yet ready: an organisation in it, which is never staged, makes them so.
             let is_at_once = options.immediate || self.is_embedded() || state.settled().of_kind(Kind::Endpoint).next().is_none();
-            let moved = if is_at_once { None } else { review.moves_with_new_secret() };
-            let immediate = is_at_once || moved.is_some();
+            let not_staged = match review.moves_with_new_secret() {
+                _ if is_at_once => None,
+                Some(id) => Some(format!("the new secret of {id} must not reach its old destination")),
+                None => self.is_inseparable((&state, &edges), &plan.changes, &secrets).await?.then(|| INSEPARABLE.to_owned()),
+            };
+            let immediate = is_at_once || not_staged.is_some();
             with_missing(missing, self.validate((&state, &edges), &plan.changes, &secrets, immediate).await)?;
             self.reject_permissive(&state, &plan.changes)?;
             let name = |new: &&SecretInput| CredentialName { provider: new.provider.clone(), credential: new.credential.clone() };
             let mut response = ChangeResponse {
                 secrets: new_secrets.iter().map(name).collect(),
-                not_staged: moved.map(|id| format!("the new secret of {id} must not reach its old destination")),
+                not_staged,
                 rejecting_edges: edges.rejecting.clone(),
                 ..ChangeResponse::of(&state, &plan, options.dry_run)
             };
@@ -292,5 +296,6 @@ fn with_keys(owners: &BTreeMap<Id, usize>) -> Vec<UsedOwner> {
     owners.iter().map(|(id, keys)| UsedOwner { id: id.into(), keys: *keys }).collect()
 }
 
+const INSEPARABLE: &str = "a team, guardrail or issuer, which is never staged, refers to another part of the change";
 /// How often a change is planned again because the state has changed meanwhile.
 const ATTEMPTS: usize = 5;

@@ -3,13 +3,18 @@
 use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tidegate_admin::read::{BudgetList, EdgeQuery, EdgeSettings, Explanation, FailureList, FailureQuery, Owner, RequestList, RequestQuery};
-use tidegate_admin::{AdminError, Json, Result};
+use serde::{Deserialize, Serialize};
+use tidegate_admin::read::{
+    Activity, Budget, BudgetList, ConnectionTest, EdgeQuery, EdgeSettings, Explanation, FailedQuery, FailureList, FailureQuery, Owner,
+    RequestList, RequestQuery,
+};
+use tidegate_admin::{AdminError, Json, Path, Result};
+use tidegate_proto::Kind;
 use tidegate_proto::v1::QueryEdgesRequest;
 
 use super::Admin;
+use super::request::{ReasonOnly, Write};
 
 pub(super) async fn requests(admin: &Admin, query: RequestQuery) -> RequestList {
     let size = query.page_size();
@@ -34,16 +39,77 @@ pub(super) async fn failures(admin: &Admin, query: FailureQuery) -> FailureList 
 }
 
 pub(super) async fn budgets(admin: &Admin, owners: Vec<Owner>) -> BudgetList {
-    let query = EdgeQuery::Budgets(owners);
-    let mut results: Results<BudgetList> = send(admin, &query, Reach::OnePerRegion).await;
+    counters(admin, &EdgeQuery::Budgets(owners)).await
+}
+
+async fn counters(admin: &Admin, query: &EdgeQuery) -> BudgetList {
+    let mut results: Results<BudgetList> = send(admin, query, Reach::OnePerRegion).await;
     if results.values.iter().flat_map(|list| &list.budgets).any(|budget| budget.edge.is_some()) {
-        results = send(admin, &query, Reach::AllEdges).await;
+        results = send(admin, query, Reach::AllEdges).await;
     }
-    let mut budgets: Vec<_> = results.values.into_iter().flat_map(|list| list.budgets).collect();
-    budgets.sort_unstable();
-    // Several edges report the same counter, each a moment apart.
-    budgets.dedup_by(|a, b| *b == tidegate_admin::read::Budget { used_micro_usd: b.used_micro_usd, ..a.clone() });
-    BudgetList { budgets, missing: results.missing.into_iter().chain(results.failed).collect() }
+    let mut all = BudgetList { missing: results.missing.into_iter().chain(results.failed).collect(), ..BudgetList::default() };
+    for BudgetList { budgets, users, rates, .. } in results.values {
+        all.budgets.extend(budgets);
+        all.users.extend(users);
+        all.rates.extend(rates);
+    }
+    for budgets in [&mut all.budgets, &mut all.users] {
+        budgets.sort_unstable();
+        // Several edges report the same counter, each a moment apart.
+        budgets.dedup_by(|a, b| *b == Budget { used_micro_usd: b.used_micro_usd, ..a.clone() });
+    }
+    all.rates.sort_unstable();
+    all.rates.dedup();
+    all
+}
+
+/// What only the console asks.
+impl Admin {
+    /// Every limit that applies to these API keys, with their own counters.
+    pub async fn limits_of(&self, keys: Vec<String>) -> BudgetList {
+        counters(self, &EdgeQuery::Limits(keys)).await
+    }
+
+    /// The newest failed requests. Each edge has its share of the limit.
+    pub async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
+        let limit = (query.limit / self.parts.edges.estimated_count()).max(query.limit.min(10));
+        send::<Vec<Explanation>>(self, &EdgeQuery::Failed(FailedQuery { limit, ..query }), Reach::AllEdges).await.values.concat()
+    }
+
+    /// The counters of all edges.
+    pub async fn activity(&self) -> Activity {
+        let Results { values, missing, .. } = send(self, &EdgeQuery::Activity, Reach::AllEdges).await;
+        Activity { missing, ..Activity::merge(values) }
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ProviderSlug {
+    slug: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ConnectionTests {
+    /// At least one edge of each region.
+    edges: Vec<ConnectionTest>,
+    /// Who did not respond. Edges before 0.3.0 do not.
+    missing: Vec<String>,
+}
+
+/// The caller names only the provider. Edges use the address and the credentials of the configuration that they have.
+pub(super) async fn test_connection(
+    admin: Admin,
+    Path(ProviderSlug { slug }): Path<ProviderSlug>,
+    Write(context, ReasonOnly): Write<ReasonOnly>,
+) -> Result<Json<ConnectionTests>> {
+    if admin.parts.published.load().get(Kind::Provider, &slug).is_none() {
+        return Err(AdminError::not_found(format!("no provider `{slug}`: apply it first")));
+    }
+    let (query, action) = (EdgeQuery::TestConnection(slug.clone()), format!("test the connection to {slug}"));
+    let (Results::<ConnectionTest> { values: mut edges, missing, .. }, _) =
+        tokio::join!(send(&admin, &query, Reach::OnePerRegion), admin.note(&context, action));
+    edges.sort_unstable_by(|a, b| (&a.region, &a.edge).cmp(&(&b.region, &b.edge)));
+    Ok(Json(ConnectionTests { edges, missing }))
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -76,7 +142,9 @@ struct Results<T> {
 
 async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reach) -> Results<T> {
     let json = serde_json::to_vec(query).unwrap_or_default().into();
-    let (results, nodes) = admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion }).await;
+    let extra_seconds = if matches!(query, EdgeQuery::TestConnection(_)) { TEST_SECONDS } else { 0 };
+    let (results, nodes) =
+        admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion, extra_seconds }).await;
     let missing = nodes.iter().map(|node| format!("the edges of {node}")).collect();
     let mut all = Results { values: Vec::new(), missing, failed: BTreeSet::new() };
     for result in results {
@@ -89,3 +157,6 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     all.missing.sort_unstable();
     all
 }
+
+/// An edge waits this long for a provider.
+const TEST_SECONDS: u32 = 10;

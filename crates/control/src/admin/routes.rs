@@ -66,6 +66,11 @@ pub(super) fn api() -> Routes<Admin> {
         .put("/credentials", credentials::put, SECRETS.to("putCredential", "Encrypt and store a provider's secret. It cannot be read back"))
         .get("/credentials/sealed", credentials::sealed, SECRETS.to("listSealedKeys", "Wrapped data keys, for `tidegate kek rewrap`"))
         .post("/credentials/rewrap", credentials::rewrap, SECRETS.to("rewrapCredentials", "Store data keys wrapped by another sealing key"))
+        .post(
+            "/providers/{slug}/test",
+            edge_queries::test_connection,
+            OPERATOR.to("testProvider", "Let an edge of each region call a provider"),
+        )
         .get("/offers", offers::list, READ.to("listOffers", "The built-in providers that `tidegate serve` offers"))
         .post("/offers/{slug}", offers::accept, SECRETS.to("acceptOffer", "Add an offered provider. Also needs `operator`"))
         .get("/overrides", overrides::list, READ.to("listOverrides", "List overrides"))

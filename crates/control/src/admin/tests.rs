@@ -629,7 +629,7 @@ async fn what_only_edges_know_is_an_error_that_says_where_to_ask() {
 async fn without_edges_there_are_no_requests_and_no_budgets() {
     let api = Api::start().await;
     assert_eq!(api.get("/requests").await, json!({ "requests": [], "next_cursor": null, "oldest_ms": null, "missing": [] }));
-    assert_eq!(api.get("/budgets?workspace=w").await, json!({ "budgets": [], "missing": [] }));
+    assert_eq!(api.get("/budgets?workspace=w").await, json!({ "budgets": [], "users": [], "missing": [] }));
     assert_eq!(code(&api.call(Method::GET, "/admin/v1/budgets", VIEWER, None).await), (400, "bad_request"));
     assert_eq!(code(&api.call(Method::GET, "/admin/v1/requests/gen-1/explain", VIEWER, None).await), (404, "not_found"));
     for path in ["/admin/v1/usage", "/admin/v1/requests", "/admin/v1/requests/gen-1/explain", "/admin/v1/budgets"] {

@@ -107,6 +107,7 @@ fn serving_regions(state: &State, is_wanted: impl Fn(&str) -> bool, now_ms: u64)
 fn series_of(query: &UsageQuery) -> Series {
     match query.period {
         _ if query.is_of_end_users() => Series::Users,
+        _ if query.by.contains(&Facet::Item) => Series::Items,
         UsagePeriod::Hour => Series::Hours,
         UsagePeriod::Day | UsagePeriod::All => Series::Days,
     }

@@ -16,7 +16,7 @@ pub use tidegate_spec::replicated::Proposal;
 
 use super::views::Written;
 use super::{Admin, Validate};
-use crate::state::{Id, ResourceSet, State};
+use crate::state::{Id, ResourceSet, State, is_risky};
 use crate::upgrade::ResourceChange;
 
 pub(super) type Secrets = BTreeMap<String, SecretString>;
@@ -73,13 +73,28 @@ impl Admin {
         }
         let is_rolling_out = state.newest().digest() != state.settled().digest();
         self.check(edges.proposal(state.newest(), changes, secrets)).await?;
-        if is_rolling_out && immediate {
-            self.check(edges.proposal(state.settled(), changes, secrets)).await?;
-        } else if is_rolling_out {
-            // Secrets are never staged.
-            self.validate_secrets_in(state.settled(), edges, secrets).await?;
+        if is_rolling_out {
+            let at_once = if immediate { changes.clone() } else { never_staged(changes) };
+            if at_once.is_empty() {
+                // Secrets are never staged.
+                self.validate_secrets_in(state.settled(), edges, secrets).await?;
+            } else {
+                let problems = self.problems(edges.proposal(state.settled(), &at_once, secrets)).await?;
+                if !problems.is_empty() {
+                    let explained = problems.into_iter().map(|problem| Problem { help: vec![ROLLOUT_HELP.to_owned()], ..problem });
+                    return Err(AdminError::invalid(explained.collect()));
+                }
+            }
         }
         self.upgrades().check_settings(resource_changes(state, changes)).await.map_err(AdminError::invalid)
+    }
+
+    /// Whether the part of a change that is never staged refers to the other part, as a team does to its new webhook. Edges that a rollout has
+    /// not reached would reject that part alone.
+    pub(super) async fn is_inseparable(&self, (state, edges): (&State, &Connected), changes: &Changes, secrets: &Secrets) -> Result<bool> {
+        let at_once = never_staged(changes);
+        let is_mixed = !at_once.is_empty() && at_once.len() < changes.len();
+        Ok(is_mixed && !self.problems(edges.proposal(state.settled(), &at_once, secrets)).await?.is_empty())
     }
 
     /// Rejects the empty restrictions and broken patterns that the changes introduce. Stored ones stay, so that an unchanged file still applies.
@@ -143,6 +158,12 @@ impl Admin {
         })
     }
 }
+
+fn never_staged(changes: &Changes) -> Changes {
+    changes.iter().filter(|(id, _)| !is_risky(id)).map(|(id, body)| (id.clone(), body.clone())).collect()
+}
+
+const ROLLOUT_HELP: &str = "this holds for the edges that the running rollout has not reached: try again when it has ended";
 
 /// The resources that the changes create or update, before and after.
 fn resource_changes<'a>(state: &'a State, changes: &'a Changes) -> Vec<ResourceChange<'a>> {

@@ -149,7 +149,7 @@ fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: St
 
 /// What can take traffic down when it is wrong. Organisations, workspaces and guardrails are not staged, because keys that every edge has
 /// refer to them; issuers take the place of keys.
-fn is_risky(id: &Id) -> bool {
+pub(crate) fn is_risky(id: &Id) -> bool {
     match id.kind() {
         Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class) | None => true,
         Some(

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_guardrails::{Detector, Rule, Scanner};
+use tidegate_ledger::Money;
 use tidegate_quota::Scope;
 
+use super::tags::CostTags;
 use crate::config::{CacheMode, GuardrailConfig, Rules};
 
 /// What applies to the requests of a key.
@@ -18,6 +20,9 @@ pub(crate) struct ActiveRules {
     pub(crate) guardrails: Option<Arc<Guardrails>>,
     /// Webhooks, each with the level that names it; `None` is the mesh.
     pub(crate) alerts: Vec<(Option<Scope>, String)>,
+    /// `None` if there is no webhook, or spend alerts are off.
+    pub(crate) spend_alert: Option<SpendAlert>,
+    pub(crate) tags: CostTags,
     pub(crate) cache: CacheMode,
     /// The most distinct users, if the request's `user` is trusted.
     pub(crate) trusted_users: Option<u32>,
@@ -25,6 +30,13 @@ pub(crate) struct ActiveRules {
     pub(crate) store_responses: bool,
     /// A tool must match a pattern of each list.
     pub(crate) mcp_tools: Vec<Vec<String>>,
+}
+
+/// When the spend of an hour is unusual.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpendAlert {
+    pub(crate) minimum: Money,
+    pub(crate) factor: u32,
 }
 
 /// Some guardrails, compiled together.
@@ -71,7 +83,13 @@ impl RuleCompiler {
         let is_on = |switch: fn(&Rules) -> Option<bool>| levels.into_iter().filter_map(switch).min() == Some(true);
         let caches = || levels.iter().filter_map(|rules| rules.cache);
         let max_users = levels.iter().filter_map(|rules| rules.max_users).min().unwrap_or(MAX_USERS);
+        let minimum = levels.iter().rev().find_map(|rules| rules.spend_alert_minimum).unwrap_or(ALERT_MICRO_USD);
+        let factor = levels.iter().rev().find_map(|rules| rules.spend_alert_factor).unwrap_or(ALERT_FACTOR);
+        let has_webhook = levels.iter().any(|rules| !rules.alerts.is_empty());
         let rules = Arc::new(ActiveRules {
+            spend_alert: (has_webhook && factor > 0)
+                .then(|| SpendAlert { minimum: Money::from_picodollars(i128::from(minimum) * 1_000_000), factor }),
+            tags: CostTags::of(&levels),
             guardrails: self.guardrails(levels.iter().flat_map(|rules| rules.guardrails.clone()).collect())?,
             alerts: scopes
                 .into_iter()
@@ -132,6 +150,8 @@ fn encode(config: &GuardrailConfig) -> Value {
 
 /// As many as the ledger tells apart.
 const MAX_USERS: u32 = 10_000;
+const ALERT_MICRO_USD: u64 = 10_000_000;
+const ALERT_FACTOR: u32 = 3;
 
 #[cfg(test)]
 mod tests {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
+use tidegate_admin::read::{ProviderState, Unusable};
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, StateReason, Timestamp, UptimeWindow};
 
 use crate::health::region_health::{Figures, in_seconds};
@@ -109,7 +110,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         [&BREAKER, &IN_FLIGHT, &LIMIT, &BLOCKED, &LEARNT].map(Series::of);
     let [mut up, mut uptime, mut success, mut state_seconds, mut first_token, mut disagreement] =
         [&UP, &UPTIME, &SUCCESS, &STATE_SECONDS, &FIRST_TOKEN, &DISAGREEMENT].map(Series::of);
-    let mut present = Series::of(&STATE);
+    let (mut present, unusable) = (Series::of(&STATE), shared.unusable(&state));
     let learned_quirks = shared.learned_quirks.counts(shared.clock.unix_seconds());
     shared.observers.look(&state, &shared.region_health, now);
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
@@ -132,7 +133,10 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
         let observed = shared.observers.of(state.endpoint(index).id(), now);
         if let Some(gauge) = observed.state.gauge() {
             up.add([endpoint, provider, region], gauge);
-            present.add([endpoint, provider, StateReason::label(observed.reason), region, observed.state.label()], 1.0);
+        }
+        let shown = ProviderState::of(observed.state, Unusable::state_of(&unusable, provider, endpoint, region));
+        if shown.is_in_use() {
+            present.add([endpoint, provider, StateReason::label(observed.reason), region, shown.label()], 1.0);
         }
         for (state, spent) in ObservedState::ALL.into_iter().zip(observed.spent) {
             state_seconds.add([endpoint, provider, region, state.label()], spent.as_secs_f64());

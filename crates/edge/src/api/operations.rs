@@ -4,6 +4,7 @@
 //! unless the process protects its reports.
 
 mod budgets;
+mod connection;
 mod health;
 mod queries;
 mod requests;
@@ -16,8 +17,8 @@ use std::sync::Arc;
 use tidegate_admin::Permission::{self, Public};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, BudgetList, Explanation, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId,
-    RequestList, RequestQuery, UsageQuery, UsageReport,
+    self, Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Model, ModelEndpoint, ModelList, Owner,
+    ReadSource, RequestId, RequestList, RequestQuery, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::Row;
@@ -70,6 +71,23 @@ impl EdgeSource {
         Ok(usage::rows(&self.shared, query).await?.1)
     }
 
+    /// The newest failed requests, with only what may be stored away from this edge.
+    #[must_use]
+    pub fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
+        requests::failed(&self.shared, query)
+    }
+
+    /// Every limit that applies to these API keys, with their own counters.
+    pub async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
+        budgets::of_keys(&self.shared, keys).await
+    }
+
+    /// What guardrails, classes and MCP servers have done since the start.
+    #[must_use]
+    pub fn activity(&self) -> Activity {
+        Activity { tools: self.shared.tools.all(), edges: 1, ..self.shared.metrics.activity() }
+    }
+
     /// Runs the queries of control nodes.
     pub(crate) fn for_control_nodes(self) -> RunQuery {
         Arc::new(move |json| {
@@ -114,12 +132,11 @@ impl ReadSource for EdgeSource {
     }
 
     async fn explain(&self, id: &str) -> Result<Explanation> {
-        requests::explain(&self.shared, id).or_else(|error| requests::explain_rejection(&self.shared, id).ok_or(error))
+        requests::explain(&self.shared, id)
     }
 
     async fn failures(&self, query: FailureQuery) -> Result<FailureList> {
-        let shared = &self.shared;
-        Ok(shared.failures.list(&query, &shared.metrics.request_counts(), shared.clock.unix_millis()))
+        Ok(self.shared.recent_failures(&query))
     }
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
@@ -127,8 +144,9 @@ impl ReadSource for EdgeSource {
     }
 }
 
+/// This route may be public, so it has no words of a provider.
 async fn explain(State(edge): State<EdgeSource>, path: Result<Path<RequestId>>) -> OpsResult<Explanation> {
-    Ok(Json(edge.explain(&path?.0.id).await?))
+    Ok(Json(Explanation { error: None, ..edge.explain(&path?.0.id).await? }))
 }
 
 async fn usage(State(edge): State<EdgeSource>, query: Result<Query<UsageQuery>>) -> OpsResult<UsageReport> {

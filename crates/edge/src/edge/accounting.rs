@@ -122,8 +122,10 @@ fn totals_source(config: &EdgeConfig, ledger: &Arc<Ledger>, passing_on: &Tasks) 
 /// How this edge reports its usage, once the cluster is at the feature level for it.
 fn reporting(config: &EdgeConfig, edge: &str, level: &Arc<ClusterLevel>) -> Reporting {
     let (open, level) = (if config.ledger.end_users { Increments::with_end_users() } else { Increments::default() }, Arc::clone(level));
+    let (same_level, has_line_items) = (Arc::clone(&level), config.ledger.line_items);
+    let unsent = Unsent::new(config.ledger.directory.clone(), open, move || level.get() >= Some(FeatureLevel::V3));
     Reporting {
-        unsent: Arc::new(Unsent::new(config.ledger.directory.clone(), open, move || level.get() >= Some(FeatureLevel::V3))),
+        unsent: Arc::new(unsent.with_line_items(move || has_line_items && same_level.get() >= Some(FeatureLevel::V4))),
         start: if config.quota.is_shared() { Start::Redis } else { Start::OwnTotals },
         region: config.region.clone(),
         edge: edge.to_owned(),

@@ -9,7 +9,7 @@ use tidegate_runtime::ops::Readiness;
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
-use crate::mesh::{observing, probing, restored, shares, usage};
+use crate::mesh::{observing, probing, restored, shares, spend_alerts, usage};
 use crate::providers::{renewal, servers, webhooks};
 use crate::shared::Shared;
 use crate::spend::ledger;
@@ -61,6 +61,7 @@ impl Background<'_> {
         let Self { shared, tasks, .. } = *self;
         tasks.spawn("tokens", renewal::run(Arc::clone(shared), tasks.clone()));
         webhooks::start(Arc::clone(shared), tasks);
+        tasks.spawn("spend-alerts", spend_alerts::run(Arc::clone(shared), tasks.shutdown().clone()));
         let (first_discovery, discovered) = tokio::sync::oneshot::channel();
         tasks.spawn("servers", servers::run(Arc::clone(shared), tasks.clone(), first_discovery));
         if !shared.state.load().servers.is_empty() {

@@ -41,11 +41,14 @@ use crate::net::memory::MemoryWatch;
 use crate::net::open_connections::Connections;
 use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
+use crate::records::detours::Detours;
+use crate::records::errors::Errors;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
 use crate::records::missed::Missed;
 use crate::records::notes::Notes;
 use crate::records::rejections::Rejections;
+use crate::records::tools::Tools;
 use crate::shared::Shared;
 use crate::spend::share_link::ShareLink;
 use crate::storage::Storage;
@@ -142,6 +145,9 @@ impl Edge {
             missed: Missed::default(),
             rejections: Rejections::default(),
             failures: Failures::default(),
+            errors: Errors::default(),
+            detours: Detours::default(),
+            tools: Tools::default(),
             notes: Notes::default(),
             storage: Storage::open(&config.storage)?,
             state: ArcSwap::from_pointee(state),
@@ -164,7 +170,7 @@ impl Edge {
         beside.require_ledger();
         beside.contact_providers().await;
         beside.watch();
-        background.spawn("failure-minutes", Arc::clone(&shared).mark_minutes(background.shutdown().clone()));
+        background.spawn("failure-minutes", Arc::clone(&shared).count_minutes(background.shutdown().clone()));
         background.spawn("tool-calls", tool_calls::judge_all(tool_cases, clock, background.shutdown().clone()));
 
         let accepting = Tasks::new();

@@ -165,6 +165,11 @@ impl FailedAttempts {
         })
     }
 
+    /// What the provider said whose failure decides the error, or what happened to the connection.
+    pub(super) fn provider_message(&self) -> Option<&str> {
+        Some(self.decisive(self.tried.last()?).failure.message.as_str()).filter(|message| !message.is_empty())
+    }
+
     /// If a provider of the last model refused the request itself, the caller learns that, whatever another provider returned.
     fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
         let refused = self.tried.iter().find(|tried| tried.model == last.model && tried.refused_as().is_some());

@@ -2,6 +2,7 @@
 
 use tidegate_admin::read::FailureCause;
 use tidegate_quota::RefusalKind;
+use tidegate_wire::ErrorType;
 
 use super::{EdgeError, Fault};
 use crate::active_config::auth::AuthFailure;
@@ -11,6 +12,11 @@ impl EdgeError {
     pub(crate) fn cause(&self, fault: &Fault) -> Option<FailureCause> {
         Some(match self {
             Self::Attempts(attempts) => attempts.cause()?,
+            Self::Policy { reason: "mcp_server_unavailable", error_type, .. } => match error_type {
+                ErrorType::Timeout => FailureCause::Timeout,
+                ErrorType::RateLimitExceeded => FailureCause::Throttled,
+                _ => FailureCause::ProviderError,
+            },
             _ if fault.status < 500 => return None,
             Self::Unfinished { .. } => FailureCause::ProviderError,
             Self::Quota(refused) if matches!(refused.refusal.kind, RefusalKind::Unavailable) => FailureCause::QuotaStore,
@@ -20,5 +26,26 @@ impl EdgeError {
             Self::Policy { reason: "storage_unavailable", .. } => FailureCause::Storage,
             _ => FailureCause::Other,
         })
+    }
+
+    /// The part of this error that a provider or an MCP server may have written.
+    pub(crate) fn provider_message(&self) -> Option<&str> {
+        match self {
+            Self::Attempts(attempts) => attempts.provider_message(),
+            Self::Policy { reason: "mcp_server_unavailable", message, .. } => Some(message),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ledger_knows_every_error_type_with_a_5xx_status() {
+        let mut types: Vec<&str> = ErrorType::ALL.into_iter().filter(|one| one.status() >= 500).map(ErrorType::as_str).collect();
+        types.sort_unstable();
+        assert_eq!(types, tidegate_ledger::SERVER_ERROR_TYPES);
     }
 }

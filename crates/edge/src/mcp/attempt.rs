@@ -9,11 +9,12 @@ use tidegate_wire::{Api, Facts, InPath};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
-use crate::context::{Arrived, Live, RequestContext};
+use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
 use crate::health::failure::AttemptDetails;
 use crate::hints::Hints;
 use crate::pipeline::generation::{Admission, Generation};
+use crate::pipeline::receive::add_tags;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::finished::End;
 use crate::records::times::Times;
@@ -41,6 +42,7 @@ impl Attempt {
         let place = client.place.lock().take().ok_or_else(|| unavailable(server))?;
         let (id, region) = (Arc::clone(&client.id), Arc::clone(&shared.region));
         let mut hints = Hints::read(&client.head.fields);
+        add_tags(&mut hints, &client.account)?;
         let context = RequestContext {
             state: Arc::clone(state),
             caller: Arc::clone(&client.caller),
@@ -56,6 +58,7 @@ impl Attempt {
             preset: None,
             request_bytes: client.request_bytes,
             is_probe: false,
+            retention: Retention::of(&client.account.restrictions.preferences),
         };
         let admission = Admission {
             conversation: None,
@@ -120,7 +123,9 @@ impl Attempt {
                     Ok(Responded::Error) => (Ending::Failed, (400, "invalid_request")),
                     Err(failure) => (Ending::Failed, failure.label()),
                 };
-                if outcome.is_ok() {
+                if let Err(failure) = outcome {
+                    generation.count_failure(&failure.error, &failure.error.plain_fault(false));
+                } else {
                     let now = generation.now();
                     generation.record_first_response(now);
                     generation.committed();

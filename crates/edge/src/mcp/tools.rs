@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use tidegate_admin::read::ToolUse;
 use tidegate_json::scan::Checked;
 use tidegate_routing::AttemptEnd;
 use tidegate_wire::ErrorType;
@@ -56,6 +57,7 @@ impl Known {
             if let Some(at) = tool.changed_at.filter(|at| now < at + SHOWN_FOR) {
                 listed.edit("_meta", |meta| meta.set("tidegate/changedAt", at));
             }
+            shared.tools.note(server.name(), &name, ToolUse { calls: 0, changed_at: tool.changed_at });
             let is_allowed = client.access().may_call(server.name(), &name);
             match before {
                 Some(before) if before.digest == tool.digest => return is_allowed,
@@ -82,8 +84,10 @@ impl Known {
         known
     }
 
-    /// Says in `explain` which tool is called.
+    /// Counts the call, and says in `explain` which tool it is.
     pub(super) fn note_call(&self, client: &Client, server: &Server, tool: &str) {
+        let counted = if self.tools.contains_key(tool) { tool } else { "(not listed)" };
+        client.shared().tools.note(server.name(), counted, ToolUse { calls: 1, changed_at: None });
         let (name, now) = (format!("{}/{tool:.128}", server.name()), client.shared().clock.unix_seconds());
         client.note(
             match self.tools.get(tool).and_then(|tool| tool.changed_at).map(|at| now.saturating_sub(at)).filter(|ago| *ago < SHOWN_FOR) {

@@ -11,8 +11,10 @@ use tidegate_wire::{ErrorType, Texts};
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::rules::Guardrails;
 use crate::active_config::state::RoutingState;
-use crate::error::{EdgeError, QUOTE};
+use crate::context::Retention;
+use crate::error::{EdgeError, Fault, QUOTE};
 use crate::net::offload::offload;
+use crate::shared::Failed;
 use crate::worker::Worker;
 
 /// Dropping it reports its findings, however the request ends.
@@ -151,6 +153,14 @@ impl Guard {
         EdgeError::Policy { error_type: ErrorType::ProviderUnavailable, reason: "guardrail_unavailable", message }
     }
 
+    /// Counts the error with which the response was withheld.
+    pub(crate) fn count_failure(&self, error: &EdgeError, fault: &Fault) {
+        // No provider has written its message.
+        let request =
+            Failed { id: &self.id, caller: Some(&self.caller), model: &self.model, retention: Retention::Anywhere, is_impatient: false };
+        self.worker.shared.count_failure(&request, error, fault);
+    }
+
     /// What was found so far, for a header.
     pub(crate) fn summary(&self) -> Option<String> {
         let each = |finding: &Finding| format!("{}/{}={}", finding.guardrail, finding.detector, finding.action.as_str());
@@ -196,7 +206,7 @@ impl Drop for Guard {
         for finding @ Finding { guardrail, detector, action, direction, values } in self.redactor.findings() {
             self.worker.shared.metrics.finding(finding);
             let note = format!("guardrail {guardrail}: {values} × {detector} in the {}, action {}", direction.as_str(), action.as_str());
-            self.worker.shared.notes.add(&self.id, note);
+            self.worker.shared.notes.add_with(&self.id, note, Some(*action));
         }
     }
 }

@@ -23,7 +23,7 @@ use self::filter::ResponseFilter;
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::hash;
 use crate::active_config::state::RoutingState;
-use crate::context::{Arrived, Live, RequestContext};
+use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
@@ -182,6 +182,7 @@ impl ModelRequest<'_> {
             preset: self.preset,
             request_bytes: self.request_bytes,
             is_probe: false,
+            retention: Retention::of(self.policy.preferences()),
             live: Live::default(),
             state: self.state,
             caller: self.caller,

@@ -6,12 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidegate_http::Head;
 use tidegate_routing::Timestamp;
-use tidegate_wire::{Api, Media};
+use tidegate_wire::{Api, Media, RequestError};
 
 use super::authentication::authenticate_for_models;
 use super::intake::{InFlight, read_body, read_files};
 use crate::active_config::auth::{Account, Caller};
 use crate::active_config::state::RoutingState;
+use crate::active_config::tags::CostTags;
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
@@ -52,6 +53,9 @@ pub(crate) async fn receive(worker: &Worker, connection: &ConnectionInfo, api: A
     let place = InFlight::take(&shared.in_flight, limits.requests_in_flight, &shared.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
     let mut hints = Hints::read(&head.fields);
+    if account.rules.is_some() || hints.sent_tags.is_some() {
+        add_tags(&mut hints, &account).map_err(rejected)?;
+    }
     let body = match api {
         Api::Media(kind) if kind.has_uploads() => {
             // Gemini gets images as base64, which is a copy.
@@ -69,4 +73,12 @@ pub(crate) async fn receive(worker: &Worker, connection: &ConnectionInfo, api: A
     };
     let timeout = hints.timeout(state.config.defaults.deadline);
     Ok(Received { state, caller, account, head, hints, body, request_bytes, received, complete, timeout, place })
+}
+
+/// Gives a request the cost tags of its account and its header.
+pub(crate) fn add_tags(hints: &mut Hints, account: &Account) -> Result<(), EdgeError> {
+    let none = CostTags::default();
+    let tags = account.rules.as_ref().map_or(&none, |rules| &rules.tags).of_request(hints.sent_tags.take().as_deref());
+    hints.tags = tags.map_err(|problem| RequestError::invalid("x-tidegate-tags", format!("the header `x-tidegate-tags`: {problem}")))?;
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Sends budget alerts, signed as Standard Webhooks specifies, with a `text` that Slack shows.
+//! Sends budget alerts and spend alerts, signed as Standard Webhooks specifies, with a `text` that Slack shows.
 //!
 //! Every edge that sees an event claims it, and one wins: by the control plane's log, else by the region's Redis.
 
@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::{HeaderName, HeaderValue};
 use secrecy::ExposeSecret;
 use serde_json::{Value, json};
-use tidegate_ledger::{Money, UnixMillis};
+use tidegate_ledger::{Money, Period, UnixMillis};
 use tidegate_proto::v1::AlertClaim;
 use tidegate_quota::{RedisLink, Window};
 use tidegate_runtime::Tasks;
@@ -19,10 +19,12 @@ use tokio::sync::Semaphore;
 
 use super::renewal::until_shutdown;
 use crate::active_config::inquiry::Inquiry;
+use crate::active_config::state::RoutingState;
 use crate::config::StoreConfig;
 use crate::net::upstream::Pool;
 use crate::shared::Shared;
-use crate::spend::alerts::{Alert, Level};
+use crate::spend::alerts::{Alert, BudgetEvent, Event, Level};
+use crate::spend::unusual::{Growth, UnusualSpend};
 
 struct Sender {
     shared: Arc<Shared>,
@@ -50,29 +52,37 @@ pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
 impl Sender {
     async fn handle(&self, alert: &Alert) {
         // A budget that regions do not share runs out in each of them by itself.
-        let region = (!alert.bucket.is_shared()).then_some(&*self.shared.region);
+        let region = matches!(&alert.event, Event::Budget(event) if !event.bucket.is_shared()).then_some(&*self.shared.region);
         let id = format!("evt_{}", &blake3::hash(format!("{} {}", alert.name, region.unwrap_or_default()).as_bytes()).to_hex()[..32]);
-        let body = payload(alert, &id, region, self.shared.clock.unix_millis()).to_string();
+        let (kind, (text, data)) = match &alert.event {
+            Event::Budget(event) => (event.level.as_str(), of_budget(event, region)),
+            Event::Spend(spend) => ("spend.unusual", of_spend(spend)),
+        };
+        let body = envelope(kind, &id, &text, &data, self.shared.clock.unix_millis());
         let (mut is_ours, mut problem) = (false, String::new());
         for pause in PAUSES {
             tokio::time::sleep(Duration::from_secs(pause)).await;
             let attempt = async {
                 is_ours = is_ours || self.claim(alert, &id).await?;
-                if is_ours { self.post(&alert.webhook, &id, &body).await.map(|()| "sent") } else { Ok("sent_elsewhere") }
+                if !is_ours {
+                    return Ok("sent_elsewhere");
+                }
+                let (state, now) = (self.shared.state.load_full(), self.shared.clock.unix_seconds());
+                post(&self.pool, &state, now, (&alert.webhook, &id, &body)).await.map(|()| "sent")
             };
             match attempt.await {
                 Ok(result) => return self.shared.metrics.policy("alert", &alert.webhook, result),
                 Err(latest) => problem = latest,
             }
         }
-        tracing::warn!(webhook = alert.webhook, problem, "a budget alert was not delivered; the next request raises it again");
+        tracing::warn!(webhook = alert.webhook, problem, "an alert was not delivered; the next request raises it again");
         self.shared.metrics.policy("alert", &alert.webhook, "failed");
         self.shared.quotas.alerts.forget(alert);
     }
 
     /// Whether this edge is the one to send it.
     async fn claim(&self, alert: &Alert, id: &str) -> Result<bool, String> {
-        let expires_ms = (alert.period.end / 1_000).min(self.shared.clock.unix_millis() + LONGEST_CLAIM_MS);
+        let expires_ms = alert.expires_ms.min(self.shared.clock.unix_millis() + LONGEST_CLAIM_MS);
         if let Some(totals) = &self.shared.mesh_totals {
             let (mut client, cluster_id) = totals.client().map_err(|status| status.message().to_owned())?;
             let claim = client.claim(AlertClaim { cluster_id, alert: id.to_owned(), claimant: self.claimant.clone(), expires_ms });
@@ -88,27 +98,32 @@ impl Sender {
             _ => true,
         })
     }
+}
 
-    async fn post(&self, webhook: &str, id: &str, body: &str) -> Result<(), String> {
-        let (state, now) = (self.shared.state.load_full(), self.shared.clock.unix_seconds());
-        let service = state.services.get(webhook).ok_or("there is no such webhook")?;
-        let credentials = &service.config.provider.credentials;
-        let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());
-        let mut inquiry = Inquiry::of_service(&self.pool, service, now)?;
-        let mut headers = vec![("webhook-id", id.to_owned()), ("webhook-timestamp", now.to_string())];
-        headers.extend(secret("signing").map(|secret| ("webhook-signature", signature(secret, &format!("{id}.{now}.{body}")))));
-        inquiry.headers.extend(
-            headers.into_iter().filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))),
-        );
-        let origin = &service.provider.origin;
-        let path = match secret("path") {
-            Some(rest) => format!("{}/{}", origin.base_path, rest.trim_start_matches('/')),
-            None => format!("/{}", origin.base_path.trim_start_matches('/')),
-        };
-        let (head, _) =
-            inquiry.send(origin, &path, Some(body.to_owned().into())).await.map_err(|error| error.replace(&path, "the webhook"))?;
-        if head.status.is_success() { Ok(()) } else { Err(format!("it responds with {}", head.status)) }
-    }
+/// Sends an event of the type `test`, once.
+pub(crate) async fn send_test(shared: &Shared, state: &RoutingState, webhook: &str) -> Result<(), String> {
+    let id = format!("evt_{:032x}", fastrand::u128(..));
+    let body = envelope("test", &id, "This is a test of the webhook.", &json!({}), shared.clock.unix_millis());
+    post(&Pool::new(Tasks::new()), state, shared.clock.unix_seconds(), (webhook, &id, &body)).await
+}
+
+async fn post(pool: &Arc<Pool>, state: &RoutingState, now: u64, (webhook, id, body): (&str, &str, &str)) -> Result<(), String> {
+    let service = state.services.get(webhook).ok_or("there is no such webhook")?;
+    let credentials = &service.config.provider.credentials;
+    let secret = |name: &str| Some(credentials.iter().find(|one| one.name == name)?.secret.as_ref()?.expose_secret());
+    let mut inquiry = Inquiry::of_service(pool, service, now)?;
+    let mut headers = vec![("webhook-id", id.to_owned()), ("webhook-timestamp", now.to_string())];
+    headers.extend(secret("signing").map(|secret| ("webhook-signature", signature(secret, &format!("{id}.{now}.{body}")))));
+    inquiry
+        .headers
+        .extend(headers.into_iter().filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))));
+    let origin = &service.provider.origin;
+    let path = match secret("path") {
+        Some(rest) => format!("{}/{}", origin.base_path, rest.trim_start_matches('/')),
+        None => format!("/{}", origin.base_path.trim_start_matches('/')),
+    };
+    let (head, _) = inquiry.send(origin, &path, Some(body.to_owned().into())).await.map_err(|error| error.replace(&path, "the webhook"))?;
+    if head.status.is_success() { Ok(()) } else { Err(format!("it responds with {}", head.status)) }
 }
 
 fn signature(secret: &str, content: &str) -> String {
@@ -116,7 +131,47 @@ fn signature(secret: &str, content: &str) -> String {
     format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), content.as_bytes())))
 }
 
-fn payload(alert: &Alert, id: &str, region: Option<&str>, now_ms: u64) -> Value {
+fn envelope(kind: &str, id: &str, text: &str, data: &Value, now_ms: u64) -> String {
+    // Clients choose the names of users, and Slack reads `<!channel>` and `<url|label>` as markup.
+    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    json!({ "type": kind, "id": id, "timestamp": UnixMillis(now_ms).to_string(), "text": text, "data": data }).to_string()
+}
+
+/// The text and the data of a spend alert.
+fn of_spend(UnusualSpend { id, key_name, workspace, growth }: &UnusualSpend) -> (String, Value) {
+    let Growth { hour, spent, usual, model: (model, used, usual_of_model), .. } = growth;
+    let who = key_name.as_ref().map_or_else(|| format!("The person `{id}`"), |name| format!("The API key `{name}`"));
+    let cents =
+        |amount: &Money| format!("${:.*}", if amount.picodollars() < 10_000_000_000 { 4 } else { 2 }, amount.picodollars() as f64 / 1e12);
+    let text = format!(
+        "{who} has spent {} since {:02}:00 UTC; {} is usual for that hour. `{model}` grew the most, from {} to {}: {} requests, with {} input \
+         and {} output tokens.",
+        cents(spent),
+        hour % 24,
+        cents(usual),
+        cents(usual_of_model),
+        cents(&used.charged),
+        used.requests,
+        used.prompt_tokens,
+        used.completion_tokens,
+    );
+    let data = json!({
+        "scope": if key_name.is_some() { "key" } else { "person" },
+        "owner": &**key_name.as_ref().unwrap_or(id),
+        "id": &**id,
+        "workspace": workspace.as_deref(),
+        "hour": UnixMillis(Period::Hour(*hour).begins_ms()).to_string(),
+        "spent_usd": spent,
+        "usual_usd": usual,
+        "model": &**model,
+        "model_spent_usd": used.charged,
+        "model_usual_usd": usual_of_model,
+    });
+    (text, data)
+}
+
+/// The text and the data of a budget alert.
+fn of_budget(alert: &BudgetEvent, region: Option<&str>) -> (String, Value) {
     let limit = &alert.bucket.limit;
     let usd = |micro: i128| Money::from_picodollars(micro.max(0) * 1_000_000);
     let (amount, remaining) = (usd(limit.amount.into()), usd(alert.remaining.into()));
@@ -131,13 +186,7 @@ fn payload(alert: &Alert, id: &str, region: Option<&str>, now_ms: u64) -> Value 
         "The budget `{}` of {} `{}`{details} {event}: ${remaining} of ${amount} is left.",
         limit.dimension, limit.scope, alert.owner
     );
-    json!({
-        "type": alert.level.as_str(),
-        "id": id,
-        "timestamp": UnixMillis(now_ms).to_string(),
-        // Clients choose the names of users, and Slack reads `<!channel>` and `<url|label>` as markup.
-        "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-        "data": {
+    let data = json!({
             "scope": limit.scope.as_str(),
             "owner": &*alert.owner,
             "user": alert.user,
@@ -148,8 +197,8 @@ fn payload(alert: &Alert, id: &str, region: Option<&str>, now_ms: u64) -> Value 
             "amount_usd": amount,
             "remaining_usd": remaining,
             "resets_at": (alert.period.window != Window::Total).then(|| UnixMillis(alert.period.end / 1_000).to_string()),
-        },
-    })
+    });
+    (text, data)
 }
 
 /// Seconds before each attempt.

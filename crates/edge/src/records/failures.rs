@@ -7,19 +7,22 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute};
+use tidegate_ledger::Facets;
 
 use crate::active_config::auth::Caller;
 use crate::metrics::RequestCounts;
 
 #[derive(Default)]
 pub(crate) struct Failures {
-    /// By the start of the minute.
-    minutes: Mutex<BTreeMap<u64, Tallies>>,
+    /// By the start of the minute. Readers take a copy of the pointers, so that no failing request waits for them.
+    minutes: Mutex<BTreeMap<u64, Arc<Tallies>>>,
+    /// Rejections that count against availability, and are not in the usage totals yet.
+    unavailable: Mutex<HashMap<Facets, u64>>,
     /// The counters at the start of each minute, oldest first. Only the last two have models.
     marks: Mutex<VecDeque<(u64, RequestCounts)>>,
 }
 
-/// Who sent a request.
+/// Who sent a request. Without a key, it is any client of the workspace; without anything, any client.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Client {
     organisation: Option<Arc<str>>,
@@ -29,6 +32,7 @@ pub(crate) struct Client {
 
 type Tallies = HashMap<(FailureKind, Client), Tally>;
 
+#[derive(Clone)]
 struct Tally {
     requests: u64,
     last_ms: u64,
@@ -47,20 +51,33 @@ impl Client {
 
     fn matches(&self, query: &FailureQuery) -> bool {
         let is = |wanted: &Option<String>, own: &Option<Arc<str>>| wanted.is_none() || wanted.as_deref() == own.as_deref();
-        is(&query.organisation, &self.organisation) && is(&query.workspace, &self.workspace) && is(&query.key, &self.key)
+        let is_of_team = is(&query.organisation, &self.organisation) && is(&query.workspace, &self.workspace);
+        *self == Self::default() || (is_of_team && (self.key.is_none() || is(&query.key, &self.key)))
     }
 }
 
 impl Failures {
     pub(crate) fn add(&self, kind: FailureKind, client: Client, id: &Arc<str>, now_ms: u64) {
         let mut minutes = self.minutes.lock();
-        let minute = minutes.entry(start_of(now_ms)).or_default();
+        let minute = Arc::make_mut(minutes.entry(start_of(now_ms)).or_default());
         let mut entry = (kind, client);
         if minute.len() >= MOST_ENTRIES && !minute.contains_key(&entry) {
-            entry = (FailureKind { model: String::new(), provider: String::new(), ..entry.0 }, Client::default());
+            entry = (FailureKind { model: String::new(), provider: String::new(), ..entry.0 }, Client { key: None, ..entry.1 });
+        }
+        if minute.len() >= 2 * MOST_ENTRIES && !minute.contains_key(&entry) {
+            entry.1 = Client::default();
         }
         let requests = minute.get(&entry).map_or(0, |tally| tally.requests) + 1;
         minute.insert(entry, Tally { requests, last_ms: now_ms, last_id: Arc::clone(id) });
+    }
+
+    /// The keys, their owners and the models bound the number of `facets`.
+    pub(crate) fn add_unavailable(&self, facets: Facets) {
+        *self.unavailable.lock().entry(facets).or_default() += 1;
+    }
+
+    pub(crate) fn take_unavailable(&self) -> HashMap<Facets, u64> {
+        std::mem::take(&mut self.unavailable.lock())
     }
 
     /// Notes the counters at the start of a minute, and drops what is older than an hour.
@@ -77,12 +94,17 @@ impl Failures {
 
     /// `counts` are the counters now.
     pub(crate) fn list(&self, query: &FailureQuery, counts: &RequestCounts, now_ms: u64) -> FailureList {
-        let (marks, minutes) = (self.marks.lock(), self.minutes.lock());
+        let (marks, minutes) = (self.marks.lock(), self.minutes.lock().clone());
         let mut series = BTreeMap::new();
-        let ends = marks.iter().skip(1).map(|(_, counts)| counts.all).chain([counts.all]);
+        let ends = marks.iter().skip(1).map(|(_, counts)| counts).chain([counts]);
         for ((start_ms, at_start), at_end) in marks.iter().zip(ends) {
-            let requests = (*query == FailureQuery::default()).then(|| at_end.saturating_sub(at_start.all));
-            series.insert(*start_ms, Minute { start_ms: *start_ms, requests, failed: BTreeMap::new() });
+            let mut minute = Minute { start_ms: *start_ms, ..Minute::default() };
+            if *query == FailureQuery::default() {
+                minute.requests = Some(at_end.all.saturating_sub(at_start.all));
+                minute.first_token =
+                    at_end.first_token.iter().zip(&at_start.first_token).map(|(end, start)| end.saturating_sub(*start)).collect();
+            }
+            series.insert(*start_ms, minute);
         }
         for (start_ms, minute) in minutes.iter() {
             let failed = &mut series.entry(*start_ms).or_insert_with(|| Minute { start_ms: *start_ms, ..Minute::default() }).failed;
@@ -92,7 +114,7 @@ impl Failures {
         }
 
         let since_ms = start_of(now_ms).saturating_sub(MINUTE_MS);
-        let recent = || minutes.range(since_ms..).flat_map(|(_, minute)| minute);
+        let recent = || minutes.range(since_ms..).flat_map(|(_, minute)| minute.iter());
         let mut by_model = HashMap::<&str, u64>::new();
         recent().for_each(|((kind, _), tally)| *by_model.entry(&kind.model).or_default() += tally.requests);
         let before = marks.iter().find(|(at, _)| *at >= since_ms).map(|(_, counts)| counts);
@@ -109,17 +131,17 @@ impl Failures {
             is_frequent: is_frequent(&kind.model),
         });
         let failures = Failure::combine(failures.collect()).into_iter().map(|failure| Failure { edges: 1, ..failure }).collect();
-        FailureList { failures, minutes: series.into_values().collect(), edges: 1, missing: Vec::new() }
+        FailureList { failures, minutes: series.into_values().collect(), edges: 1, ..FailureList::default() }
     }
 }
 
-fn start_of(unix_ms: u64) -> u64 {
+pub(super) fn start_of(unix_ms: u64) -> u64 {
     unix_ms - unix_ms % MINUTE_MS
 }
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
-const KEPT_MS: u64 = 60 * MINUTE_MS;
-/// In one minute. Further failures are counted by cause alone. An hour takes at most about 6 MB.
+pub(super) const KEPT_MS: u64 = 60 * MINUTE_MS;
+/// In one minute. As many further ones are counted by cause and workspace, and the rest by cause alone. An hour takes at most about 12 MB.
 const MOST_ENTRIES: usize = 250;
 const FREQUENT_ONE_IN: u64 = 20;
 
@@ -136,7 +158,7 @@ mod tests {
     }
 
     fn counts(all: u64, of_busy: u64) -> RequestCounts {
-        RequestCounts { all, served: [("busy".to_owned(), of_busy)].into() }
+        RequestCounts { all, served: [("busy".to_owned(), of_busy)].into(), ..RequestCounts::default() }
     }
 
     #[test]
@@ -168,7 +190,9 @@ mod tests {
     fn memory_is_bounded_and_no_failure_is_lost() {
         let failures = Failures::default();
         (0..1_000).for_each(|number| fail(&failures, "m", &number.to_string(), 0));
-        assert_eq!(failures.minutes.lock()[&0].len(), MOST_ENTRIES + 1);
+        assert_eq!(failures.minutes.lock()[&0].len(), 2 * MOST_ENTRIES + 1);
+        let of_last = FailureQuery { workspace: Some("999".to_owned()), ..FailureQuery::default() };
+        assert!(!failures.list(&of_last, &counts(0, 0), 1).failures.is_empty(), "nobody is told that all is well");
         assert_eq!(failures.list(&FailureQuery::default(), &counts(0, 0), 1).minutes[0].failed[&FailureCause::Throttled], 1_000);
         (0..100).for_each(|minute| failures.mark(counts(0, 1), minute * MINUTE_MS));
         assert!(failures.minutes.lock().is_empty());

@@ -4,10 +4,10 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tidegate_journal::entry::{Attempt, Record};
-use tidegate_ledger::{Addend, ApiType, Ending};
+use tidegate_ledger::{Addend, ApiType, Ending, RESPONSE_CACHE};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Decision, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
-use tidegate_wire::{Change, Facts, Task};
+use tidegate_wire::{Api, Change, Facts, Task};
 
 use crate::active_config::auth::Account;
 use crate::context::RequestContext;
@@ -80,6 +80,8 @@ impl<'a> Finished<'a> {
                 app: context.hints.title.as_deref().or(context.hints.referer.as_deref()).unwrap_or_default(),
                 region: &context.arrived.region,
                 ending: self.end.ending,
+                error_type: self.end.error_type,
+                tags: context.hints.tags.as_deref().unwrap_or_default(),
                 usage: &bill.usage,
                 charge: &bill.charge,
                 fee: bill.toll.fee,
@@ -93,14 +95,7 @@ impl<'a> Finished<'a> {
             upstream_id: facts.upstream_id.as_deref(),
             session_id: context.session_id.as_deref(),
             api: context.arrived.api.as_str(),
-            api_type: match context.arrived.api.task() {
-                Task::Converse | Task::Tools | Task::Moderate => ApiType::Completions,
-                Task::Embed => ApiType::Embeddings,
-                Task::Rerank => ApiType::Rerank,
-                Task::Draw => ApiType::Image,
-                Task::Speak => ApiType::Tts,
-                Task::Transcribe => ApiType::Stt,
-            },
+            api_type: api_type(context.arrived.api),
             streamed: context.streamed,
             first_token_us: since_received(self.times.first_response_at),
             generation_us: served.map(|_| micros(self.elapsed)),
@@ -115,9 +110,20 @@ impl<'a> Finished<'a> {
             user_agent: context.hints.user_agent.as_deref(),
             external_user: context.user.as_deref(),
             preset_id: context.preset.as_deref(),
-            error_type: self.end.error_type,
             attempts: self.attempts.iter().map(|note| attempt(context, note)).collect(),
         }
+    }
+}
+
+#[inline]
+pub(crate) fn api_type(api: Api) -> ApiType {
+    match api.task() {
+        Task::Converse | Task::Tools | Task::Moderate => ApiType::Completions,
+        Task::Embed => ApiType::Embeddings,
+        Task::Rerank => ApiType::Rerank,
+        Task::Draw => ApiType::Image,
+        Task::Speak => ApiType::Tts,
+        Task::Transcribe => ApiType::Stt,
     }
 }
 
@@ -147,7 +153,7 @@ fn micros(duration: Duration) -> u64 {
 }
 
 /// The provider's name in the record of a request that was not routed. Usage totals by provider then show hits and savings.
-static CACHE: LazyLock<Arc<str>> = LazyLock::new(|| "Response cache".into());
+static CACHE: LazyLock<Arc<str>> = LazyLock::new(|| RESPONSE_CACHE.into());
 
 /// The provider's name in the record of a request that nobody served.
 static NOBODY: LazyLock<Arc<str>> = LazyLock::new(|| "".into());

@@ -6,8 +6,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidegate_admin::read::{Outcome, RequestSummary};
+use tidegate_admin::read::{FailureCause, Outcome, RequestKind, RequestSummary};
 
+use super::finished::api_type;
 use crate::active_config::auth::Caller;
 use crate::context::Arrived;
 use crate::error::{Fault, QUOTE};
@@ -25,7 +26,7 @@ pub(crate) struct Rejection {
 
 impl Rejections {
     /// Keeps a rejection in place of the oldest.
-    pub(crate) fn keep(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault) {
+    pub(crate) fn keep(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, fault: &Fault, cause: Option<FailureCause>) {
         let account = caller.map(Caller::account);
         let request = RequestSummary {
             id: arrived.id.to_string(),
@@ -35,6 +36,8 @@ impl Rejections {
             key: caller.map(|caller| caller.counted_as().to_string()).unwrap_or_default(),
             organisation: account.as_ref().and_then(|account| account.organisation.as_deref().map(str::to_owned)),
             workspace: account.as_ref().and_then(|account| account.workspace.as_deref().map(str::to_owned)),
+            kind: Some(RequestKind::of(arrived.api.as_str(), api_type(arrived.api).as_str())),
+            cause,
             ending: Outcome::Rejected.as_str().to_owned(),
             error_type: Some(fault.label().to_owned()),
             status: Some(fault.status),

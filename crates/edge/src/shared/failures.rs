@@ -1,58 +1,161 @@
-//! Records requests that end with an error, for the lists of recent rejections and failures.
+//! Records requests that end with an error, and says what clients have got lately.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_admin::read::{FailureCause, FailureKind};
+use tidegate_admin::read::{FailureCause, FailureKind, FailureList, FailureQuery, ProviderState, Unusable};
+use tidegate_ledger::Facets;
+use tidegate_routing::{BlockReason, EndpointIndex, Outage, OutageReason, Timestamp};
 use tidegate_runtime::Shutdown;
 
 use super::Shared;
 use crate::active_config::auth::Caller;
-use crate::context::Arrived;
+use crate::active_config::state::RoutingState;
+use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
+use crate::metrics::first_token_bounds_ms;
+use crate::records::errors::{KeptError, Messages};
 use crate::records::failures::{Client, MINUTE_MS};
+
+/// A request that ends with an error.
+pub(crate) struct Failed<'a> {
+    pub(crate) id: &'a Arc<str>,
+    pub(crate) caller: Option<&'a Caller>,
+    /// As the client may have written it.
+    pub(crate) model: &'a str,
+    pub(crate) retention: Retention,
+    /// Its client allowed so little time that a timeout says nothing of the provider.
+    pub(crate) is_impatient: bool,
+}
 
 impl Shared {
     /// Records a request that was rejected. `caller` and `model` are absent if that happened before they were known.
     #[cold]
     pub(crate) fn rejected(&self, arrived: &Arrived, caller: Option<&Caller>, model: Option<&str>, error: &EdgeError) {
         let fault = error.plain_fault(false);
-        self.count_failure(&arrived.id, caller, model.unwrap_or_default(), error, &fault);
-        self.rejections.keep(arrived, caller, model, &fault);
+        let cause = self.cause_of(error, &fault);
+        self.rejections.keep(arrived, caller, model, &fault, cause);
+        let Some(cause) = cause else { return };
+        // The request's own policy may not be known yet.
+        let request =
+            Failed { id: &arrived.id, caller, model: model.unwrap_or_default(), retention: Retention::Nowhere, is_impatient: false };
+        self.count_failure(&request, error, &fault);
+        if fault.status >= 500 || cause == FailureCause::NoEndpoint {
+            let mut facets =
+                Facets { model: self.known_model(request.model, error).into(), region: Arc::clone(&self.region), ..Facets::default() };
+            if let Some((caller, account)) = caller.map(|caller| (caller, caller.account())) {
+                facets.key = Arc::clone(caller.counted_as());
+                facets.organisation = account.organisation.clone().unwrap_or_default();
+                facets.workspace = account.workspace.clone().unwrap_or_default();
+            }
+            self.failures.add_unavailable(facets);
+        }
     }
 
-    /// Counts the error that ends a request, unless its client has caused it. `fault` is that error as the client gets it.
+    /// Keeps the error that ends a request, and counts it unless its client has caused it. `fault` is that error as the client gets it.
     #[cold]
-    pub(crate) fn count_failure(&self, id: &Arc<str>, caller: Option<&Caller>, model: &str, error: &EdgeError, fault: &Fault) {
-        let cause = if self.missed.is_ours(error) { Some(FailureCause::NoEndpoint) } else { error.cause(fault) };
+    pub(crate) fn count_failure(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault) {
+        let cause = self.cause_of(error, fault).filter(|cause| *cause != FailureCause::Timeout || !request.is_impatient);
+        let (messages, now_ms) = (Messages::of(fault.message(), error.provider_message(), request.retention), self.clock.unix_millis());
+        self.errors.keep(KeptError { id: Arc::clone(request.id), failed_ms: now_ms, cause, messages });
         let Some(cause) = cause else { return };
-        let model = match error {
-            EdgeError::NoRoute { models, .. } => models.first().map_or(model, String::as_str),
-            _ => model,
-        };
-        // A client may have chosen any text.
-        let is_known = self.state.load().snapshot.model(model).is_some();
         let kind = FailureKind {
             cause,
             region: self.region.to_string(),
-            model: if is_known { model } else { "" }.to_owned(),
+            model: self.known_model(request.model, error).to_owned(),
             provider: fault.provider_name.clone().unwrap_or_default(),
             status: fault.status,
             error_type: fault.label().to_owned(),
         };
-        self.failures.add(kind, caller.map(Client::of).unwrap_or_default(), id, self.clock.unix_millis());
+        self.failures.add(kind, request.caller.map(Client::of).unwrap_or_default(), request.id, now_ms);
     }
 
-    /// Marks the start of each minute, until the stop.
-    pub(crate) async fn mark_minutes(self: Arc<Self>, stop: Shutdown) {
+    fn cause_of(&self, error: &EdgeError, fault: &Fault) -> Option<FailureCause> {
+        if self.missed.is_ours(error) { Some(FailureCause::NoEndpoint) } else { error.cause(fault) }
+    }
+
+    /// Empty unless it is configured, because a client may have chosen any text.
+    fn known_model<'a>(&self, asked: &'a str, error: &'a EdgeError) -> &'a str {
+        let model = match error {
+            EdgeError::NoRoute { models, .. } => models.first().map_or(asked, String::as_str),
+            _ => asked,
+        };
+        if self.state.load().snapshot.model(model).is_some() { model } else { "" }
+    }
+
+    /// What `GET /admin/v1/failures` returns.
+    pub(crate) fn recent_failures(&self, query: &FailureQuery) -> FailureList {
+        let state = self.state.load();
+        FailureList {
+            edges_by_region: [(self.region.to_string(), 1)].into(),
+            first_token_bounds_ms: first_token_bounds_ms(),
+            unusable: self.unusable(&state).into_iter().chain(self.silent(&state)).collect(),
+            detours: if *query == FailureQuery::default() { self.detours.list(&self.region) } else { Vec::new() },
+            edges_without_quota_store: (!self.quotas.gate().is_store_up()).into(),
+            ..self.failures.list(query, &self.metrics.request_counts(), self.clock.unix_millis())
+        }
+    }
+
+    /// The providers that reject every credential, and the endpoints that are throttled.
+    pub(crate) fn unusable(&self, state: &RoutingState) -> Vec<Unusable> {
+        let now = Timestamp(self.clock.micros());
+        let entry = |provider: &str, endpoint: Option<&str>, reason: BlockReason| Unusable {
+            provider: provider.to_owned(),
+            region: self.region.to_string(),
+            endpoint: endpoint.map(str::to_owned),
+            state: if reason == BlockReason::RateLimited { ProviderState::Throttled } else { ProviderState::Blocked },
+            reason: reason.as_str().to_owned(),
+            edges: 1,
+        };
+        let blocked = state.snapshot.providers().iter().filter_map(|provider| {
+            let used = provider.credentials().filter(|(_, credential)| credential.weight() > 0);
+            let reasons =
+                used.map(|(index, _)| state.health.credential_view(index, now).reason.filter(|why| *why != BlockReason::RateLimited));
+            Some(entry(provider.slug(), None, *reasons.collect::<Option<Vec<_>>>()?.first()?))
+        });
+        let throttled = self.detours.throttled(self.clock.unix_millis());
+        let targets = state.targets().iter().filter(|target| throttled.contains(&target.name));
+        blocked.chain(targets.map(|target| entry(&target.provider.info.slug, Some(&target.name), BlockReason::RateLimited))).collect()
+    }
+
+    /// The endpoints that are suspected of not responding. Their clients wait, and no request may fail for a minute.
+    fn silent(&self, state: &RoutingState) -> impl Iterator<Item = Unusable> {
+        let now = Timestamp(self.clock.micros());
+        let is_silent = move |outage: Outage| {
+            outage.reason == OutageReason::NotResponding && outage.tenant.is_none() && now.since(outage.since) >= LEAST_SILENCE
+        };
+        let silent =
+            state.targets().iter().zip(0..).filter(move |(_, at)| state.health.outage(EndpointIndex::new(*at), now).is_some_and(is_silent));
+        silent.map(|(target, _)| Unusable {
+            provider: target.provider.info.slug.to_string(),
+            region: self.region.to_string(),
+            endpoint: Some(target.name.to_string()),
+            state: ProviderState::Degraded,
+            reason: "not_responding".to_owned(),
+            edges: 1,
+        })
+    }
+
+    /// Marks the start of each minute, and adds rejections to the usage totals, until the stop.
+    pub(crate) async fn count_minutes(self: Arc<Self>, stop: Shutdown) {
+        let mut marked = None;
         loop {
             let now_ms = self.clock.unix_millis();
-            self.failures.mark(self.metrics.request_counts(), now_ms);
+            if marked.replace(now_ms / MINUTE_MS) != Some(now_ms / MINUTE_MS) {
+                self.failures.mark(self.metrics.request_counts(), now_ms);
+                self.detours.expire(now_ms);
+            }
+            self.failures.take_unavailable().into_iter().for_each(|(facets, count)| self.ledger.add_unavailable(facets, count));
             // Both branches only wait.
             tokio::select! {
                 () = stop.requested() => return,
-                () = tokio::time::sleep(Duration::from_millis(MINUTE_MS - now_ms % MINUTE_MS)) => {}
+                () = tokio::time::sleep(Duration::from_millis(ROUND_MS - now_ms % ROUND_MS)) => {}
             }
         }
     }
 }
+
+/// A shorter suspicion is often a few long responses.
+const LEAST_SILENCE: Duration = Duration::from_secs(5);
+/// Divides a minute.
+const ROUND_MS: u64 = 2_000;

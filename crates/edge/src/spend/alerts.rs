@@ -1,4 +1,4 @@
-//! Budget alerts on their way from a request to the task that sends them.
+//! Alerts on their way to the task that sends them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tidegate_quota::{Bucket, LimitSet, Period, Scope};
 use tokio::sync::mpsc;
 
+use super::unusual::{Spenders, UnusualSpend};
 use crate::active_config::auth::Caller;
 
 /// The queue.
@@ -16,6 +17,8 @@ pub(crate) struct Alerts {
     receiver: Mutex<Option<mpsc::Receiver<Alert>>>,
     /// The names of those that this edge has queued.
     raised: Cache<String, ()>,
+    /// Whose spend to compare with their usual one.
+    pub(crate) spenders: Spenders,
 }
 
 /// One event for one webhook.
@@ -23,6 +26,17 @@ pub(crate) struct Alert {
     /// The same on every edge of a region. It has the amount, so raising a budget allows another alert.
     pub(crate) name: String,
     pub(crate) webhook: String,
+    /// When it cannot be raised any more, in Unix milliseconds.
+    pub(crate) expires_ms: u64,
+    pub(crate) event: Event,
+}
+
+pub(crate) enum Event {
+    Budget(BudgetEvent),
+    Spend(Arc<UnusualSpend>),
+}
+
+pub(crate) struct BudgetEvent {
     pub(crate) level: Level,
     pub(crate) bucket: Arc<Bucket>,
     pub(crate) owner: Arc<str>,
@@ -43,7 +57,8 @@ pub(crate) enum Level {
 impl Default for Alerts {
     fn default() -> Self {
         let (queue, receiver) = mpsc::channel(QUEUED);
-        Self { queue, receiver: Mutex::new(Some(receiver)), raised: Cache::builder().max_capacity(REMEMBERED).time_to_idle(MONTH).build() }
+        let raised = Cache::builder().max_capacity(REMEMBERED).time_to_idle(MONTH).build();
+        Self { queue, receiver: Mutex::new(Some(receiver)), raised, spenders: Spenders::default() }
     }
 }
 
@@ -67,10 +82,30 @@ impl Alerts {
                 Scope::Organisation => Arc::clone(&subject.organisation),
             };
             let user = limit.per_user.then(|| limits.user().unwrap_or(spender).to_owned());
-            let alert = Alert { name, webhook: webhook.clone(), level, bucket: Arc::clone(bucket), owner, user, period, remaining };
-            if let Err(full) = self.queue.try_send(alert) {
-                self.forget(&full.into_inner());
+            let event = Event::Budget(BudgetEvent { level, bucket: Arc::clone(bucket), owner, user, period, remaining });
+            self.send(Alert { name, webhook: webhook.clone(), expires_ms: period.end / 1_000, event });
+        }
+    }
+
+    /// Queues a spend alert, unless this edge has done so already.
+    pub(crate) fn raise_spend<'a>(&self, spend: UnusualSpend, webhooks: impl Iterator<Item = &'a String>) {
+        let spend = Arc::new(spend);
+        for webhook in webhooks {
+            let name = format!("{} {webhook}", spend.name());
+            if self.raised.entry_by_ref(&name).or_insert(()).is_fresh() {
+                self.send(Alert {
+                    name,
+                    webhook: webhook.clone(),
+                    expires_ms: spend.expires_ms(),
+                    event: Event::Spend(Arc::clone(&spend)),
+                });
             }
+        }
+    }
+
+    fn send(&self, alert: Alert) {
+        if let Err(full) = self.queue.try_send(alert) {
+            self.forget(&full.into_inner());
         }
     }
 

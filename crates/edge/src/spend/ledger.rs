@@ -28,7 +28,7 @@ use tidegate_journal::region::{Export, RegionLedger};
 use tidegate_journal::segment::{self, Directory};
 use tidegate_journal::usage::{Collector, Start, Unsent};
 use tidegate_journal::{objects, recover};
-use tidegate_ledger::{Generation, Rollups, RunningTotals};
+use tidegate_ledger::{Facets, Generation, Rollups, RunningTotals, UsageTotals};
 use tidegate_proto::v1::{self, GenerationRecord};
 use tidegate_quota::{Gate, Reservation, Settlement};
 use tidegate_runtime::ops::Condition;
@@ -175,6 +175,13 @@ impl Ledger {
     /// When the journal has no room, they stay in `owed`. `keep` gets the `JournalEntry` in any case.
     pub(crate) fn end(&self, ticket: Ticket, record: &Record<'_>, owed: &mut [Option<PendingSettlement>; 2], keep: impl FnOnce(&[u8])) {
         self.count_lost(self.batches.end(ticket, record, owed, keep));
+    }
+
+    /// Counts requests that the gateway could not serve, and that have no record. It may wait for a lock, so no request calls it.
+    pub(crate) fn add_unavailable(&self, facets: Facets, unavailable: u64) {
+        let (totals, now_ms) = (UsageTotals { unavailable, ..UsageTotals::default() }, self.clock.unix_millis());
+        self.unsent.iter().for_each(|unsent| unsent.add_counts(facets.clone(), now_ms, totals));
+        self.rollups().put_all(facets, now_ms, totals);
     }
 
     fn count_lost(&self, noted: bool) {

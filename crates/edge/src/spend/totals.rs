@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_admin::read::UsageScope;
 use tidegate_journal::region::{RegionLedger, owner_of};
 use tidegate_journal::usage::Import;
-use tidegate_ledger::{Facets, Generation, Period, Row};
+use tidegate_ledger::{Facet, Facets, Filter, Generation, Period, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::StoreError;
 
@@ -69,6 +69,32 @@ impl TotalsSource {
             });
         }
         Ok(Totals { rows, scope: if self.region().is_some() { UsageScope::Region } else { UsageScope::Edge } })
+    }
+
+    /// What the caller has used in these hours, by model; for a person, with all their keys and tokens. It is never less than the whole mesh
+    /// where control nodes have the totals.
+    pub(crate) async fn hours(&self, mesh: Option<&MeshTotals>, caller: &Caller, hours: &[u32]) -> Result<Vec<Row>, TotalsUnavailable> {
+        let account = caller.account();
+        let own = [(account.organisation.clone(), Arc::clone(caller.counted_as()))];
+        let spenders = account.person.as_ref().map_or(&own[..], |person| &person.spenders);
+        let filter = |key: &str, hour: u32| Filter { key: Some(key.to_owned()), from: hour, until: hour + 1, ..Filter::default() };
+        let wanted: Vec<_> =
+            spenders.iter().flat_map(|(owner, key)| hours.iter().map(move |hour| (owner, key, filter(key, *hour)))).collect();
+        if let Some(mesh) = mesh {
+            let questions: Vec<_> =
+                wanted.iter().map(|(.., filter)| UsageQuestion::new(RollupPeriod::Hour, filter, &[Facet::Model])).collect();
+            return mesh.for_caller(&questions).await.map(|rows| rows.concat()).map_err(|_| TotalsUnavailable);
+        }
+        let mut rows = Vec::new();
+        for (organisation, key, filter) in wanted {
+            let hour = Period::Hour(filter.from);
+            let found = match self {
+                Self::Local(ledger) => ledger.rollups().hours(&filter),
+                Self::Region(region) => region.between(&owner_of(organisation.as_ref(), key), hour, hour).await.map_err(unavailable)?,
+            };
+            rows.extend(found.into_iter().filter(|row| filter.wants(row)));
+        }
+        Ok(rows)
     }
 
     /// A generation that another edge of the region served.

@@ -16,8 +16,8 @@ pub(crate) struct Users(Mutex<HashMap<Arc<str>, OfKey>>);
 
 #[derive(Default)]
 struct OfKey {
-    /// Each with the time of the last request, in Unix seconds.
-    users: HashMap<Box<str>, (Arc<User>, u64)>,
+    /// Each with the time of the last request, in Unix seconds, and the number of requests.
+    users: HashMap<Box<str>, (Arc<User>, u64, u64)>,
     swept_at: u64,
 }
 
@@ -33,8 +33,8 @@ impl Users {
     /// The user, unless they are new or their key's account is no longer `base`.
     pub(crate) fn get(&self, key: &str, user: &str, base: &Arc<Account>, now: u64) -> Option<Arc<User>> {
         let mut all = self.0.lock();
-        let (known, seen) = all.get_mut(key)?.users.get_mut(user)?;
-        *seen = now;
+        let (known, seen, requests) = all.get_mut(key)?.users.get_mut(user)?;
+        (*seen, *requests) = (now, *requests + 1);
         Arc::ptr_eq(&known.base, base).then(|| Arc::clone(known))
     }
 
@@ -50,8 +50,21 @@ impl Users {
             return None;
         }
         let new = Arc::new(User { account, base, restored: OnceCell::new() });
-        of_key.users.insert(user.into(), (Arc::clone(&new), now));
+        of_key.users.insert(user.into(), (Arc::clone(&new), now, 1));
         Some(new)
+    }
+
+    /// The account of the person whose tokens are counted under this ID, if they have limits and were active within a day.
+    pub(crate) fn of_person(&self, id: &str) -> Option<Arc<Account>> {
+        self.0.lock().get(id)?.users.get("").map(|(user, ..)| Arc::clone(&user.account))
+    }
+
+    /// All accounts, those with the most requests first.
+    pub(crate) fn busiest(&self) -> Vec<Arc<Account>> {
+        let each = |(user, _, requests): &(Arc<User>, u64, u64)| (*requests, Arc::clone(&user.account));
+        let mut all: Vec<_> = self.0.lock().values().flat_map(|of_key| of_key.users.values().map(each)).collect();
+        all.sort_unstable_by_key(|(requests, _)| std::cmp::Reverse(*requests));
+        all.into_iter().map(|(_, account)| account).collect()
     }
 
     /// The accounts that were used within a day, each with the ID of its key. Forgets the others.
@@ -61,13 +74,13 @@ impl Users {
             of_key.sweep(now);
             !of_key.users.is_empty()
         });
-        all.iter().flat_map(|(key, of_key)| of_key.users.values().map(|(user, _)| (Arc::clone(key), Arc::clone(&user.account)))).collect()
+        all.iter().flat_map(|(key, of_key)| of_key.users.values().map(|(user, ..)| (Arc::clone(key), Arc::clone(&user.account)))).collect()
     }
 }
 
 impl OfKey {
     fn sweep(&mut self, now: u64) {
-        self.users.retain(|_, (_, seen)| now < *seen + DAY);
+        self.users.retain(|_, (_, seen, _)| now < *seen + DAY);
         self.swept_at = now;
     }
 }

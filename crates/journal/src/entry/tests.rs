@@ -39,7 +39,6 @@ fn parts(record: &Generation) -> Record<'_> {
         user_agent: record.user_agent.as_deref(),
         external_user: record.external_user.as_deref(),
         preset_id: record.preset_id.as_deref(),
-        error_type: &record.error_type,
         attempts: record.attempts.iter().map(parts_of_attempt).collect(),
     }
 }
@@ -111,6 +110,7 @@ fn a_beginning_that_is_written_straight_is_what_was_begun() {
             app_title,
             http_referer: "r",
             api: "chat",
+            tags: "a=b",
         };
         let mut bytes = Vec::new();
         begun(&beginning, &mut bytes);
@@ -127,6 +127,7 @@ fn a_beginning_that_is_written_straight_is_what_was_begun() {
             app_title: app_title.to_owned(),
             http_referer: "r".to_owned(),
             api: "chat".to_owned(),
+            tags: "a=b".to_owned(),
         };
         let read = v1::JournalEntry::decode(bytes.as_slice()).unwrap().entry;
         assert_eq!(read, Some(v1::journal_entry::Entry::Begun(made)));

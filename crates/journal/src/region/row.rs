@@ -37,6 +37,7 @@ pub(super) fn counters(totals: &UsageTotals) -> Vec<(String, i64)> {
         count(":h", totals.cached_tokens),
         count(":w", totals.cache_write_tokens),
         count(":s", totals.saved_by_retry),
+        count(":e", totals.client_errors),
     ];
     let buckets = totals.first_token.iter().enumerate().filter(|(_, streams)| **streams != 0);
     counters.extend(buckets.map(|(bucket, streams)| count(&format!(":t{bucket}"), *streams)));
@@ -75,6 +76,10 @@ pub(super) fn rows_of(period: Period, fields: &HashMap<Vec<u8>, Vec<u8>>) -> Vec
             failed: count(":f"),
             cancelled: count(":x"),
             cut: count(":b"),
+            client_errors: count(":e"),
+            // Redis gets only what has a record.
+            unavailable: 0,
+            quantity: 0,
             own_key: count(":o"),
             prompt_tokens: count(":p"),
             completion_tokens: count(":c"),
@@ -109,6 +114,7 @@ mod tests {
         let totals = UsageTotals {
             requests: 3,
             cut: 1,
+            client_errors: 1,
             prompt_tokens: 9,
             charged: amount(12_345_678),
             cost: amount(-7),

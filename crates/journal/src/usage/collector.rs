@@ -176,7 +176,8 @@ impl Run<'_> {
         }
         self.until_ms = now_ms;
         let (has_rows, is_waiting) = {
-            let state = unsent.state.lock();
+            let state = &mut *unsent.state.lock();
+            state.added.drain(..).for_each(|(facets, at_ms, totals)| state.open.add_counts(facets, at_ms, totals));
             (state.open.iter().len() > 0, !state.queue.is_empty())
         };
         let after = |time: Duration| self.sealed.is_none_or(|sealed| sealed.elapsed() >= time);
@@ -242,6 +243,10 @@ impl Run<'_> {
         let (first, unsettled) = (self.sequence + 1, unsent.is_unsettled.load(Ordering::Relaxed));
         let importing = unsent.import() != Import::Done;
         let mut batches = batches_of(&rows, &unsent.source, first, |added| UsageRows { added, ..UsageRows::default() })?;
+        if (unsent.reports_line_items)() {
+            let (items, next) = (unsent.state.lock().open.line_items(), first + batches.len() as u64);
+            batches.extend(batches_of(&items, &unsent.source, next, |line_items| UsageRows { line_items, ..UsageRows::default() })?);
+        }
         if batches.is_empty() {
             batches.push(UsageBatch { source: unsent.source.clone(), sequence: first, ..UsageBatch::default() });
         }

@@ -1,5 +1,7 @@
 //! The `data` object of `GET /generation`: names, order and units of the API.
 
+use std::collections::BTreeMap;
+
 use serde::ser::{SerializeSeq, SerializeStruct};
 use serde::{Serialize, Serializer};
 
@@ -84,6 +86,8 @@ struct Own<'a> {
     line_items: Vec<Item<'a>>,
     unpriced: &'a [String],
     cost_mismatch: bool,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tags: BTreeMap<&'a str, &'a str>,
 }
 
 /// A line item. `rate` is in USD per single unit.
@@ -169,6 +173,7 @@ impl<'a> From<&'a Generation> for Data<'a> {
                 line_items: itemization.items.iter().map(Item::from).collect(),
                 unpriced: &itemization.unpriced,
                 cost_mismatch: itemization.cost_mismatch,
+                tags: generation.tags(),
             },
         }
     }

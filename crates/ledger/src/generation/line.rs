@@ -3,6 +3,8 @@
 //! Names never change their meaning; new ones may be added at the end. Money is in whole pico-dollars, because a warehouse adds it up and the sum
 //! must be exact; times are in microseconds.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use super::{Generation, UnixMillis};
@@ -61,6 +63,8 @@ pub struct Line<'a> {
     line_items: Vec<Item<'a>>,
     unpriced: &'a [String],
     cost_mismatch: bool,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tags: BTreeMap<&'a str, &'a str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -140,6 +144,7 @@ impl<'a> From<&'a Generation> for Line<'a> {
             line_items: record.itemization.items.iter().map(Item::from).collect(),
             unpriced: &record.itemization.unpriced,
             cost_mismatch: record.itemization.cost_mismatch,
+            tags: record.tags(),
         }
     }
 }

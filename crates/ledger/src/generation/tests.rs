@@ -54,6 +54,7 @@ pub(crate) fn generation() -> Generation {
         workspace: None,
         error_type: "".into(),
         recovered: false,
+        tags: String::new(),
         attempts: vec![AttemptRecord {
             number: 1,
             provider_name: "OpenAI".into(),

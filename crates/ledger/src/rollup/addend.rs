@@ -26,10 +26,14 @@ pub struct Addend<'a> {
     pub workspace: Option<&'a Arc<str>>,
     /// Application, by its attribution headers; empty when there is none.
     pub app: &'a str,
+    /// Cost tags.
+    pub tags: &'a str,
     /// Region of the edge.
     pub region: &'a Arc<str>,
     /// How it ended.
     pub ending: Ending,
+    /// Empty if the client got no error.
+    pub error_type: &'a str,
     /// Tokens by the provider's count.
     pub usage: &'a Usage,
     /// What the response costs, by list prices.
@@ -67,6 +71,8 @@ impl<'a> From<&'a Generation> for Addend<'a> {
             organisation: record.organisation.as_ref(),
             workspace: record.workspace.as_ref(),
             app: record.app(),
+            tags: &record.tags,
+            error_type: &record.error_type,
             region: &record.region,
             ending: record.ending,
             usage: &record.usage,

@@ -1,6 +1,7 @@
 //! The usage of an edge since its last report to the control plane.
 //!
-//! Callers choose the names of applications and end users, and control nodes store a row for each. So a key gets a bounded number of distinct
+//! Callers choose the names of applications and end users and the values of request tags, and control nodes store a row for each.
+//! So a key gets a bounded number of distinct
 //! names per day, and the rest count as `(other)`.
 
 use std::collections::{HashMap, HashSet};
@@ -9,14 +10,17 @@ use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
-use super::{Facets, OTHER, Period, UsageTotals};
+use super::items::Items;
+use super::{Facets, OTHER, Period, Row, UsageTotals};
 use crate::generation::Generation;
+use crate::tags;
 
-/// Hourly rows with all names, and optionally daily rows of end users.
+/// Hourly rows with all names, their line items, and optionally daily rows of end users.
 #[derive(Debug)]
 pub struct Increments {
-    rows: HashMap<(Period, Facets), UsageTotals, RandomState>,
+    rows: HashMap<(Period, Facets), (UsageTotals, Items), RandomState>,
     apps: DistinctNames,
+    tags: DistinctNames,
     users: Option<DistinctNames>,
 }
 
@@ -24,6 +28,7 @@ pub struct Increments {
 #[derive(Debug, Default)]
 struct DistinctNames {
     per_key: usize,
+    longest: usize,
     day: u32,
     seen: HashMap<Arc<str>, HashSet<u64, RandomState>, RandomState>,
     count: usize,
@@ -32,14 +37,15 @@ struct DistinctNames {
 
 impl Default for Increments {
     fn default() -> Self {
-        Self { rows: HashMap::default(), apps: DistinctNames { per_key: APPS_PER_KEY, ..DistinctNames::default() }, users: None }
+        let [apps, tags] = [DistinctNames::new(APPS_PER_KEY, LONGEST_NAME), DistinctNames::new(TAGS_PER_KEY, LONGEST_TAGS)];
+        Self { rows: HashMap::default(), apps, tags, users: None }
     }
 }
 
 impl Increments {
     /// Also keeps totals per end user.
     pub fn with_end_users() -> Self {
-        Self { users: Some(DistinctNames { per_key: USERS_PER_KEY, ..DistinctNames::default() }), ..Self::default() }
+        Self { users: Some(DistinctNames::new(USERS_PER_KEY, LONGEST_NAME)), ..Self::default() }
     }
 
     /// Adds a generation.
@@ -48,17 +54,39 @@ impl Increments {
         if let (Some(users), Some(user)) = (&mut self.users, record.external_user.as_deref().filter(|user| !user.is_empty())) {
             let user = if users.admits(&record.key, user, day) { user } else { OTHER };
             let facets = Facets { user: user.into(), region: Arc::clone(&facets.region), ..facets.owner() };
-            *self.rows.entry((day, facets)).or_default() += totals;
+            self.rows.entry((day, facets)).or_default().0 += totals;
         }
         if !facets.app.is_empty() && !self.apps.admits(&record.key, &facets.app, day) {
             facets.app = OTHER.into();
         }
-        *self.rows.entry((Period::hour_of(record.created_ms), facets)).or_default() += totals;
+        if record.tags.split_once(';').is_some_and(|(_, sent)| !self.tags.admits(&record.key, sent, day)) {
+            facets.tags = tags::with_request_values(&record.tags, OTHER).unwrap_or_default().into();
+        }
+        let (counts, items) = self.rows.entry((Period::hour_of(record.created_ms), facets)).or_default();
+        *counts += totals;
+        items.add(record);
+    }
+
+    /// Adds counts that have no record. No client may have chosen any of the names.
+    pub fn add_counts(&mut self, facets: Facets, at_ms: u64, totals: UsageTotals) {
+        self.rows.entry((Period::hour_of(at_ms), facets)).or_default().0 += totals;
+    }
+
+    /// The line items, as daily rows without endpoint and application.
+    pub fn line_items(&self) -> Vec<Row> {
+        let mut all: HashMap<(Period, Facets), UsageTotals, RandomState> = HashMap::default();
+        for ((hour, facets), (_, items)) in &self.rows {
+            for (name, totals) in items.totals() {
+                let facets = Facets { item: name.to_string().into(), endpoint: Arc::default(), app: Arc::default(), ..facets.clone() };
+                *all.entry((hour.day(), facets)).or_default() += totals;
+            }
+        }
+        all.into_iter().map(|((period, facets), totals)| Row { period, facets, totals }).collect()
     }
 
     /// The rows, in no particular order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (Period, &Facets, &UsageTotals)> {
-        self.rows.iter().map(|((period, facets), totals)| (*period, facets, totals))
+        self.rows.iter().map(|((period, facets), (totals, _))| (*period, facets, totals))
     }
 
     /// Removes the rows. The names that were seen stay.
@@ -68,9 +96,13 @@ impl Increments {
 }
 
 impl DistinctNames {
+    fn new(per_key: usize, longest: usize) -> Self {
+        Self { per_key, longest, ..Self::default() }
+    }
+
     /// Whether `name` gets a row of its own.
     fn admits(&mut self, key: &Arc<str>, name: &str, day: Period) -> bool {
-        if name.len() > LONGEST_NAME {
+        if name.len() > self.longest {
             return false;
         }
         if day.number() > self.day {
@@ -87,21 +119,24 @@ impl DistinctNames {
 }
 
 const APPS_PER_KEY: usize = 1_000;
+/// Combinations of request tags.
+const TAGS_PER_KEY: usize = 1_000;
 const USERS_PER_KEY: usize = 10_000;
 /// About 20 MB.
 const NAMES_IN_ALL: usize = 1_000_000;
-/// Bytes.
+/// Bytes. The tags of a request can have this many.
+const LONGEST_TAGS: usize = 800;
 const LONGEST_NAME: usize = 512;
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::generation::tests::generation;
-    use crate::rollup::Row;
+    use crate::{ItemName, LineItem, Rate};
 
     impl Increments {
         fn take(&mut self) -> Vec<Row> {
-            self.rows.drain().map(|((period, facets), totals)| Row { period, facets, totals }).collect()
+            self.rows.drain().map(|((period, facets), (totals, _))| Row { period, facets, totals }).collect()
         }
     }
 
@@ -117,6 +152,33 @@ mod tests {
             assert_eq!((of_users.len(), others.len()), (users, 1));
             assert!(of_users.iter().all(|row| &*row.facets.user == "7" && row.facets.model.is_empty() && row.period == row.period.day()));
         }
+    }
+
+    #[test]
+    fn request_tags_beyond_the_bound_lose_their_values_and_those_of_the_owner_stay() {
+        let mut increments = Increments::default();
+        (0..TAGS_PER_KEY + 5).for_each(|number| increments.add(&Generation { tags: format!("team=a;ticket={number}"), ..generation() }));
+        let rows = increments.take();
+        let others: Vec<_> =
+            rows.iter().filter(|row| &*row.facets.tags == "team=a;ticket=(other)").map(|row| row.totals.requests).collect();
+        assert_eq!((rows.len(), others), (TAGS_PER_KEY + 1, vec![5]));
+    }
+
+    #[test]
+    fn line_items_add_up_by_unit_and_rate() {
+        let mut increments = Increments::default();
+        for (app, picodollars, is_byok) in [("a", 2, false), ("b", 2, true), ("a", 3, false)] {
+            let (mut record, rate) =
+                (Generation { app_title: Some(app.into()), is_byok, ..generation() }, Rate::from_picodollars(picodollars));
+            record.itemization.items =
+                vec![LineItem { unit: "a@b".into(), quantity: 10, rate: Some(rate), amount: rate.times(10), source: None }];
+            increments.add(&record);
+        }
+        let mut rows = increments.line_items();
+        rows.sort_by(|a, b| a.facets.cmp(&b.facets));
+        let counts = |Row { totals, .. }: &Row| (totals.quantity, totals.cost.picodollars(), totals.own_key_cost.picodollars());
+        assert_eq!(rows.iter().map(counts).collect::<Vec<_>>(), [(20, 40, 20), (10, 30, 0)]);
+        assert_eq!(ItemName::parse(&rows[1].facets.item), ItemName { unit: "a@b".into(), rate: Some(Rate::from_picodollars(3)) });
     }
 
     #[test]

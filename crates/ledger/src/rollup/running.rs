@@ -44,8 +44,8 @@ struct TotalsKey {
     /// Addresses of endpoint, key, model, provider, region, organisation and workspace.
     names: [usize; 7],
     hour: u32,
-    /// Length of the application's name. The name itself has no stable address; most requests have none.
-    app: u32,
+    /// Length of the application's name and of the tags. They have no stable address; most requests have neither.
+    texts: u32,
 }
 
 impl RunningTotals {
@@ -88,7 +88,8 @@ impl RecentTotals {
     pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
         let one = one.into();
         let (over, totals) = (TotalsKey::of(&one), UsageTotals::of(one));
-        let same = |fresh: &Fresh| fresh.over == over && (over.app == 0 || *fresh.facets.app == *one.app);
+        let same =
+            |fresh: &Fresh| fresh.over == over && (over.texts == 0 || (&*fresh.facets.app, &*fresh.facets.tags) == (one.app, one.tags));
         match self.rows.entry(self.hasher.hash_one(over), same, |fresh| self.hasher.hash_one(fresh.over)) {
             Entry::Occupied(mut entry) => entry.get_mut().totals += totals,
             Entry::Vacant(entry) => {
@@ -98,7 +99,8 @@ impl RecentTotals {
     }
 
     fn put(&mut self, more: Fresh) {
-        let same = |fresh: &Fresh| fresh.over == more.over && fresh.facets.app == more.facets.app;
+        let same =
+            |fresh: &Fresh| fresh.over == more.over && (&fresh.facets.app, &fresh.facets.tags) == (&more.facets.app, &more.facets.tags);
         match self.rows.entry(self.hasher.hash_one(more.over), same, |fresh| self.hasher.hash_one(fresh.over)) {
             Entry::Occupied(mut entry) => entry.get_mut().totals += more.totals,
             Entry::Vacant(entry) => {
@@ -123,7 +125,7 @@ impl TotalsKey {
                 optional(one.workspace),
             ],
             hour: Period::hour_of(one.created_ms).number(),
-            app: u32::try_from(one.app.len()).unwrap_or(u32::MAX),
+            texts: u32::try_from(one.app.len() + one.tags.len()).unwrap_or(u32::MAX),
         }
     }
 }

@@ -150,3 +150,16 @@ proptest! {
         prop_assert_eq!(sorted(&again), sorted(&rollups));
     }
 }
+
+#[test]
+fn only_errors_of_the_gateway_and_of_providers_lower_availability() {
+    use crate::Ending::{Cancelled, Completed, Cut, Failed};
+    let mut totals = UsageTotals::default();
+    assert_eq!(totals.availability(), None);
+    let good = [(Completed, ""), (Completed, "tool_error"), (Cancelled, "cancelled"), (Failed, "invalid_request"), (Cut, "authentication")];
+    for (ending, error_type) in good.into_iter().chain([(Failed, "timeout"), (Cut, "provider_unavailable")]) {
+        totals += UsageTotals::of(Addend { ending, error_type, ..Addend::from(&generation()) });
+    }
+    totals.unavailable = 1;
+    assert_eq!((totals.server_errors(), totals.availability()), (3, Some(0.625)));
+}

@@ -3,7 +3,7 @@
 use std::ops::AddAssign;
 
 use super::addend::Addend;
-use crate::charge::Ending;
+use crate::charge::{Ending, SERVER_ERROR_TYPES};
 use crate::money::Money;
 
 /// What was counted. Tokens are those that the provider counted.
@@ -17,6 +17,12 @@ pub struct UsageTotals {
     pub cancelled: u64,
     /// Requests whose response was cut off.
     pub cut: u64,
+    /// Those of `failed` and `cut` that do not count against availability, such as a 400. 0 in totals from before 0.3.0.
+    pub client_errors: u64,
+    /// Requests that the gateway could not serve, and rejected before any attempt. They are not among `requests`.
+    pub unavailable: u64,
+    /// The quantity of a line item. Only the separate totals of line items have one.
+    pub quantity: u64,
     /// Requests that used the caller's own credential.
     pub own_key: u64,
     /// Requests that completed although an attempt failed.
@@ -50,13 +56,18 @@ pub struct UsageTotals {
 impl UsageTotals {
     /// The counts that one generation adds.
     pub fn of<'a>(one: impl Into<Addend<'a>>) -> Self {
-        let Addend { ending, usage, charge, fee, charged, upstream_cost, is_byok, first_token_us, failed_over, .. } = one.into();
+        let Addend { ending, error_type, usage, charge, fee, charged, upstream_cost, is_byok, first_token_us, failed_over, .. } =
+            one.into();
         let one_if = |is: bool| u64::from(is);
+        let has_error = matches!(ending, Ending::Failed | Ending::Cut) && !error_type.is_empty();
         let mut totals = Self {
             requests: 1,
             failed: one_if(ending == Ending::Failed),
             cancelled: one_if(ending == Ending::Cancelled),
             cut: one_if(ending == Ending::Cut),
+            client_errors: one_if(has_error && !SERVER_ERROR_TYPES.contains(&error_type)),
+            unavailable: 0,
+            quantity: 0,
             own_key: one_if(is_byok),
             saved_by_retry: one_if(failed_over && ending == Ending::Completed),
             prompt_tokens: usage.prompt_tokens,
@@ -78,6 +89,17 @@ impl UsageTotals {
         totals
     }
 
+    /// The requests that count against availability.
+    pub fn server_errors(&self) -> u64 {
+        self.failed.saturating_add(self.cut).saturating_sub(self.client_errors).saturating_add(self.unavailable)
+    }
+
+    /// The share of requests that got neither a 5xx status nor a broken stream, as in the SLO. `None` without requests.
+    pub fn availability(&self) -> Option<f64> {
+        let all = self.requests.saturating_add(self.unavailable);
+        (all > 0).then(|| all.saturating_sub(self.server_errors()) as f64 / all as f64)
+    }
+
     /// By how much each count exceeds that of `known`; 0 where it does not.
     pub fn beyond(mut self, known: &Self) -> Self {
         self.combine(known, u64::saturating_sub, |ours, known| (ours - known).max(Money::ZERO));
@@ -90,6 +112,9 @@ impl UsageTotals {
         count(&mut self.failed, other.failed);
         count(&mut self.cancelled, other.cancelled);
         count(&mut self.cut, other.cut);
+        count(&mut self.client_errors, other.client_errors);
+        count(&mut self.unavailable, other.unavailable);
+        count(&mut self.quantity, other.quantity);
         count(&mut self.own_key, other.own_key);
         count(&mut self.saved_by_retry, other.saved_by_retry);
         count(&mut self.prompt_tokens, other.prompt_tokens);

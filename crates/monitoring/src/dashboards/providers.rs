@@ -30,6 +30,15 @@ fn states() -> Row {
             Panel::new(View::Parts, Unit::Count, "Problems by reason")
                 .about("Endpoints that return errors, do not respond or are slow. A slow endpoint counts as up.")
                 .ask("{{provider}} in {{region}}: {{reason}}", problems()),
+            Panel::new(View::Parts, Unit::Count, "Throttled and blocked endpoints")
+                .about("Throttled: the provider returns 429. Blocked: it rejects every credential. Neither counts as downtime.")
+                .ask(
+                    "{{provider}} in {{region}}: {{state}}",
+                    r#"count by (provider, region, state) (
+  max by (provider, endpoint, region, state) (tidegate_provider_state{region=~"$region", provider=~"$provider", state=~"throttled|blocked"})
+)
+  or on (provider, region) 0 * count by (provider, region) (tidegate_provider_state{region=~"$region", provider=~"$provider"})"#,
+                ),
             Panel::new(View::Lines, Unit::Requests, "Abandoned attempts")
                 .about("Attempts that Tidegate ended because of an outage, a timeout or a stall. Providers may bill them.")
                 .ask(

@@ -32,7 +32,7 @@ const UP: Metric =
 const STATE: Metric = gauge(
     "tidegate_provider_state",
     &["provider", "endpoint", "state", "reason"],
-    "1 for the present state and its reason: `errors`, `not_responding`, `slow` or `none`. Only for the process's own region.",
+    "1 for the present state and its reason: `errors`, `not_responding`, `slow` or `none`. Only for the process's own region. Edges also have the states `throttled` and `blocked`.",
 );
 const STATE_SECONDS: Metric = counter(
     "tidegate_provider_state_seconds_total",

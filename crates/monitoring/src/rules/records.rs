@@ -40,11 +40,14 @@ fn availability() -> Vec<Rule> {
     rules
 }
 
+/// The error types with a 5xx status. A stream that has begun keeps its status 200.
+const SERVER_ERRORS: &str = "provider_overloaded|provider_unavailable|server|timeout|unmapped";
+
 /// Requests per second that failed by no fault of their callers.
 fn failed(window: &str) -> String {
     format!(
         "sum by (region) (\n  rate(tidegate_edge_requests_total{{status=~\"5..\"}}[{window}])\n    or \
-         rate(tidegate_edge_requests_total{{status=\"200\", error_type!=\"\"}}[{window}])\n    or \
+         rate(tidegate_edge_requests_total{{status=\"200\", error_type=~\"{SERVER_ERRORS}\"}}[{window}])\n    or \
          rate(tidegate_edge_unroutable_requests_total[{window}])\n)"
     )
 }

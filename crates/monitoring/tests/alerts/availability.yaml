@@ -29,7 +29,9 @@ tests:
       - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type=""}', values: 0+2700x360 }
       - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="timeout"}', values: 0+30x360 }
       - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="429", error_type="rate_limit_exceeded"}', values: 0+200x360 }
-      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="499", error_type="cancelled"}', values: 0+70x360 }
+      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="499", error_type="cancelled"}', values: 0+40x360 }
+      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="cancelled"}', values: 0+20x360 }
+      - { series: 'tidegate_edge_requests_total{region="eu", instance="a", model="m", status="200", error_type="tool_error"}', values: 0+10x360 }
       - { series: 'tidegate_edge_unroutable_requests_total{region="eu", instance="a"}', values: 0x360 }
     promql_expr_test:
       - expr: round(tidegate:failed_requests:ratio_rate5m, 0.001)

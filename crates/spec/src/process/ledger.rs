@@ -56,6 +56,10 @@ pub struct LedgerConfig {
     pub keep_days: Duration,
     /// Report daily totals per end user (the `user` field of a request) to the control plane. They can be erased there.
     pub end_users: bool,
+    /// Report daily totals of line items to the control plane, for the quantities and unit prices of the FOCUS export. They take about three
+    /// times as many rows as the other daily totals.
+    #[default(true)]
+    pub line_items: bool,
     /// Limits of the in-memory queues for a slow or failed disk.
     pub queue: LedgerQueue,
     /// Export records to files, for a data warehouse. Requires `directory`.

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tidegate_identity::{Claims, PersonId, Undecided, is_confidential};
 
+use super::WorkspaceConfig;
 use super::key::KeyPolicy;
 use crate::document::Place;
 use crate::validator::{Names, Validator};
@@ -112,9 +113,24 @@ impl Convert<KeySource> for String {
 }
 
 impl Validator<'_> {
-    pub(crate) fn issuers(&mut self, issuers: &Named<IssuerConfig>, names: &Names, place: Place<'_>) -> Vec<IssuerConfig> {
+    pub(crate) fn issuers(
+        &mut self,
+        issuers: &Named<IssuerConfig>,
+        workspaces: &Named<WorkspaceConfig>,
+        names: &Names,
+        place: Place<'_>,
+    ) -> Vec<IssuerConfig> {
+        let known: Vec<String> = workspaces.0.iter().map(|(name, _)| name.clone()).collect();
         let each = issuers.0.iter().map(|(name, raw)| {
             self.slug_of(name, "an issuer", place);
+            for (index, workspace) in raw.mappings.iter().enumerate().filter_map(|(index, one)| Some((index, one.workspace.as_ref()?))) {
+                self.reference(
+                    workspace,
+                    &known,
+                    ("workspace", "workspaces"),
+                    place.get(name).get("mappings").item(index).get("workspace"),
+                );
+            }
             self.issuer(name, raw, names, place.get(name))
         });
         each.collect()

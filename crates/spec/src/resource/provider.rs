@@ -21,6 +21,11 @@ use crate::document::{Place, suggest};
 use crate::validator::{Files, SLUG_HELP, Validator, is_slug};
 use crate::value::Named;
 
+/// The slug and the display name of each provider that ships with Tidegate.
+pub fn built_in() -> impl Iterator<Item = (&'static str, &'static str)> {
+    ProviderCatalog::shipped().iter().map(|info| (info.slug.as_str(), info.name.as_str()))
+}
+
 impl Validator<'_> {
     pub(crate) fn providers(&mut self, providers: &Named<ProviderConfig>, place: Place<'_>) -> Vec<ProviderConfig> {
         let mut configs = Vec::with_capacity(providers.0.len());

@@ -1,10 +1,15 @@
 //! The rules that switch features on for the mesh, an organization, a workspace or a key.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tidegate_ledger::tags;
 
+use super::limit::Dollars;
 use crate::document::Place;
 use crate::validator::{Names, Validator};
+use crate::value::As;
 
 /// Features that apply to all requests of this level. Lists add up over `defaults`, organization, workspace and key. A switch is off if any
 /// level turns it off.
@@ -13,8 +18,17 @@ use crate::validator::{Names, Validator};
 pub struct Rules {
     /// Names of the guardrails that apply.
     pub guardrails: Vec<String>,
-    /// Slugs of the webhooks that get the budget alerts of this level and those below it.
+    /// Slugs of the webhooks that get the budget alerts and spend alerts of this level and those below it.
     pub alerts: Vec<String>,
+    /// The least US dollars that a key or person must spend in an hour for a spend alert. The level nearest to the key decides. Default: 10.
+    #[serde(with = "As::<Option<Dollars>>")]
+    pub spend_alert_minimum: Option<u64>,
+    /// A spend alert needs this many times the usual spend of that hour of the day. 0 sends none. Default: 3.
+    pub spend_alert_factor: Option<u32>,
+    /// Cost tags of every request, such as `{cost_center: 4711}`. At most 8. Of two values for a name, the level nearest to the key wins.
+    pub tags: BTreeMap<String, String>,
+    /// Names of the cost tags that a request may set in the header `x-tidegate-tags`. At most 8.
+    pub request_tags: Vec<String>,
     /// When the response cache is used. Default: `on_request`.
     pub cache: Option<CacheMode>,
     /// Limits with `per_user` count the request's `user` field. Use it only for keys of your own applications. Default: `false`.
@@ -63,9 +77,36 @@ impl Validator<'_> {
                 self.reference(name, &names.classes, ("class", "classes"), place.get("default_class"));
             }
         }
+        self.tags(raw, place);
+        if raw.spend_alert_minimum == Some(0) {
+            self.error(place.get("spend_alert_minimum"), "every new key would send an alert", "use more than 0");
+        }
         for (index, pattern) in raw.mcp_tools.iter().flatten().enumerate().filter(|(_, pattern)| !pattern.contains('/') && *pattern != "*")
         {
             self.error(place.get("mcp_tools").item(index), format!("`{pattern}` matches no tool"), "write `SERVER/TOOL`, or `SERVER/*`");
+        }
+    }
+
+    fn tags(&mut self, raw: &Rules, place: Place<'_>) {
+        for (field, count) in [("tags", raw.tags.len()), ("request_tags", raw.request_tags.len())] {
+            if count > tags::MOST {
+                self.error(place.get(field), format!("{count} tags"), format!("use at most {} on one level", tags::MOST));
+            }
+        }
+        for (name, value) in &raw.tags {
+            if !tags::is_name(name) {
+                self.error_of_key(place.get("tags"), name, format!("`{name}` cannot be the name of a tag"), tags::NAME_RULE);
+            } else if !tags::is_value(value) {
+                self.error(place.get("tags").get(name), format!("`{value}` cannot be the value of a tag"), tags::VALUE_RULE);
+            }
+        }
+        for (index, name) in raw.request_tags.iter().enumerate() {
+            let place = place.get("request_tags").item(index);
+            if !tags::is_name(name) {
+                self.error(place, format!("`{name}` cannot be the name of a tag"), tags::NAME_RULE);
+            } else if raw.tags.contains_key(name) {
+                self.error(place, format!("`{name}` is also in `tags`, which requests cannot override"), "keep it in one of the two");
+            }
         }
     }
 }

@@ -67,7 +67,7 @@ export class Sandbox {
     const output = openSync(log, "w");
     const child = spawn(command, options, { env: ENVIRONMENT, stdio: ["ignore", output, output] });
     const ended = once(child, "exit");
-    const stop = () => child.kill() && ended;
+    const stop = (signal) => child.kill(signal) && ended;
     this.#running.push(stop);
     const ready = await waitFor(`${options.join(" ")} is ready`, () => {
       if (child.exitCode !== null) throw new Error(readFileSync(log, "utf8"));

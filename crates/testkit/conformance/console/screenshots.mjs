@@ -1,17 +1,41 @@
 // Takes screenshots of a demo mesh in which one provider is down.
 //
 //   node screenshots.mjs           those of the manual, into docs/console/
-//   node screenshots.mjs FOLDER    every page in light, in dark and at phone width
+//   node screenshots.mjs FOLDER    every page in light, in dark and at phone width; and of a new server with one provider
 
 import { join } from "node:path";
-import { allPages, DESKTOP, json, launch, open, PHONE } from "./browser.mjs";
-import { freePorts, Sandbox, waitFor } from "./processes.mjs";
+import { allPages, DESKTOP, json, launch, open, PAGES, PHONE } from "./browser.mjs";
+import { BINARY, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
 const LOOKS = { light: DESKTOP, dark: { ...DESKTOP, colorScheme: "dark" }, phone: PHONE };
 const MANUAL = ["health-light", "models-light", "rankings-dark", "request-light"];
+const DOCS = join(import.meta.dirname, "../../../../docs/console");
 const [folder] = process.argv.slice(2);
 const sandbox = new Sandbox();
 const browser = await launch();
+
+/** `tidegate serve` with OpenAI's models at an address where nothing listens, and without any request. */
+async function newServer() {
+  const port = await freePorts(5);
+  const [listen, address, admin, ops, nowhere] = [0, 1, 2, 3, 4].map((offset) => `127.0.0.1:${port + offset}`);
+  const [url, directory] = [`http://${address}`, ["--data-dir", sandbox.path("serve")]];
+  const options = ["serve", ...directory, "--listen", listen, "--console", address, "--admin", admin, "--ops", ops];
+  await sandbox.start(BINARY, options, () => responds(`http://${ops}/readyz`));
+  const page = await open(browser, url);
+  await page.goto(tidegate("console", "link", ...directory));
+  await page.screenshot({ path: join(folder, "first-run.png"), fullPage: true });
+  await page.locator("[name=provider]").selectOption("openai");
+  await page.getByLabel("Provider credential").fill("made-up");
+  await page.getByLabel("Base URL").fill(`http://${nowhere}/v1`);
+  await page.getByRole("button", { name: "Add provider" }).click();
+  await page.getByRole("button", { name: "Create key" }).click();
+  await page.locator("#secret").waitFor();
+  for (const [name, path] of Object.entries(PAGES).filter(([, path]) => !/kelpforge|tidal/.test(path))) {
+    await page.goto(url + path);
+    await page.screenshot({ path: join(folder, `${name}-new.png`), fullPage: true });
+  }
+}
+
 try {
   console.log("starting a mesh");
   const mesh = await sandbox.dev("mesh", "--port", `${await freePorts(100)}`);
@@ -31,13 +55,23 @@ try {
   for (const [look, options] of Object.entries(LOOKS)) {
     const page = await open(browser, url, { ...options, storageState });
     for (const [name, path] of Object.entries(pages).filter(([name]) => folder || MANUAL.includes(`${name}-${look}`))) {
-      const file = folder ? join(folder, `${name}-${look}.png`) : join(import.meta.dirname, `../../../../docs/console/${name}.png`);
+      const file = folder ? join(folder, `${name}-${look}.png`) : join(DOCS, `${name}.png`);
       await page.goto(url + path);
       await page.screenshot({ path: file, fullPage: Boolean(folder) });
       console.log(file);
     }
     await page.close();
   }
+
+  await first.goto(`${url}/settings/guardrails/edit`);
+  await first.getByLabel("Name").first().fill("personal-data");
+  await first.getByLabel("action").selectOption("mask");
+  for (const detector of ["email", "iban"]) await first.getByLabel(detector, { exact: true }).check();
+  await first.getByLabel("A text to try").fill("Refund ann@example.org at DE89 3704 0044 0532 0130 00.");
+  await first.getByRole("button", { name: "Try it" }).click();
+  await first.getByText("Masked").waitFor();
+  await first.screenshot({ path: join(folder ?? DOCS, "settings.png") });
+  if (folder) await newServer();
 } finally {
   await browser.close();
   await sandbox.close();

@@ -38,7 +38,10 @@ const PROOFS: [(&str, &[&str]); 19] = [
     ("Decrypt stored credentials without an edge", &[NO_SECRET_ON_A_NODE, OTHER_SEALING_KEY]),
     ("make an edge send its variables", &["an_edge_reads_no_variable", "an_edge_reads_only_allowed_files_and_loses_only_the_credential"]),
     ("Read prompts or credentials", &[NO_SECRET_ON_A_NODE, "journal_and_exports_hold_no_secret_and_content_is_where_it_belongs"]),
-    ("change a `base_url`", &["no_form_changes_a_provider", "the_table_has_every_route_and_only_sign_in_is_public"]),
+    (
+        "send a stored credential",
+        &["not_even_the_session_key_sends_a_stored_secret_to_a_new_address", "the_table_has_every_route_and_only_sign_in_is_public"],
+    ),
     ("Recover API keys or provider credentials", &[NO_SECRET_ON_A_NODE, "secrets_are_sealed_compared_and_never_shown"]),
     ("Read or forge them", &[REDIS]),
     ("Read secrets or prompts", &[REDIS]),

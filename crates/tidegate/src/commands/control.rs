@@ -197,6 +197,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
     register_build_info(&registry, &build).context("register metrics")?;
     let address = control.node.consensus.address.clone();
     let (tokens, pepper) = (control.node.access.tokens.clone(), control.node.pepper.clone());
+    let directory = control.node.consensus.directory.clone();
     let started = Node::start_with_dialer(control.node, services(registry), |dial| PodDialer::wrap(dial, &address));
     let node = started.await.context("start the control node")?;
     let bound = node.bound();
@@ -207,7 +208,7 @@ async fn serve(control: ControlNode, mut watch: Watch) -> anyhow::Result<ExitCod
         tracing::info!(%address, "operations port");
     }
     let console = control.console.map(|config| {
-        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &config));
+        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &config, directory));
         console::start(config, tokens, source)
     });
     let console = console.transpose()?;

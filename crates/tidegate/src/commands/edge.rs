@@ -93,7 +93,7 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
         tracing::info!(control_nodes = link.endpoints.len(), edge = %link.edge, "following the control plane");
     }
     let console = config.process.console.map(|config| {
-        let source = StandaloneSource::start(&edge, &running.edge.region, &config, &exports);
+        let source = StandaloneSource::start(&edge, &running.edge, &config, &exports);
         console::start(config, running.edge.admin_tokens.clone(), source)
     });
     let console = console.transpose()?;
@@ -102,7 +102,9 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
     let mut reloader = Reloader { watch, running, environment, reloads, log, identity };
     let signal = reloader.run_until(&edge, &mut stops).await?;
     tracing::info!(signal, "stopping: new connections are refused, running requests may end");
-    drop(console);
+    if let Some(console) = console {
+        console.store_failures().await;
+    }
     Ok(drain(edge, &mut stops, &exports).await)
 }
 

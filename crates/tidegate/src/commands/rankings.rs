@@ -68,7 +68,12 @@ pub(super) fn run(args: &RankingsArgs, output: &mut Output) -> anyhow::Result<Ex
     let (client, today) = (AdminClient::for_reads(&args.plane)?, Period::day_of(Clock::start().unix_millis()).number());
     let markets = markets(&client.get("/models")?);
     let mut windows = Vec::new();
-    for end in (0..WINDOWS as u32).map(|age| today - age * args.days) {
+    // A new installation has no whole day yet.
+    let is_new = client.get(&path(args, today - args.days..today))?["rows"].as_array().is_some_and(Vec::is_empty);
+    if is_new {
+        output.note("Nothing was used in the last whole days, so this includes today.");
+    }
+    for end in (0..WINDOWS as u32).map(|age| today + u32::from(is_new) - age * args.days) {
         let report = client.get(&path(args, end - args.days..end))?;
         if windows.is_empty() {
             super::usage::behind(&report).for_each(|warning| output.note(warning));
@@ -85,7 +90,7 @@ pub(super) fn run(args: &RankingsArgs, output: &mut Output) -> anyhow::Result<Ex
     if args.plane.json {
         output.line(serde_json::to_string_pretty(&ranking)?);
     } else if ranking.is_empty() {
-        output.note("Nothing was used in these days. `tidegate usage` also shows today.");
+        output.note("Nothing was used in these days.");
     } else {
         output.text(table(&["#", "name", "tokens", "spend", "requests", "share", "change"], ranking.iter().zip(1..).map(line)));
     }

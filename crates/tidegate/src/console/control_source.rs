@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -9,8 +10,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
-    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot,
-    UsagePeriod, UsageQuery, UsageScope,
+    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList,
+    RequestQuery, UptimeSlot, UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source};
@@ -36,6 +37,7 @@ pub(crate) struct ControlSource {
     published: Published,
     digester: Digester,
     countries: BTreeMap<String, String>,
+    directory: PathBuf,
     compiled: Mutex<Option<Arc<Compiled>>>,
 }
 
@@ -52,13 +54,14 @@ struct Compiled {
 }
 
 impl ControlSource {
-    pub(crate) fn new(node: &Node, pepper: Option<&SecretString>, config: &ConsoleConfig) -> Self {
+    pub(crate) fn new(node: &Node, pepper: Option<&SecretString>, config: &ConsoleConfig, directory: PathBuf) -> Self {
         Self {
             admin: node.admin().clone(),
             routes: node.admin().in_process(),
             published: node.published().clone(),
             digester: Digester::new(pepper),
             countries: author_countries(config),
+            directory,
             compiled: Mutex::default(),
         }
     }
@@ -162,6 +165,22 @@ impl Source for ControlSource {
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
         self.admin.budgets(owners).await
+    }
+
+    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
+        Ok(self.admin.limits_of(keys).await)
+    }
+
+    async fn activity(&self) -> Activity {
+        self.admin.activity().await
+    }
+
+    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
+        self.admin.failed_requests(query).await
+    }
+
+    fn directory(&self) -> Option<&Path> {
+        Some(&self.directory)
     }
 
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {

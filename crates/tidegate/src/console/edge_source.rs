@@ -2,19 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Bound, ControlFlow, Range};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
-    BudgetList, Explanation, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeSlot,
-    UsagePeriod, UsageQuery,
+    Activity, BudgetList, Explanation, FailedQuery, FailureList, FailureQuery, Health, Owner, ReadSource, RegionProgress, RequestList,
+    RequestQuery, UptimeSlot, UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source, UptimeRecorder};
 use tidegate_edge::auth::OwnerPolicy;
-use tidegate_edge::config::{KeyConfig, MeshConfig};
+use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig};
 use tidegate_edge::{Edge, EdgeSource};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Period, Row};
@@ -27,6 +28,8 @@ pub(crate) struct StandaloneSource {
     edge: EdgeSource,
     region: String,
     countries: BTreeMap<String, String>,
+    /// That of the ledger.
+    directory: Option<PathBuf>,
     compiled: Mutex<Option<Arc<Compiled>>>,
     uptime: UptimeRecorder,
     /// The time of the newest record of each actor and action. Older ones were lost with the process before this one.
@@ -47,11 +50,12 @@ struct Compiled {
 
 impl StandaloneSource {
     /// Also starts recording uptime, until `tasks` are asked to stop.
-    pub(crate) fn start(edge: &Edge, region: &str, config: &ConsoleConfig, tasks: &Tasks) -> Arc<Self> {
+    pub(crate) fn start(edge: &Edge, settings: &EdgeConfig, config: &ConsoleConfig, tasks: &Tasks) -> Arc<Self> {
         let clock = Clock::start();
         let source = Arc::new(Self {
             edge: edge.source(),
-            region: region.to_owned(),
+            region: settings.region.to_string(),
+            directory: settings.ledger.directory.clone(),
             countries: author_countries(config),
             compiled: Mutex::default(),
             uptime: UptimeRecorder::default(),
@@ -173,6 +177,22 @@ impl Source for StandaloneSource {
 
     async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
         self.edge.budgets(owners).await
+    }
+
+    async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
+        self.edge.limits_of(keys).await
+    }
+
+    async fn activity(&self) -> Activity {
+        self.edge.activity()
+    }
+
+    async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
+        self.edge.failed_requests(query)
+    }
+
+    fn directory(&self) -> Option<&Path> {
+        self.directory.as_deref()
     }
 
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {

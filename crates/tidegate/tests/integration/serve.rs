@@ -82,7 +82,7 @@ fn the_first_link_leads_through_the_setup_page_and_works_once() {
     };
     let page = browse(&[&link]);
     assert!(page.text.contains("Add OpenAI") && !page.text.contains(CREDENTIAL), "{}", page.text);
-    let form = format!("provider=openai&base_url={}&nonce=1&reason=first", machine.base_url());
+    let form = format!("provider=openai&secret={CREDENTIAL}&base_url={}&nonce=1&reason=first", machine.base_url());
     browse(&[&format!("{console}/setup/provider"), "--data", &form]);
     let page = browse(&[&format!("{console}/setup/key"), "--data", "name=first&nonce=2&reason=first"]);
     let command = page.between("aria-label=\"Command\">", "</pre>").replace("&quot;", "\"");

@@ -1,41 +1,83 @@
 //! The table of incidents.
 
 use maud::{Markup, html};
+use tidegate_admin::read::Detour;
 use tidegate_routing::StateReason;
 
 use crate::catalog::Catalog;
 use crate::context::Context;
+use crate::pages::impact::{self, Impact};
 use crate::pages::matrix::IncidentRow;
 use crate::source::Resolution;
 use crate::ui::{self, format};
-use crate::uptime::Span;
+use crate::uptime::{Incident, Outage, Span};
 
 /// Ongoing ones first, then the newest.
-pub(super) fn newest(mut all: Vec<IncidentRow>) -> Vec<IncidentRow> {
+pub(in crate::pages) fn newest(mut all: Vec<IncidentRow>) -> Vec<IncidentRow> {
     all.sort_by_key(|row| (!row.ongoing, std::cmp::Reverse(row.incident.outage.start_ms)));
     all.truncate(MOST);
     all
 }
 
+/// The newest of these incidents and of those that only the detours show, each with what it did to requests.
+pub(super) fn with_impact(mut all: Vec<IncidentRow>, detours: &[Detour], now_ms: u64) -> Vec<IncidentRow> {
+    all.extend(impact::refusals(detours).into_iter().map(|(provider, region, time)| IncidentRow {
+        provider: provider.to_owned(),
+        region: region.to_owned(),
+        incident: Incident { outage: Outage { start_ms: time.start, end_ms: time.end, ..Outage::default() }, endpoints: Vec::new() },
+        ongoing: time.end + REFUSAL_LAG_MS > now_ms,
+        refused: true,
+        impact: None,
+    }));
+    let mut all = newest(all);
+    for row in &mut all {
+        let end_ms = if row.ongoing { u64::MAX } else { row.incident.outage.end_ms };
+        row.impact = Impact::of(detours, &row.provider, &row.region, &(row.incident.outage.start_ms..end_ms));
+    }
+    all
+}
+
+/// How long it lasted, and what it was.
+pub(in crate::pages) fn cells(IncidentRow { incident: Incident { outage, .. }, ongoing, refused, impact, .. }: &IncidentRow) -> Markup {
+    let response = impact.as_ref().and_then(|impact| impact.responses.first());
+    let (seconds, what) = match (outage.down_seconds, refused) {
+        (0, true) if response.is_some_and(|response| response.starts_with("429")) => (None, "Throttled".to_owned()),
+        (0, true) => (None, "Blocked".to_owned()),
+        (0, false) => (None, "Slow".to_owned()),
+        (down, _) => {
+            let reason = outage.reason.map(|reason| format!(": {}", StateReason::label(Some(reason)).replace('_', " ")));
+            (Some(down), format!("Down{}", reason.unwrap_or_default()))
+        }
+    };
+    html! {
+        td.loss[*ongoing] { (format::duration(seconds.unwrap_or((outage.end_ms - outage.start_ms) / 1_000))) @if *ongoing { ", ongoing" } }
+        td { (what) @if let Some(response) = response { small { (response) } } }
+    }
+}
+
 pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow], span: Span) -> Markup {
+    let has_impact = incidents.iter().any(|row| row.impact.is_some());
+    let columns =
+        ["Started", "Provider", "Region", "Duration", "What", "Endpoints", "#Failed attempts", "#Edges", "#Saved", "#Lost", "#Detour cost"];
     let rows = html! {
-        (ui::head(&["Started", "Provider", "Region", "Downtime", "Reason", "Endpoints", "#Failed attempts"]))
+        (ui::head(&columns[..if has_impact { columns.len() } else { 7 }]))
         tbody {
-            @for IncidentRow { provider, region, incident, ongoing } in incidents {
+            @for row in incidents {
+                @let outage = &row.incident.outage;
                 tr {
-                    td { (format::time(incident.outage.start_ms)) }
-                    td { a href=(cx.link_to("/health", provider)) { (catalog.provider_name(provider)) } }
-                    td { (region) }
-                    @if incident.outage.down_seconds > 0 {
-                        td.loss[*ongoing] { (format::duration(incident.outage.down_seconds)) @if *ongoing { ", ongoing" } }
-                        td { (format::or_dash(incident.outage.reason, |reason| StateReason::label(Some(reason)).replace('_', " "))) }
-                    } @else {
-                        td.muted { "none" }
-                        td { "slow" @if *ongoing { ", ongoing" } @else { " until " (format::utc(incident.outage.end_ms, "%H:%M")) } }
-                    }
-                    td.muted { (format::list(&incident.endpoints, 2)) }
+                    td { (format::time(outage.start_ms)) }
+                    td { a href=(cx.link_to("/health", &row.provider)) { (catalog.provider_name(&row.provider)) } }
+                    td { (row.region) }
+                    (cells(row))
+                    td.muted.clip.short title=(row.incident.endpoints.join(", ")) { (format::list(&row.incident.endpoints, 1)) }
                     // A standalone edge keeps no count.
-                    td.num { (format::or_dash(Some(incident.outage.failed_attempts).filter(|count| *count > 0), format::grouped)) }
+                    td.num { (format::or_dash(Some(outage.failed_attempts).filter(|count| *count > 0), format::grouped)) }
+                    @if let Some(impact) = &row.impact {
+                        @for count in [impact.edges.into(), impact.saved, impact.lost] { td.num { (format::grouped(count)) } }
+                        td.num { (ui::money(impact.cost)) }
+                    } @else if has_impact {
+                        @for _ in 0..4 { td.num { (format::DASH) } }
+                    }
                 }
             }
         }
@@ -45,7 +87,7 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
     let body = match incidents {
         [] => ui::empty(
             "No incidents in this time range",
-            "An incident is a run of minutes in which an endpoint was down or slow. A new one appears within two minutes.",
+            "An incident is a run of minutes in which an endpoint was down, slow, throttled or blocked. A new one appears within two minutes.",
         ),
         _ => ui::table("Incidents by time", rows),
     };
@@ -53,3 +95,5 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
 }
 
 const MOST: usize = 25;
+/// The next minute has no count until a request comes.
+const REFUSAL_LAG_MS: u64 = 30_000;

@@ -1,21 +1,22 @@
 //! The endpoints of one provider, and the forms that drain and pin them.
 
+use std::collections::BTreeSet;
+
 use axum::response::Response;
 use http::Method;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
-use tidegate_admin::read::OverrideEntry;
+use tidegate_admin::read::{OverrideEntry, ProviderState};
 use tidegate_admin::{AdminError, Result, Role};
 
 use super::incidents;
 use crate::access::Right;
-use crate::catalog::Offer;
+use crate::catalog::{Catalog, Offer};
 use crate::context::{Context, Page};
 use crate::data::Uptime;
 use crate::pages::matrix::{self, Cell, IncidentRow, Present, SPANS};
 use crate::params::{Choice, choice, query_string};
-use crate::session::random_id;
 use crate::ui::{self, Paging, format};
 
 #[derive(Serialize)]
@@ -44,9 +45,12 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let mut offers: Vec<Offer<'_>> = catalog.offers().filter(|offer| offer.provider == cx.name).collect();
     let name =
         offers.first().ok_or_else(|| AdminError::not_found("No endpoint has this provider. Provider health lists all."))?.provider_name;
-    let (present, history) = (Present::of(&health), cx.uptime(span.value, &catalog)?);
-    let is_down = |offer: &Offer<'_>| regions.iter().any(|region| present.state(*offer, region).is_uptime() == Some(false));
-    offers.sort_by_cached_key(|offer| (!is_down(offer), offer.endpoint.name.clone()));
+    let recent = cx.recent().await;
+    let (present, history) = (Present::of(&health).with(&recent), cx.uptime(span.value, &catalog)?);
+    let worst = |offer: &Offer<'_>| regions.iter().map(|region| present.shown(*offer, region)).fold(ProviderState::Up, Ord::min);
+    offers.sort_by_cached_key(|offer| (worst(offer), offer.endpoint.name.clone()));
+    let mut detours = cx.detours(history.start_ms, &recent);
+    detours.retain(|detour| detour.provider == cx.name);
     let paging = Paging::new(cx.query.number("page")?, 50, offers.len());
     let row = |offer: &Offer<'_>| EndpointRow {
         name: offer.endpoint.name.to_string(),
@@ -61,7 +65,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         start_ms: history.start_ms,
         bar_ms: span.value.bar_ms(),
         endpoints: paging.of(&offers).iter().map(row).collect(),
-        incidents: incidents::newest(matrix::incidents(&offers, &regions, &present, &history, cx.now_ms)),
+        incidents: incidents::with_impact(matrix::incidents(&offers, &regions, &present, &history, cx.now_ms), &detours, cx.now_ms),
         overrides: health.overrides.iter().filter(is_shown).cloned().collect(),
     };
     cx.respond(&data, None, || Page {
@@ -74,7 +78,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (ui::card("Uptime by endpoint and region", &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
             }
-            @if cx.may(Right::Operate) { (form(cx, &data, &regions)) }
+            @if cx.may(Right::Operate) { (form(cx, &data, &regions, &without_alternative(&catalog, &offers, &regions, &present))) }
         },
         command: "tidegate health".into(),
     })
@@ -82,7 +86,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 
 fn table(cx: &Context<'_>, data: &Provider, regions: &[String], history: &Uptime) -> Markup {
     let rows = html! {
-        thead { tr { th { "Endpoint" } @for region in regions { th { (region) } } th.num { "Tokens/s" } } }
+        thead { tr { th { "Endpoint" } (matrix::heads(regions, history)) th.num { "Tokens/s" } } }
         tbody {
             @for row in &data.endpoints {
                 tr {
@@ -110,18 +114,28 @@ fn in_force(cx: &Context<'_>, OverrideEntry { name, spec, .. }: &OverrideEntry) 
                 small { (spec.reason) " · " (format::actor(&spec.actor)) }
             }
             @if cx.may(Right::Operate) {
-                form.inline method="post" action=(cx.link("/overrides/lift")) {
-                    @for (field, value) in [("nonce", &random_id()), ("name", name), ("provider", &cx.name)] { input type="hidden" name=(field) value=(value); }
-                    input name="reason" required maxlength="200" placeholder="Reason" aria-label="Reason for lifting it";
-                    button { "Lift" }
-                }
+                (ui::inline_form(&cx.link("/overrides/lift"), &[("name", name), ("provider", &cx.name)], "Reason for lifting it", html! { button { "Lift" } }))
             }
         }
     }
 }
 
-fn form(cx: &Context<'_>, data: &Provider, regions: &[String]) -> Markup {
+/// The models of these endpoints that no other provider can serve now, in at least one region.
+fn without_alternative<'a>(catalog: &Catalog, offers: &[Offer<'a>], regions: &[String], present: &Present<'_>) -> Vec<&'a str> {
+    use ProviderState::{Blocked, Down, Drained};
+    let is_last = |offer: &&Offer<'_>| {
+        let others = || catalog.offers_of(&offer.endpoint.model).filter(|other| other.provider != offer.provider);
+        others().next().is_none()
+            || regions.iter().any(|region| others().all(|other| [Down, Blocked, Drained].contains(&present.shown(other, region))))
+    };
+    offers.iter().filter(is_last).map(|offer| &*offer.endpoint.model).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn form(cx: &Context<'_>, data: &Provider, regions: &[String], last_for: &[&str]) -> Markup {
     let fields = html! {
+        @if !last_for.is_empty() {
+            p.notice.warn.whole { (data.name) " is the last provider of " (format::list(last_for, 3)) ". Requests for such a model fail while its endpoint is drained." }
+        }
         input type="hidden" name="provider" value=(data.slug);
         (ui::field("Target", html! { select name="endpoint" { option value="" { "All endpoints" } @for row in &data.endpoints { option { (row.name) } } } }))
         (ui::field("Region", html! {

@@ -11,10 +11,12 @@ use tidegate_admin::{AdminError, Result, Role};
 use super::detail::OVERLAPS;
 use super::visibility::{may_change, named, own_keys};
 use crate::access::{Right, Scope};
-use crate::catalog::Team;
+use crate::catalog::{ModelInfo, Team};
 use crate::context::{Context, Page, forbidden, require, scope_named};
+use crate::market::Market;
 use crate::pages::fields::{items, text};
-use crate::pages::limits;
+use crate::pages::models::snippets;
+use crate::pages::{limits, playground, tags};
 use crate::params::{Choice, choice, encode};
 use crate::source::KeyInfo;
 use crate::ui;
@@ -50,7 +52,8 @@ pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
             select name="expires" { @for expiry in expiries(!cx.rights.has(Right::ChangeAllKeys)) { option value=(expiry.name) { (expiry.label) } } }
         }))
         (ui::field("Models, separated by commas", html! { input name="models" placeholder="All models"; }))
-        (limits::fields(&Value::Null))
+        (limits::common_fields())
+        @if cx.rights.has(Right::ChangeAllKeys) { (tags::field(&Value::Null)) }
     };
     let is_personal = !cx.rights.has(Right::ChangeAllKeys) && cx.app.source.stores_people();
     let note = if is_personal { "Your keys and tokens share your budgets and your list of models." } else { "" };
@@ -78,6 +81,11 @@ pub(crate) async fn create(cx: &Context<'_>) -> Result<Response> {
         policy["allowed_models"] = json!(models);
     }
     limits::apply(&mut policy, &cx.form)?;
+    // The tags of a key win over those of its team, so a member could move their costs to others.
+    if is_member && cx.form.get("tags").is_some() {
+        return Err(forbidden("Only an owner or a `key-admin` sets cost tags. Your key gets those of its team."));
+    }
+    tags::apply(&mut policy, &cx.form)?;
     let mut body = json!({
         "name": cx.form.required("name")?,
         "organisation": team.organisation.unwrap_or_default(),
@@ -110,6 +118,7 @@ pub(crate) async fn set_limits(cx: &Context<'_>) -> Result<Response> {
     let key = changeable(cx, Right::ChangeAllKeys)?;
     let mut policy = key.policy();
     limits::apply(&mut policy, &cx.form)?;
+    tags::apply(&mut policy, &cx.form)?;
     // If this node's copy of the key is not the one in the form, its other settings must not be written back.
     let revision = cx.form.number::<u64>("revision")?.filter(|revision| *revision == key.revision);
     let revision =
@@ -130,6 +139,9 @@ fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
 
 /// The only page that shows a secret.
 fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
+    let id = response["id"].as_str().unwrap_or_default();
+    let is_caller = cx.data.source.key(id).is_none_or(|key| !key.management);
+    let usable = response["key"].as_str().filter(|_| is_caller).zip(example_model(cx, id));
     let body = html! {
         @for warning in items(&response["warnings"]) { p.notice.warn { (ui::message(text(warning))) } }
         section.card {
@@ -138,10 +150,24 @@ fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Response {
                 None => p { "This form was already sent, and a secret is shown only once. If you did not copy it, rotate the key." },
             }
             p.links {
-                a href=(cx.link_to("/keys", response["id"].as_str().unwrap_or_default())) { "Show the key's page" }
-                a href=(cx.link("/playground")) { "Try it in the playground" }
+                a href=(cx.link_to("/keys", id)) { "Show the key's page" }
             }
         }
+        @if let Some((secret, model)) = &usable {
+            (snippets::all(cx, model))
+            @if cx.app.config.edge_url.is_some() { (playground::form(cx, &[], &[model], Some(secret))) }
+        }
     };
-    cx.show(&Page { title: title.to_owned(), body, ..Page::default() })
+    playground::allow_edge(cx, cx.show(&Page { title: title.to_owned(), body, ..Page::default() }))
+}
+
+/// The newest chat model that the key may use.
+fn example_model(cx: &Context<'_>, id: &str) -> Option<String> {
+    let (catalog, access) = (cx.catalog().ok()?, cx.data.source.key_access(id));
+    let is_usable = |model: &&ModelInfo| {
+        let index =
+            catalog.snapshot.model(&model.slug).filter(|_| model.market == Market::Chat && catalog.offers_of(&model.slug).next().is_some());
+        index.is_some_and(|index| access.as_ref().is_none_or(|access| (access.allows)(&catalog.snapshot, index)))
+    };
+    catalog.models.values().rev().filter(is_usable).max_by_key(|model| model.created).map(|model| model.slug.clone())
 }

@@ -1,13 +1,18 @@
 //! One key.
 
+use std::collections::BTreeMap;
+
 use axum::response::Response;
 use maud::{Markup, html};
 use tidegate_admin::Result;
+use tidegate_ledger::Filter;
 
 use super::visibility::{may_change, named};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page};
-use crate::pages::limits;
+use crate::pages::key_use::KeyUse;
+use crate::pages::managers::Managers;
+use crate::pages::{budgets, diff, limits, tags};
 use crate::params::{Choice, choice};
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
@@ -31,11 +36,16 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             dt { "Created" } dd { (time(key.created_at)) @if !key.creator.is_empty() { " by " (format::actor(&key.creator)) } }
         }
     };
-    let json = match policy.as_object().is_some_and(|settings| !settings.is_empty()) {
-        true => ui::snippet("Policy as JSON", &format!("{policy:#}")),
-        false if key.person.is_some() => ui::empty("The default policy", "The restrictions of its person and its team apply."),
-        false => ui::empty("The default policy", "This key can call every model that its team can."),
+    let mut settings = BTreeMap::new();
+    diff::flatten(String::new(), &policy, &mut settings);
+    settings.retain(|path, _| !path.starts_with("limits["));
+    let settings = match settings.is_empty() {
+        false => html! { dl.facts { @for (path, value) in &settings { dt { (path) } dd { (value) } } } },
+        true if key.person.is_some() => ui::empty("The default policy", "The restrictions of its person and its team apply."),
+        true => ui::empty("The default policy", "This key can call every model that its team can."),
     };
+    let own_limits = budgets::own::load(cx, vec![key.id.clone()]).await;
+    let used = KeyUse::load(cx, Filter { key: Some(key.id.clone()), ..cx.scope.usage_filter() }).await.map(|used| used.of(&key.id));
     cx.respond(&key, None, || Page {
         title: key.name.clone(),
         note: "API key".into(),
@@ -44,7 +54,15 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             a.button href=(cx.link("/requests").with("key", &key.id)) { "Requests" }
         },
         body: html! {
-            div.columns { (ui::card("Details", "", facts)) (ui::card("Policy", "", json)) }
+            @if let Some(used) = used {
+                div.tiles {
+                    (ui::tile("Last use", used.last(), "", &[]))
+                    (ui::tile("Charged, 7 days", ui::money(used.week), "", &[]))
+                    (ui::tile("Charged, 30 days", ui::money(used.month), "", &[]))
+                }
+            }
+            div.columns { (ui::card("Details", "", facts)) (ui::card("Policy", "", settings)) }
+            @if !key.management { (budgets::own::card(cx, "Limits that apply to it", &own_limits)) }
             @if cx.may(Right::ChangeKeys) { (forms(cx, &key)) }
         },
         ..Page::default()
@@ -60,8 +78,8 @@ fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
     let overlap = html! { select name="overlap" { @for overlap in OVERLAPS { option value=(overlap.name) { (overlap.label) } } } };
     html! {
         @if may_change(cx, key, Right::ChangeAllKeys) {
-            @let fields = html! { input type="hidden" name="revision" value=(key.revision); (limits::fields(&key.policy())) };
-            (ui::card("Limits", "Limits of the workspace and the organization apply too.", ui::change_form(&action("limits"), fields, html! { button.primary { "Save limits" } })))
+            @let fields = html! { input type="hidden" name="revision" value=(key.revision); (limits::fields(&key.policy(), Managers::default())) (tags::field(&key.policy())) };
+            (ui::card("Its own limits and cost tags", "Limits of the workspace and the organization apply too.", ui::change_form(&action("limits"), fields, html! { button.primary { "Save limits" } })))
         }
         @if may_change(cx, key, Right::ChangeKeys) {
             @let confirm = html! { label.check { input type="checkbox" name="confirm" required; "Revoke it permanently" } };

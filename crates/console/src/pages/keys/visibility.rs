@@ -43,6 +43,6 @@ pub(super) fn may_change(cx: &Context<'_>, key: &KeyInfo, right: Right) -> bool 
     cx.rights.has(right) && is_reached && (!key.management || cx.rights.has_role(Role::Admin(AdminRole::KeyAdmin)))
 }
 
-fn is_own(cx: &Context<'_>, key: &KeyInfo) -> bool {
+pub(in crate::pages) fn is_own(cx: &Context<'_>, key: &KeyInfo) -> bool {
     cx.viewer.is(&key.creator) || cx.viewer.person.as_ref().is_some_and(|person| key.person.as_deref() == Some(person.as_str()))
 }

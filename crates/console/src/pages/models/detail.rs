@@ -64,7 +64,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     weeks.push(breakdown::monday(cx.today())..breakdown::monday(cx.today()) + 7);
     let used = cx.optional("Usage", cx.data.usage(&shelf::market_slice(cx.scope.usage_filter()), &weeks).await).unwrap_or_default();
     let (health, history, regions) = (cx.data.health()?, cx.uptime(Span::DAY, &catalog)?, cx.region_names());
-    let endpoints = endpoints(&catalog, &model.slug, &regions, &Present::of(&health), &history);
+    let recent = cx.recent().await;
+    let endpoints = endpoints(&catalog, &model.slug, &regions, &Present::of(&health).with(&recent), &history);
     let data = Model {
         weeks_ms: breakdown::starts_ms(&weeks),
         weekly_tokens_by_endpoint: breakdown::series(

@@ -17,12 +17,7 @@ pub(super) fn card(cx: &Context<'_>, model: &str, market: Market) -> Result<Mark
         Market::Unlisted => return Ok(Markup::default()),
     };
     let chosen = cx.query.choice("client", snippets)?.unwrap_or(snippets[0]);
-    let (url, note) = match &cx.app.config.edge_url {
-        Some(url) => (url.to_string(), "`TIDEGATE_KEY` is an API key from Keys and teams."),
-        None => {
-            ("https://llm.example.org".to_owned(), "Replace the address with that of your edges. An operator can set `console.edge_url`.")
-        }
-    };
+    let (url, note) = address(cx, "`TIDEGATE_KEY` is an API key from Keys and teams.");
     let text = chosen.value.replace("{URL}", &url).replace("{MODEL}", model);
     let tabs = html! {
         nav.tabs aria-label="Client" {
@@ -32,6 +27,30 @@ pub(super) fn card(cx: &Context<'_>, model: &str, market: Market) -> Result<Mark
         }
     };
     Ok(html! { div #call { (ui::card("Call it", note, html! { div.controls { (tabs) } (ui::snippet("Code", &text)) })) } })
+}
+
+/// The base URL and every snippet of a chat model, for a page that cannot be loaded again.
+pub(in crate::pages) fn all(cx: &Context<'_>, model: &str) -> Markup {
+    let (url, note) = address(cx, "Put the key into the environment variable `TIDEGATE_KEY`.");
+    let body = html! {
+        dl.facts { dt { "Base URL for OpenAI's SDKs" } dd { code { (url) "/v1" } } dt { "For those of Anthropic and Google" } dd { code { (url) } } }
+        div {
+            @for (at, snippet) in CHAT.iter().enumerate() {
+                details name="client" open[at == 0] { summary { (snippet.label) } (ui::snippet(snippet.label, &snippet.value.replace("{URL}", &url).replace("{MODEL}", model))) }
+            }
+        }
+    };
+    ui::card("Call it", note, body)
+}
+
+/// That of the edges with `note`, or an example with what to do about it.
+fn address(cx: &Context<'_>, note: &'static str) -> (String, &'static str) {
+    match &cx.app.config.edge_url {
+        Some(url) => (url.to_string(), note),
+        None => {
+            ("https://llm.example.org".to_owned(), "Replace the address with that of your edges. An operator can set `console.edge_url`.")
+        }
+    }
 }
 
 const CHAT: [Choice<&str>; 10] = [

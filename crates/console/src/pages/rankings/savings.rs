@@ -30,9 +30,14 @@ pub(super) struct Saving {
     keys: Vec<String>,
     /// An estimate, at today's rates.
     saving_usd: String,
+    /// The same as a share of what the traffic cost.
+    cheaper_by: f64,
     #[serde(skip)]
     saving: Money,
 }
+
+/// The saving, the present cost, and the ids of the keys.
+type Found = (Money, Money, BTreeSet<String>);
 
 /// The largest savings of a window.
 pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32>, market: Market) -> Result<Vec<Saving>> {
@@ -43,7 +48,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let (health, history) = (cx.data.health()?, cx.uptime(Span::DAY, catalog)?);
     let present = Present::of(&health);
     let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
-    let mut found: BTreeMap<(&str, &str), (Money, BTreeSet<String>)> = BTreeMap::new();
+    let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
     for Group { names: [endpoint, region, key], totals } in groups.into_iter().take(MOST_GROUPS) {
         let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
         let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
@@ -56,16 +61,17 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
                 && history.get(endpoint, region).and_then(|series| uptime::overall(&series.bars)) >= Some(0.99)
         };
         if let Some(alternative) = alternatives::cheapest(catalog, offer, totals, preferences, is_healthy) {
-            let (saving, keys) = found.entry((&offer.endpoint.name, &alternative.offer.endpoint.name)).or_default();
+            let (saving, cost, keys) = found.entry((&offer.endpoint.name, &alternative.offer.endpoint.name)).or_default();
             *saving += alternative.saving;
+            *cost += offer.prices.cost(totals);
             keys.insert(key.to_string());
         }
     }
     let mut found: Vec<_> = found.into_iter().collect();
-    found.sort_by_key(|(_, (saving, _))| std::cmp::Reverse(*saving));
+    found.sort_by_key(|(_, (saving, ..))| std::cmp::Reverse(*saving));
     found.truncate(6);
-    let names = cx.key_names(found.iter().flat_map(|(_, (_, keys))| keys.iter().cloned()).collect()).await;
-    let row = |((endpoint, alternative), (saving, keys)): ((&str, &str), (Money, BTreeSet<String>))| {
+    let names = cx.key_names(found.iter().flat_map(|(_, (.., keys))| keys.iter().cloned()).collect()).await;
+    let row = |((endpoint, alternative), (saving, cost, keys)): ((&str, &str), Found)| {
         let (used_at, cheaper) = (catalog.offer(endpoint)?, catalog.offer(alternative)?);
         Some(Saving {
             model: used_at.endpoint.model.to_string(),
@@ -75,6 +81,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
             alternative_provider: cheaper.provider_name.to_owned(),
             keys: keys.into_iter().map(|id| names.get(&id).cloned().unwrap_or(id)).collect(),
             saving_usd: saving.to_string(),
+            cheaper_by: format::usd(saving) / format::usd(cost),
             saving,
         })
     };
@@ -89,7 +96,7 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
                 tr {
                     td { a href=(cx.link_to("/models", &row.model)) { (row.model) } }
                     td title=(row.endpoint) { (row.provider) }
-                    td title=(row.alternative) { (row.alternative_provider) }
+                    td title=(row.alternative) { (row.alternative_provider) small { (format::percent(row.cheaper_by)) " cheaper for these tokens" } }
                     td.muted.clip { (format::list(&row.keys, 1)) }
                     td.num { strong.gain { (ui::money(row.saving)) } }
                 }
@@ -100,7 +107,9 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
     let body = if savings.is_empty() { ui::empty("No saving found", advice) } else { ui::table("Cheaper endpoints", rows) };
     ui::card(
         "Same model, cheaper and healthy",
-        &format!("{window}, estimated at today's prices. A key's `preferences.order` moves its traffic."),
+        &format!(
+            "{window}, estimated at today's prices. An alternative is up, allowed, and no worse in context, precision and data policy. A key's `preferences.order` moves its traffic."
+        ),
         body,
     )
 }

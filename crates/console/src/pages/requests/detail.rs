@@ -4,17 +4,18 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::Value;
-use tidegate_admin::read::{Explanation, RequestQuery, RequestSummary};
+use tidegate_admin::read::{Explanation, RequestError, RequestQuery, RequestSummary};
 use tidegate_admin::{AdminError, Result};
+use tidegate_routing::Summary;
 
-use super::outcome;
+use super::{outcome, why};
 use crate::archive::Archived;
 use crate::context::{Context, Page};
 use crate::pages::fields::{items, text};
 use crate::pages::keys;
 use crate::ui::{self, charts, format};
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Request {
     request: RequestSummary,
     /// As `GET /v1/generation` shows it. Null for a rejected or archived request.
@@ -23,6 +24,10 @@ struct Request {
     line_items: Vec<LineItem>,
     /// The routing decision, or the message of a rejection. Null for an archived request.
     explanation: Option<String>,
+    /// The decision in a few sentences and a table.
+    routing: Option<Summary>,
+    /// The messages of a failed request, as far as they are kept and the viewer may see them.
+    error: Option<RequestError>,
     /// What guardrails, the cache and other policies did.
     policies: Vec<String>,
 }
@@ -47,48 +52,61 @@ struct LineItem {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let visible = RequestQuery { keys: keys::own_keys(cx), ..cx.scope.request_query() };
-    let mut found = match cx.data.source.explain(&cx.name).await {
-        Ok(explanation) => Some(Request::from(explanation)),
-        Err(error) if error.status == http::StatusCode::NOT_FOUND => None,
-        Err(error) => return Err(error),
-    };
-    if let (None, Some(archive)) = (&found, &cx.app.archive) {
-        found = archive.get(&cx.name).await?.map(Request::from);
-    }
     // The same error whether it is foreign or does not exist.
-    let not_found = "There is no such request in this scope. Edges keep a request for `generations.ttl`, and not over a restart.";
-    let data = found.filter(|found| visible.matches(&found.request)).ok_or_else(|| AdminError::not_found(not_found))?;
+    let not_found = "There is no such request in this scope. Edges keep a request for `generations.ttl`, and not over a restart. \
+        Failed ones are kept for a week.";
+    let Some(mut data) = find(cx).await?.filter(|found| visible.matches(&found.request)) else {
+        if cx.recent().await.edges == 0 {
+            cx.lacks("No edge responds, so recent requests are missing.".to_owned());
+        }
+        return Err(AdminError::not_found(not_found));
+    };
+    data.error = data.error.and_then(|error| why::visible(cx, &data.request, error));
     let names = cx.key_names([data.request.key.clone()].into()).await;
     let is_rejected = data.request.ending == "rejected";
+    let explanation = data.explanation.as_deref().filter(|text| !text.is_empty());
     cx.respond(&data, None, || Page {
         title: "Request".into(),
         note: data.request.id.clone(),
         body: html! {
+            (why::failure(&data.request, data.error.as_ref(), explanation.filter(|_| is_rejected)))
             div.columns {
                 (ui::card("Details", "", facts(cx, &data, names.get(&data.request.key).unwrap_or(&data.request.key))))
-                @if is_rejected {
-                    (ui::card("Why it was rejected", "The message that the client got. No provider was called.", html! { p { (data.explanation.as_deref().unwrap_or_default()) } }))
-                } @else {
-                    (ui::card("Cost", "", cost(&data)))
-                }
+                @if !is_rejected { (ui::card("Cost", "", cost(&data))) }
             }
             @if !data.policies.is_empty() {
                 (ui::card("Policies", "", html! { @for note in &data.policies { p { (note) } } }))
             }
             @if !data.attempts.is_empty() { (ui::card("Attempts", "The first part of a bar is the wait for the response, the second its transfer.", timeline(&data.attempts))) }
-            @match &data.explanation {
-                Some(_) if is_rejected => {}
-                Some(explanation) => (ui::card("Why it went there", "", ui::snippet("Routing decision", explanation))),
-                None => p.notice.none { "This request is from the archive, which has neither the attempts nor the routing decision." },
-            }
+            @if !is_rejected { (why::routing(cx, data.routing.as_ref(), explanation.unwrap_or_default())) }
+            @if data.explanation.is_none() { p.notice.none { "This request is from the archive, which has neither the attempts nor the routing decision." } }
         },
-        command: if is_rejected { String::new() } else { format!("tidegate explain {}", data.request.id) },
+        command: if is_rejected || explanation.is_none() { String::new() } else { format!("tidegate explain {}", data.request.id) },
         ..Page::default()
     })
 }
 
+/// From an edge, the failure log or the archive.
+async fn find(cx: &Context<'_>) -> Result<Option<Request>> {
+    let stored = || cx.app.failure_log.as_ref()?.request(&cx.name);
+    let error = match cx.data.source.explain(&cx.name).await {
+        Ok(found) => {
+            // An edge keeps a record for longer than its messages.
+            let error = found.error.clone().or_else(|| found.request.error_type.as_ref().and_then(|_| stored()?.error));
+            return Ok(Some(Request::from(Explanation { error, ..found })));
+        }
+        Err(error) => error,
+    };
+    match (stored(), &cx.app.archive) {
+        (Some(found), _) => Ok(Some(found.into())),
+        _ if error.status != http::StatusCode::NOT_FOUND => Err(error),
+        (None, Some(archive)) => Ok(archive.get(&cx.name).await?.map(Request::from)),
+        (None, None) => Ok(None),
+    }
+}
+
 impl From<Explanation> for Request {
-    fn from(Explanation { request, generation, record, text: explanation, policies, .. }: Explanation) -> Self {
+    fn from(Explanation { request, generation, record, text: explanation, policies, summary: routing, error, .. }: Explanation) -> Self {
         let (responses, choices) = (items(&generation["provider_responses"]), items(&record["attempts"]));
         let sent_us = |number: &Value| choices.iter().find(|choice| choice["number"] == *number).and_then(|choice| choice["at"].as_f64());
         let first_us = responses.first().and_then(|first| sent_us(&first["attempt"])).unwrap_or_default();
@@ -108,7 +126,7 @@ impl From<Explanation> for Request {
         };
         let (attempts, line_items) =
             (responses.iter().map(attempt).collect(), items(&generation["tidegate"]["line_items"]).iter().map(line_item).collect());
-        Request { attempts, line_items, explanation: Some(explanation), policies, request, generation }
+        Request { attempts, line_items, explanation: Some(explanation), routing, error, policies, request, generation }
     }
 }
 
@@ -116,21 +134,16 @@ impl From<Archived> for Request {
     fn from(Archived { request, line_items }: Archived) -> Self {
         let line_items =
             line_items.into_iter().map(|(unit, quantity, amount)| LineItem { unit, quantity, amount_usd: format::usd(amount) });
-        Request {
-            request,
-            generation: Value::Null,
-            attempts: Vec::new(),
-            line_items: line_items.collect(),
-            explanation: None,
-            policies: Vec::new(),
-        }
+        Request { request, line_items: line_items.collect(), ..Request::default() }
     }
 }
 
 fn facts(cx: &Context<'_>, Request { request, generation, .. }: &Request, key_name: &str) -> Markup {
     let team = [&request.organisation, &request.workspace].into_iter().flatten().cloned().collect::<Vec<_>>().join(" / ");
     let first_token = request.first_token_ms.map(format::latency).unwrap_or_default();
-    // Clients choose the last four, so they are text and never links.
+    let tags: Vec<String> =
+        generation["tidegate"]["tags"].as_object().into_iter().flatten().map(|(name, value)| format!("{name}={}", text(value))).collect();
+    // Clients choose the last five, so they are text and never links.
     let facts = [
         ("Region", &*request.region),
         ("Endpoint", &request.endpoint),
@@ -138,6 +151,7 @@ fn facts(cx: &Context<'_>, Request { request, generation, .. }: &Request, key_na
         ("API", text(&generation["tidegate"]["api"])),
         ("Key", key_name),
         ("Team", &team),
+        ("Cost tags", &tags.join(", ")),
         ("App", &request.app),
         ("End user", text(&generation["external_user"])),
         ("Session", text(&generation["session_id"])),
@@ -146,7 +160,7 @@ fn facts(cx: &Context<'_>, Request { request, generation, .. }: &Request, key_na
     let is_known = cx.catalog().is_ok_and(|catalog| catalog.models.contains_key(&request.model));
     html! {
         dl.facts {
-            dt { "Outcome" } dd { (outcome::label(request)) }
+            dt { "Outcome" } dd { (outcome::label(request)) (outcome::marks(request)) }
             dt { "Time" } dd { (format::utc(request.created_ms, "%Y-%m-%d %H:%M:%S%.3f")) }
             @if !request.model.is_empty() {
                 dt { "Model" } dd { @if is_known { a href=(cx.link_to("/models", &request.model)) { (request.model) } } @else { (request.model) } }
@@ -162,11 +176,11 @@ fn cost(data: &Request) -> Markup {
         (ui::head(&["Line item", "#Quantity", "#Amount"]))
         tbody {
             @for item in &data.line_items {
-                tr { td { (item.unit.replace('_', " ")) } td.num { (format::grouped(item.quantity)) } td.num title=(item.amount_usd) { (format::dollars(item.amount_usd)) } }
+                tr { td { (item.unit.replace('_', " ")) } td.num { (format::grouped(item.quantity)) } td.num title=(item.amount_usd) { (format::precise_dollars(item.amount_usd)) } }
             }
-            @if let Some(fee) = own["fee"].as_f64().filter(|fee| *fee > 0.0) { tr { td { "fee" } td {} td.num { (format::dollars(fee)) } } }
+            @if let Some(fee) = own["fee"].as_f64().filter(|fee| *fee > 0.0) { tr { td { "fee" } td {} td.num { (format::precise_dollars(fee)) } } }
         }
-        tfoot { tr { td { "Charged" } td {} td.num { (outcome::charged(&data.request)) } } }
+        tfoot { tr { td { "Charged" } td {} td.num title=(data.request.charged_usd) { (format::precise_dollars(data.request.charged_usd.parse().unwrap_or_default())) } } }
     };
     let unpriced: Vec<&str> = items(&own["unpriced"]).iter().map(text).collect();
     html! {

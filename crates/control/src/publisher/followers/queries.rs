@@ -29,7 +29,7 @@ impl Followers {
         }
         let sent: Vec<(&Arc<Follower>, oneshot::Receiver<Bytes>)> =
             edges.iter().map(|edge| (edge, edge.send_query(&request.json))).collect();
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT + Duration::from_secs(request.extra_seconds.into());
         let mut results = Vec::with_capacity(sent.len());
         for (edge, result) in sent {
             let json = timeout_at(deadline, result).await.ok().and_then(Result::ok).unwrap_or_default();

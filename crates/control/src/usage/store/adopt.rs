@@ -5,7 +5,7 @@
 
 use std::io;
 
-use tidegate_ledger::Facet;
+use tidegate_ledger::{Facet, Facets};
 use tidegate_proto::v1::{RollupRow, UsageEdge, UsageEmpty};
 
 use super::layout::{self, Series, Table};
@@ -36,7 +36,7 @@ pub(super) fn adopt(open: &mut OpenStore, region: &str) -> io::Result<()> {
             writer.put(&layout::edge_key(&edge.region, &edge.name), &edge)?;
         }
         if region != UNNAMED {
-            for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users] {
+            for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users, Series::Items] {
                 move_rows(writer, series, region)?;
             }
             writer.put(&layout::renamed_key(UNNAMED), &UsageEmpty {})?;
@@ -55,8 +55,9 @@ fn move_rows(writer: &mut Writer<'_>, series: Series, region: &str) -> io::Resul
             Ok(keys.len() < MOVED_AT_ONCE)
         })?;
         for key in &keys {
-            let (number, names) = series.parse(key);
-            let moved = series.prefix(number, names.map(|(facet, name)| if facet == Facet::Region { region } else { name }));
+            let ((number, names), mut facets) = (series.parse(key), Facets::default());
+            names.for_each(|(facet, name)| *facets.get_mut(facet) = if facet == Facet::Region { region } else { name }.into());
+            let moved = series.key(number, &facets);
             let mut totals = writer.totals(key)?;
             totals += writer.totals(&moved)?;
             writer.remove(key)?;

@@ -22,7 +22,7 @@ pub(super) const NAME: u8 = b'n';
 const RENAMED: u8 = b'r';
 pub(super) const SOURCE: u8 = b's';
 const ERASURE: u8 = b'x';
-const END: u8 = 0xff;
+pub(super) const END: u8 = 0xff;
 
 /// A set of rows of totals. The values are first bytes of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(crate) enum Series {
     Lifetime = b't',
     /// Days, by owner, region and end user.
     Users = b'u',
+    /// Days, by owner, region, model, provider, tags and line item.
+    Items = b'b',
     /// Since the beginning, with the key's id before its organisation: says under which organisations a key has rows.
     Keys = b'k',
 }
@@ -75,9 +77,10 @@ impl<T: ReadableTable<&'static [u8], &'static [u8]>> Table for T {}
 impl Series {
     /// The names of a row, in the order of its key.
     pub(super) fn facets(self) -> &'static [Facet] {
-        use Facet::{App, Endpoint, Key, Model, Organisation, Provider, Region, User, Workspace};
+        use Facet::{App, Endpoint, Item, Key, Model, Organisation, Provider, Region, Tags, User, Workspace};
         match self {
-            Self::Hours | Self::Days => &[Organisation, Key, Workspace, Region, Model, Provider, Endpoint, App],
+            Self::Hours | Self::Days => &[Organisation, Key, Workspace, Region, Model, Provider, Endpoint, App, Tags],
+            Self::Items => &[Organisation, Key, Workspace, Region, Model, Provider, Item, Tags],
             Self::Lifetime => &[Organisation, Key, Workspace, Region],
             Self::Users => &[Organisation, Key, Workspace, Region, User],
             Self::Keys => &[Key, Organisation],
@@ -87,7 +90,7 @@ impl Series {
     pub(super) fn period(self, number: u32) -> Period {
         match self {
             Self::Hours => Period::Hour(number),
-            Self::Days | Self::Users => Period::Day(number),
+            Self::Days | Self::Users | Self::Items => Period::Day(number),
             Self::Lifetime | Self::Keys => Period::Total,
         }
     }
@@ -96,7 +99,7 @@ impl Series {
     pub(super) fn first(self, head: &UsageStoreHead) -> u32 {
         match self {
             Self::Hours => head.first_hour,
-            Self::Days | Self::Users => head.first_day,
+            Self::Days | Self::Users | Self::Items => head.first_day,
             Self::Lifetime | Self::Keys => 0,
         }
     }
@@ -112,8 +115,10 @@ impl Series {
         key
     }
 
+    /// A row without tags has the key that it had before there were any.
     pub(super) fn key(self, number: u32, facets: &Facets) -> Vec<u8> {
-        self.prefix(number, self.facets().iter().map(|facet| &**facets.get(*facet)))
+        let stored = self.facets().iter().filter(|facet| **facet != Facet::Tags || !facets.tags.is_empty());
+        self.prefix(number, stored.map(|facet| &**facets.get(*facet)))
     }
 
     /// The number and the names in a row's key.

@@ -1,13 +1,13 @@
 //! Queries usage totals: finds the key ranges that a query needs, and adds up their rows.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeInclusive;
 
+use foldhash::HashMap;
 use tidegate_ledger::{Facet, Facets, Filter, Period, Row, UsageTotals};
-use tidegate_proto::v1::RollupRow;
 
-use super::layout::{self, Series, Snapshot, Table};
+use super::layout::{self, END, Series, Snapshot, Table};
 use super::write::OpenStore;
 
 /// Which totals are wanted.
@@ -24,16 +24,25 @@ pub(crate) struct Question {
 pub(super) struct Scan<'a> {
     question: &'a Question,
     ranges: Vec<RangeInclusive<Vec<u8>>>,
+    /// For each name in a row's key, as far as any matters: the value that it must have, and whether rows are grouped by it.
+    names: Vec<(Option<&'a str>, bool)>,
     /// By the key of a row in which the names outside of `by` are empty.
     groups: HashMap<Vec<u8>, UsageTotals>,
+    /// The key of the group that was added to last. A year has a million rows, so none of them allocates.
+    group: Vec<u8>,
 }
 
 impl Question {
     pub(super) fn begin(&self, open: &OpenStore, table: &Snapshot, now_ms: u64) -> io::Result<Scan<'_>> {
-        let ranges = self.ranges(open, table, now_ms)?;
-        let mut scan = Scan { question: self, ranges: Vec::new(), groups: HashMap::new() };
-        for range in &ranges {
-            open.unflushed.range(range.clone()).for_each(|(key, totals)| scan.add(key, *totals));
+        let facets = self.series.facets();
+        let is_possible = self.filter.names().all(|(facet, _)| facets.contains(&facet));
+        let ranges = if is_possible { self.ranges(open, table, now_ms)? } else { Vec::new() };
+        let wanted = |facet: &Facet| self.filter.names().find(|(own, _)| own == facet).map(|(_, name)| name);
+        let mut names: Vec<_> = facets.iter().map(|facet| (wanted(facet), self.by.contains(facet))).collect();
+        names.truncate(names.iter().rposition(|name| *name != (None, false)).map_or(0, |last| last + 1));
+        let mut scan = Scan { question: self, ranges: Vec::new(), names, groups: HashMap::default(), group: Vec::new() };
+        for (key, totals) in ranges.iter().flat_map(|range| open.unflushed.range(range.clone())) {
+            scan.group_of(key).into_iter().for_each(|group| *group += *totals);
         }
         Ok(Scan { ranges, ..scan })
     }
@@ -81,7 +90,9 @@ impl Scan<'_> {
     pub(super) fn finish(mut self, table: &Snapshot) -> io::Result<Vec<Row>> {
         for range in std::mem::take(&mut self.ranges) {
             table.scan(&range, &mut |key, value| {
-                self.add(key, (&layout::decode::<RollupRow>(value)?).into());
+                if let Some(group) = self.group_of(key) {
+                    *group += tidegate_proto::totals_in(value).ok_or(io::ErrorKind::InvalidData)?;
+                }
                 Ok(self.groups.len() <= MOST_ROWS)
             })?;
         }
@@ -98,13 +109,24 @@ impl Scan<'_> {
         Ok(self.groups.iter().map(row).collect())
     }
 
-    fn add(&mut self, key: &[u8], totals: UsageTotals) {
-        let Question { series, filter, by, by_period } = self.question;
-        let (number, names) = series.parse(key);
-        if filter.names().all(|wanted| names.clone().any(|name| name == wanted)) {
-            let names = names.map(|(facet, name)| if by.contains(&facet) { name } else { "" });
-            *self.groups.entry(series.prefix(if *by_period { number } else { 0 }, names)).or_default() += totals;
+    /// `None` if the filter leaves the row out.
+    fn group_of(&mut self, key: &[u8]) -> Option<&mut UsageTotals> {
+        let (head, names) = key.split_first_chunk::<5>()?;
+        self.group.clear();
+        self.group.extend_from_slice(if self.question.by_period { head } else { &[0; 5] });
+        for (name, (wanted, is_grouped)) in names.split(|byte| *byte == END).zip(&self.names) {
+            if wanted.is_some_and(|wanted| wanted.as_bytes() != name) {
+                return None;
+            }
+            if *is_grouped {
+                self.group.extend_from_slice(name);
+            }
+            self.group.push(END);
         }
+        if !self.groups.contains_key(&self.group) {
+            self.groups.insert(self.group.clone(), UsageTotals::default());
+        }
+        self.groups.get_mut(&self.group)
     }
 }
 

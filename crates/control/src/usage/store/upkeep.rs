@@ -90,7 +90,7 @@ pub(super) fn size(head: &UsageStoreHead) -> u64 {
 /// Deletes rows before the first hour and day. True when there may be more.
 fn expire(writer: &mut Writer<'_>) -> io::Result<bool> {
     let mut expired = Vec::new();
-    for series in [Series::Hours, Series::Days, Series::Users] {
+    for series in [Series::Hours, Series::Days, Series::Users, Series::Items] {
         for kind in [&[][..], &[layout::IMPORTED]] {
             let start_of = |number| [kind, &series.prefix(number, [])].concat();
             writer.table.scan(&(start_of(0)..=start_of(series.first(writer.head))), &mut |key, _| {

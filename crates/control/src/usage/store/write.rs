@@ -114,6 +114,7 @@ impl Writer<'_> {
                 self.stage(Series::Users, row.period.number(), &row);
             }
         }
+        rows.line_items.iter().map(Row::from).for_each(|row| self.stage(Series::Items, row.period.number(), &row));
         rows.earlier.iter().map(Row::from).for_each(|row| self.count_in(row.period, &row));
         Ok(())
     }

@@ -23,7 +23,7 @@ pub(crate) const STREAM_CONTENT: Operation = Operation {
     id: "streamGenerateContent",
     summary: "Generate content as a stream",
     description: "Streams the response in chunks: with `alt=sse` as server-sent events, otherwise as the elements of one JSON array.",
-    parameters: &["alt", "X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id"],
+    parameters: &["alt", "X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id", "x-tidegate-tags"],
     response: "GenerateContentStream",
     streams: true,
     ..GENERATE_CONTENT

@@ -8,7 +8,7 @@ pub(crate) const CHAT: Operation = Operation {
     description: "Answers with JSON, or with server-sent events when `stream` is true. The last event before `[DONE]` carries `usage` with \
                   the exact cost. Lines that begin with a colon are comments and keep the connection alive. Fields that are not listed are \
                   passed on to the provider untouched.",
-    parameters: &["X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id"],
+    parameters: &["X-Tidegate-Metadata", "X-OpenRouter-Metadata", "x-tidegate-ratelimit", "x-session-id", "x-tidegate-tags"],
     request: Some("ChatRequest"),
     response: "ChatCompletion",
     streams: true,

@@ -7,7 +7,7 @@ use serde::Serialize;
 use tidegate_admin::Result;
 use tidegate_admin::read::{DiscoveredEndpoint, EdgeQuery, EdgeSettings, ReadSource, StorageBackend};
 
-use super::EdgeSource;
+use super::{EdgeSource, connection};
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
 
@@ -23,6 +23,10 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
         Ok(EdgeQuery::Settings) => encode(Ok(settings_of(&source.shared.config))),
         Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),
+        Ok(EdgeQuery::Failed(query)) => encode(Ok(source.failed_requests(query))),
+        Ok(EdgeQuery::Limits(keys)) => encode(source.limits_of(keys).await),
+        Ok(EdgeQuery::Activity) => encode(Ok(source.activity())),
+        Ok(EdgeQuery::TestConnection(slug)) => encode(Ok(Box::pin(connection::test(&source.shared, &slug)).await)),
         // A query of a newer version. An empty result counts as no response.
         Err(_) => Vec::new(),
     }

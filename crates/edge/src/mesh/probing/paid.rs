@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::active_config::auth::Caller;
 use crate::active_config::state::RoutingState;
 use crate::config::QuotaConfig;
-use crate::context::{Live, RequestContext};
+use crate::context::{Live, RequestContext, Retention};
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::pipeline;
@@ -190,6 +190,7 @@ async fn request(
         preset: None,
         request_bytes: bytes,
         is_probe: true,
+        retention: Retention::Anywhere,
         live: Live::default(),
         state,
         caller: payer,

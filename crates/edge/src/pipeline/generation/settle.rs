@@ -14,6 +14,7 @@ use crate::error::{EdgeError, Fault};
 use crate::pipeline::access_line;
 use crate::pipeline::trace;
 use crate::records::finished::{End, Finished, serving_attempt};
+use crate::shared::Failed;
 use crate::spend::bill::{Bill, Delivered};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
 
@@ -31,13 +32,19 @@ impl Generation {
         Bill::of(ending, &delivered, self.target(), own_key, &self.context)
     }
 
-    /// Counts the error that ends it among the recent failures, unless the client has caused it.
+    /// Keeps the error that ends it, and counts it among the recent failures unless the client has caused it.
     #[cold]
     pub(crate) fn count_failure(&self, error: &EdgeError, fault: &Fault) {
         let context = &self.context;
         if !context.is_probe && !self.settled {
-            let model = &context.state.model(context.model).slug;
-            self.worker.shared.count_failure(&context.arrived.id, Some(&context.caller), model, error, fault);
+            let request = Failed {
+                id: &context.arrived.id,
+                caller: Some(&context.caller),
+                model: &context.state.model(context.model).slug,
+                retention: context.retention,
+                is_impatient: context.hints.timeout(PATIENT) < PATIENT,
+            };
+            self.worker.shared.count_failure(&request, error, fault);
         }
     }
 
@@ -114,6 +121,12 @@ impl Generation {
             self.worker.shared.content.store(*captured, &finished);
         }
         let shared = &self.worker.shared;
+        if !self.context.is_probe {
+            shared.detours.count(&finished, || shared.clock.unix_millis());
+        }
+        if account.rules.as_ref().is_some_and(|rules| rules.spend_alert.is_some()) {
+            shared.quotas.alerts.spenders.add(&self.context.caller, &account, bill.toll.charged, self.context.arrived.created_ms);
+        }
         shared.ledger.end(self.ticket, &finished.record(), &mut owed, |entry| shared.generations.keep(&finished, entry));
         // A remote store gets pending settlements once the record is written; those that the journal has no room for, it gets now, without a record.
         owed.into_iter().flatten().for_each(|owed| self.admission.held.settle_anyway(owed));
@@ -221,3 +234,6 @@ impl Drop for Generation {
         }
     }
 }
+
+/// A timeout says something of the provider if the client has allowed this long.
+const PATIENT: Duration = Duration::from_secs(5);

@@ -87,6 +87,7 @@ impl ResponseFilter {
     /// `sent` is the status of a response whose head has gone out.
     fn reject(&self, error: &EdgeError, sent: Option<u16>) {
         let fault = error.plain_fault(false);
+        self.guard.iter().for_each(|guard| guard.count_failure(error, &fault));
         let end = End { ending: Ending::Failed, status: sent.unwrap_or(fault.status), error_type: fault.label() };
         self.reviewer.iter().for_each(|reviewer| reviewer.reject(end));
     }

@@ -436,6 +436,7 @@ fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T 
         app_title: context.hints.title.as_deref().unwrap_or_default(),
         http_referer: context.hints.referer.as_deref().unwrap_or_default(),
         api: context.arrived.api.as_str(),
+        tags: context.hints.tags.as_deref().unwrap_or_default(),
     })
 }
 
@@ -454,6 +455,7 @@ fn begun(opening: &Opening) -> BegunEntry {
         app_title: beginning.app_title.to_owned(),
         http_referer: beginning.http_referer.to_owned(),
         api: beginning.api.to_owned(),
+        tags: beginning.tags.to_owned(),
     })
 }
 

@@ -106,11 +106,11 @@ impl Validator<'_> {
 enum ConsoleRole {
     /// Reads everything.
     Viewer,
-    /// Also drains, pins, reverts rollouts and edits teams.
+    /// Also drains, pins, reverts rollouts and changes the configuration.
     Operator,
     /// Also manages all API keys.
     KeyAdmin,
-    /// Reads everything, like `viewer`. The console does not handle credentials.
+    /// Also sets provider credentials.
     SecretAdmin,
     /// Reads usage totals, budgets and prices of the mesh or an organization, but no keys or single requests.
     Finance,

@@ -145,7 +145,7 @@ pub enum ServiceKind {
     Guardrail,
     /// Presidio's analyzer.
     Presidio,
-    /// A receiver of budget alerts. A credential named `signing` signs them, and one named `path` is appended to `base_url`.
+    /// A receiver of budget and spend alerts. A credential named `signing` signs them, and one named `path` is appended to `base_url`.
     Webhook,
     /// A remote MCP server with Streamable HTTP. Its tools are served at `/mcp`.
     Mcp,

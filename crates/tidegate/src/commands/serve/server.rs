@@ -128,7 +128,7 @@ impl Server {
         let pepper = config.mesh.keys_pepper;
         let link = follow::services(&files, &mut config.edge, pepper.clone(), &services, &background)?;
         services.control = Some(ControlServices { dial, ..link.services });
-        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &console.config));
+        let source = Arc::new(ControlSource::new(&node, pepper.as_ref(), &console.config, directory.path().to_owned()));
         let edge = Box::pin(Edge::start(config.edge, MeshConfig { keys_pepper: pepper, ..nothing() }, services))
             .await
             .context("start the edge")?;
@@ -250,6 +250,7 @@ impl Server {
 
     /// The edge stops first, so that its last usage reaches the control node.
     pub(in crate::commands) async fn stop(self, stops: &mut StopSignals) -> ExitCode {
+        self.console.store_failures().await;
         let code = edge::drain(self.edge, stops, &self.background).await;
         drop(self.published);
         self.node.shutdown(STOP_TIMEOUT).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use tidegate_admin::read::{ProviderState, Unusable};
 use tidegate_ledger::{Money, Period};
 use tidegate_routing::ObservedState;
 use tidegate_runtime::Clock;
@@ -13,6 +14,8 @@ use crate::admin_client::AdminClient;
 pub(super) struct Sample {
     pub(super) at_ms: u64,
     pub(super) health: Vec<HealthRow>,
+    /// Empty before 0.3.0.
+    pub(super) unusable: Vec<Unusable>,
     /// The totals of today and yesterday by endpoint. Rates are the differences between samples.
     pub(super) usage: BTreeMap<String, Counts>,
     /// Why there is no usage, or which regions it lacks.
@@ -48,6 +51,9 @@ impl Sample {
     pub(super) fn load(client: &AdminClient) -> anyhow::Result<Self> {
         let at_ms = Clock::start().unix_millis();
         let mut sample = Sample { at_ms, health: serde_json::from_value(client.get("/health")?["rows"].take())?, ..Sample::default() };
+        sample.unusable =
+            client.get("/failures").ok().and_then(|mut list| serde_json::from_value(list["unusable"].take()).ok()).unwrap_or_default();
+        sample.add_unusable_rows();
         match client.get(&format!("/usage?by=endpoint&period=all&from={}", Period::day_of(at_ms).number() - 1)) {
             Ok(mut report) => {
                 sample.warning = crate::commands::usage::behind(&report).next();
@@ -56,6 +62,33 @@ impl Sample {
             Err(error) => sample.warning = Some(format!("no traffic figures: {error:#}")),
         }
         Ok(sample)
+    }
+
+    pub(super) fn state_of(&self, row: &HealthRow) -> ProviderState {
+        let provider = row.provider.as_deref().unwrap_or_default();
+        ProviderState::of(row.state, Unusable::state_of(&self.unusable, provider, &row.endpoint, &row.region))
+    }
+
+    /// A provider that has never served a request has no health.
+    fn add_unusable_rows(&mut self) {
+        for Unusable { provider, region, endpoint, .. } in &self.unusable {
+            let is_same = |row: &HealthRow| {
+                row.provider.as_ref() == Some(provider)
+                    && row.region == *region
+                    && endpoint.as_ref().is_none_or(|name| row.endpoint == *name)
+            };
+            if !self.health.iter().any(is_same) {
+                let (endpoint, provider, region) = (endpoint.clone().unwrap_or_default(), Some(provider.clone()), region.clone());
+                self.health.push(HealthRow {
+                    endpoint,
+                    provider,
+                    region,
+                    state: ObservedState::Unknown,
+                    first_token_p50_ms: None,
+                    uptime_1d: None,
+                });
+            }
+        }
     }
 }
 

@@ -7,10 +7,10 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Stylize};
 use ratatui::text::Line;
 use ratatui::widgets::{Block, Cell, Paragraph, Row, Sparkline, Table};
+use tidegate_admin::read::ProviderState;
 use tidegate_config::visible;
 use tidegate_console::format;
 use tidegate_ledger::Period;
-use tidegate_routing::ObservedState;
 
 use super::sample::{Counts, HealthRow, Sample};
 
@@ -64,7 +64,7 @@ impl Screen {
             providers.entry(row.provider.as_deref().unwrap_or("(removed)")).or_default().push(row);
         }
         let mut providers: Vec<_> = providers.into_iter().collect();
-        providers.sort_by_key(|(_, rows)| rows.iter().map(|row| severity(row.state)).min());
+        providers.sort_by_key(|(_, rows)| rows.iter().map(|row| self.newest().state_of(row)).min());
         providers
     }
 
@@ -102,7 +102,9 @@ impl Screen {
                 format::or_dash(mean(rows.iter().filter_map(|row| row.first_token_p50_ms)), format::latency),
                 format::or_dash(mean(rows.iter().filter_map(|row| row.uptime_1d)), format::uptime),
             ];
-            let states = regions.iter().map(|region| state(rows.iter().filter(|row| row.region == *region).map(|row| row.state).collect()));
+            let states = regions
+                .iter()
+                .map(|region| state(rows.iter().filter(|row| row.region == *region).map(|row| self.newest().state_of(row)).collect()));
             Row::new(figures.into_iter().map(Cell::from).chain(states))
         });
         let widths = [18, 11, 9, 12].into_iter().chain(regions.iter().map(|_| 16)).map(Constraint::Length);
@@ -112,28 +114,18 @@ impl Screen {
 }
 
 /// The worst state of a provider's endpoints in one region.
-fn state(states: Vec<ObservedState>) -> Cell<'static> {
-    let worst = states.iter().copied().min_by_key(|state| severity(*state)).unwrap_or_default();
+fn state(states: Vec<ProviderState>) -> Cell<'static> {
+    let worst = states.iter().copied().min().unwrap_or_default();
     let (affected, in_use) =
-        (states.iter().filter(|state| **state == worst).count(), states.iter().filter_map(|state| state.is_uptime()).count());
+        (states.iter().filter(|state| **state == worst).count(), states.iter().filter(|state| state.is_in_use()).count());
     let (mark, color) = match worst {
-        ObservedState::Down => ("■", Color::Red),
-        ObservedState::Degraded => ("▲", Color::Yellow),
-        ObservedState::Up => ("●", Color::Green),
-        ObservedState::Drained | ObservedState::Unknown => ("○", Color::Reset),
+        ProviderState::Down | ProviderState::Blocked => ("■", Color::Red),
+        ProviderState::Throttled | ProviderState::Degraded => ("▲", Color::Yellow),
+        ProviderState::Up => ("●", Color::Green),
+        ProviderState::Drained | ProviderState::Unknown => ("○", Color::Reset),
     };
     let part = if affected < in_use { format!("{affected}/{in_use} ") } else { String::new() };
     Cell::from(format!("{mark} {part}{}", worst.label())).fg(color)
-}
-
-fn severity(state: ObservedState) -> u8 {
-    match state {
-        ObservedState::Down => 0,
-        ObservedState::Degraded => 1,
-        ObservedState::Up => 2,
-        ObservedState::Drained => 3,
-        ObservedState::Unknown => 4,
-    }
 }
 
 fn mean(values: impl Iterator<Item = f64> + Clone) -> Option<f64> {
@@ -148,6 +140,7 @@ const WINDOW_MS: u64 = 11_000;
 mod tests {
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
+    use tidegate_routing::ObservedState;
 
     use super::*;
 
@@ -165,7 +158,7 @@ mod tests {
             row("z\u{1b}[2J", "a", ObservedState::Down),
             row("z\u{1b}[2J", "b", ObservedState::Up),
         ];
-        Sample { at_ms, health, usage: [("g".into(), [requests, 0.0, 0.0, 0.0, 0.0])].into(), warning: None }
+        Sample { at_ms, health, usage: [("g".into(), [requests, 0.0, 0.0, 0.0, 0.0])].into(), ..Sample::default() }
     }
 
     fn lines(screen: &Screen) -> Vec<String> {

@@ -189,6 +189,18 @@ async fn an_operator_cannot_roll_a_secret_back_to_a_destination_that_it_has_left
 }
 
 #[tokio::test]
+async fn what_is_never_staged_cannot_refer_to_what_only_some_edges_have() {
+    let cluster = Cluster::start(A).await;
+    let webhook = |name| upsert("provider", name, json!({ "service": "webhook", "base_url": B }));
+    let team = |webhook: &str| upsert("organisation", "acme", json!({ "rules": { "alerts": [webhook] } }));
+    let together = cluster.ok(ALL, "/apply", json!({ "upserts": [webhook("one"), team("one")] })).await;
+    assert!(together["not_staged"].is_string() && cluster.get("/rollouts").await["running"].is_null(), "{together}");
+    cluster.ok(ALL, "/apply", json!({ "upserts": [webhook("two")] })).await;
+    let (status, apart) = cluster.post(ALL, "/apply", json!({ "upserts": [team("two")] })).await;
+    assert!(status == 422 && apart.to_string().contains("running rollout"), "{apart}");
+}
+
+#[tokio::test]
 async fn an_operator_cannot_use_the_files_or_the_cloud_identity_of_an_edge() {
     let cluster = Cluster::start(A).await;
     for spec in [

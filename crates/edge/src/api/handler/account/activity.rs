@@ -31,6 +31,7 @@ pub(super) async fn daily(reading: &Reading<'_>, caller: &Arc<Caller>) -> Result
     let (filter, by) = (Filter { from, until: until.max(1), ..of_key(caller) }, [Facet::Model, Facet::Endpoint, Facet::Provider]);
     let used = totals(reading.shared, caller, &[UsageQuestion::new(RollupPeriod::Day, &filter, &by)]).await?;
     let mut rows = Row::grouped(used.rows.into_iter().flatten(), &by);
+    rows.retain(|row| row.totals.requests > 0);
     rows.reverse();
     Ok(json_response(&json!({ "data": rows.iter().map(shown).collect::<Vec<Value>>(), "tidegate": { "usage_scope": used.scope } })))
 }

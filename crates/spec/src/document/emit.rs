@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The YAML of an object.
-pub(crate) fn yaml(document: &Value) -> String {
+pub fn yaml(document: &Value) -> String {
     let mut out = String::new();
     block(document, 0, &mut out);
     out

@@ -1,0 +1,68 @@
+//! One file of JSON lines for each kind and hour, named `KIND-HOUR.jsonl`. Hours are numbered from 1970.
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::PathBuf;
+
+pub(super) const REQUESTS: &str = "requests";
+pub(super) const DETOURS: &str = "detours";
+pub(super) const HOUR_MS: u64 = 3_600_000;
+pub(super) const KEPT_HOURS: u64 = 7 * 24;
+const MOST_BYTES: u64 = 64 << 20;
+
+pub(super) struct Files(PathBuf);
+
+impl Files {
+    pub(super) fn new(directory: PathBuf) -> Self {
+        Self(directory)
+    }
+
+    /// Newest first.
+    pub(super) fn hours(&self, kind: &str) -> Vec<u64> {
+        let hour =
+            |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(kind)?.strip_prefix('-')?.strip_suffix(".jsonl")?.parse().ok();
+        let mut hours: Vec<u64> = fs::read_dir(&self.0).into_iter().flatten().flatten().filter_map(hour).collect();
+        hours.sort_unstable_by(|a, b| b.cmp(a));
+        hours
+    }
+
+    /// Empty if there is no such file.
+    pub(super) fn read(&self, kind: &str, hour: u64) -> String {
+        String::from_utf8_lossy(&fs::read(self.path(kind, hour)).unwrap_or_default()).into_owned()
+    }
+
+    pub(super) fn append(&self, kind: &str, hour: u64, text: &str) -> io::Result<()> {
+        self.write(self.path(kind, hour), OpenOptions::new().append(true), text)
+    }
+
+    pub(super) fn replace(&self, kind: &str, hour: u64, text: &str) -> io::Result<()> {
+        let next = self.0.join("next");
+        self.write(next.clone(), OpenOptions::new().write(true).truncate(true), text)?;
+        fs::rename(next, self.path(kind, hour))
+    }
+
+    /// Deletes what is too old, and the oldest of a kind that takes too much room.
+    pub(super) fn trim(&self, now_ms: u64) {
+        for kind in [REQUESTS, DETOURS] {
+            let mut bytes = 0;
+            for (hour, path) in self.hours(kind).into_iter().map(|hour| (hour, self.path(kind, hour))) {
+                bytes += fs::metadata(&path).map_or(0, |file| file.len());
+                if bytes > MOST_BYTES || hour.saturating_add(KEPT_HOURS) < now_ms / HOUR_MS {
+                    // The next round tries again.
+                    let _ = fs::remove_file(path);
+                }
+            }
+        }
+    }
+
+    /// The files have messages of providers, so only this user can read them.
+    fn write(&self, path: PathBuf, options: &mut OpenOptions, text: &str) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
+        options.create(true).mode(0o600).open(path)?.write_all(text.as_bytes())
+    }
+
+    fn path(&self, kind: &str, hour: u64) -> PathBuf {
+        self.0.join(format!("{kind}-{hour}.jsonl"))
+    }
+}

@@ -1,0 +1,61 @@
+//! When each key of a scope was last used, and what it was charged.
+
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use tidegate_ledger::{Facet, Filter, Money};
+
+use crate::context::Context;
+use crate::data::Slice;
+
+/// How many days back each range of usage begins and ends, and its label. Single days would take too much of the cache with many keys.
+const AGES: [(u32, u32, &str); 4] = [(0, 0, "Today"), (1, 1, "Yesterday"), (6, 2, "Within 7 days"), (29, 7, "Within 30 days")];
+
+/// By the id of the key, or of a person's tokens.
+pub(super) struct KeyUse(pub(super) HashMap<Arc<str>, Use>);
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Use {
+    /// Lower is more recent.
+    pub(super) age: usize,
+    /// Charged in 7 and in 30 days, today included.
+    pub(super) week: Money,
+    pub(super) month: Money,
+}
+
+impl KeyUse {
+    /// `None` if usage cannot be read, which the page then says.
+    pub(super) async fn load(cx: &Context<'_>, filter: Filter) -> Option<Self> {
+        let ranges = AGES.map(|(first, last, _)| cx.today() - first..cx.today() - last + 1);
+        let used = cx.optional("Usage", cx.data.usage(&Slice::days(filter, &[Facet::Key]), &ranges).await)?;
+        let mut all = HashMap::<Arc<str>, Use>::default();
+        for (age, groups) in used.iter().enumerate() {
+            for group in groups.iter() {
+                let month = group.totals.charged;
+                let sum = all.entry(Arc::clone(&group.names[0])).or_default();
+                *sum = sum.and(Use { age, week: if AGES[age].0 < 7 { month } else { Money::ZERO }, month });
+            }
+        }
+        Some(Self(all))
+    }
+
+    pub(super) fn of(&self, id: &str) -> Use {
+        self.0.get(id).copied().unwrap_or_default()
+    }
+}
+
+impl Default for Use {
+    fn default() -> Self {
+        Self { age: AGES.len(), week: Money::ZERO, month: Money::ZERO }
+    }
+}
+
+impl Use {
+    pub(super) fn and(self, other: Self) -> Self {
+        Self { age: self.age.min(other.age), week: self.week + other.week, month: self.month + other.month }
+    }
+
+    pub(super) fn last(self) -> &'static str {
+        AGES.get(self.age).map_or("Not in 30 days", |(.., label)| label)
+    }
+}

@@ -1,0 +1,183 @@
+//! The review of a change, and its confirmation.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use http::{Method, Request, StatusCode};
+use maud::{Markup, html};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidegate_admin::{AdminError, PREFIX, Result};
+use tidegate_spec::catalog::endpoint_name;
+
+use super::sections::ProviderKind;
+use super::{Section, Target, credentials, editor};
+use crate::context::{Context, Page, forbidden};
+use crate::form;
+use crate::pages::fields::{items, text};
+use crate::pages::{diff, teams};
+use crate::params::Link;
+use crate::session::Purpose;
+use crate::ui::{self, format};
+
+/// What was reviewed. It goes through the browser sealed, so exactly this is applied, and no page has a secret in the clear.
+#[derive(Serialize, Deserialize)]
+struct Plan {
+    /// Only this viewer can apply it, in this section.
+    viewer: String,
+    section: String,
+    name: String,
+    /// 0 for a new resource.
+    revision: u64,
+    /// `None` deletes the resource.
+    spec: Option<Value>,
+    /// By the names of their credentials.
+    secrets: BTreeMap<String, String>,
+}
+
+pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
+    let target = Target::load(cx).await?;
+    if cx.form.number::<u64>("revision")?.is_some_and(|shown| shown != target.revision()) {
+        return Err(teams::conflict());
+    }
+    let plan = match Plan::of(cx, &target) {
+        Ok(plan) => plan,
+        Err(problems) => return Ok(editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems)),
+    };
+    match plan.dry_run(cx, target.section).await {
+        Ok(result) => Ok(cx.show(&review(cx, target.section, &plan, &result))),
+        Err(error) if error.status.is_client_error() => Ok(editor::rejected(cx, &target, error.status, &plan.problems(error))),
+        Err(error) => Err(error),
+    }
+}
+
+pub(crate) async fn apply(cx: &Context<'_>) -> Result<Response> {
+    let section = Section::of(cx)?;
+    let plan = cx.app.sealer.open::<Plan>(Purpose::Plan, cx.form.required("plan")?, cx.now_ms);
+    let plan = plan.filter(|plan| plan.viewer == cx.viewer.id && plan.section == section.name);
+    let plan = plan.ok_or_else(|| AdminError::bad_request("This review has expired. Go back to the form, and review the change again."))?;
+    // Again, because whoever has the session key can forge a plan.
+    plan.dry_run(cx, section).await.map_err(teams::in_console_terms)?;
+    let (method, path, body) = plan.request(section);
+    if plan.spec.is_none() && cx.read::<Value>(Link::new(section.path_of(&plan.name))).await?["revision"] != plan.revision {
+        return Err(teams::conflict());
+    }
+    let path = format!("{path}&immediate={}", cx.form.get("immediate").is_some());
+    cx.change_with(&cx.rights.admin_roles(), method, &path, body).await.map_err(teams::in_console_terms)?;
+    Ok(cx.redirect(&if plan.spec.is_some() {
+        section.link(cx, "/edit").with("name", &plan.name).with("saved", 1)
+    } else {
+        section.link(cx, "")
+    }))
+}
+
+impl Plan {
+    /// The error has one sentence for each problem of the form.
+    fn of(cx: &Context<'_>, target: &Target) -> std::result::Result<Self, Vec<String>> {
+        let (section, mut secrets) = (target.section, BTreeMap::new());
+        let mut spec = cx.form.get("delete").is_none().then(|| form::apply(&section.fields(), &target.spec(), &cx.form)).transpose()?;
+        if let Some(spec) = spec.as_mut().filter(|_| section.provider.is_some()) {
+            section.mark(spec);
+            if !section.has(spec) {
+                return Err(vec![format!(
+                    "This `service` is not one of the {}. Use its own form under Settings.",
+                    section.title.to_lowercase()
+                )]);
+            }
+            secrets = credentials::apply(cx, target, spec).map_err(|problem| vec![problem])?;
+        }
+        let name = match (target.name.as_str(), &spec, cx.form.get("name")) {
+            ("", Some(spec), _) if section.kind == "endpoint" => endpoint_name(spec),
+            ("", _, Some(name)) => name.to_owned(),
+            ("", _, None) => return Err(vec!["The name is missing. Fill it in.".to_owned()]),
+            (name, ..) => name.to_owned(),
+        };
+        Ok(Self { viewer: cx.viewer.id.clone(), section: section.name.to_owned(), name, revision: target.revision(), spec, secrets })
+    }
+
+    /// Rejects what would send a secret that is there already to a new destination, whatever the viewer's roles: the session key is on every
+    /// control node, and must not be worth the provider credentials.
+    async fn dry_run(&self, cx: &Context<'_>, section: &Section) -> Result<Value> {
+        let (method, path, body) = self.request(section);
+        let request = Request::builder().method(method).uri(format!("{PREFIX}{path}&dry_run=true"));
+        let result: Value = cx.call_with(&cx.rights.admin_roles(), request, body.to_string().into()).await?;
+        let moves_secret = |need: &&Value| need["role"] == "secret-admin" && need["kind"] != "credential" && need["kind"] != "role_binding";
+        match items(&result["needs"]).iter().find(moves_secret) {
+            Some(need) => Err(forbidden(format!(
+                "The console does not do this: {}. Enter the secret again with this change, or use `tidegate apply`.",
+                text(&need["reason"])
+            ))),
+            None => Ok(result),
+        }
+    }
+
+    /// For the admin API. The path has a query.
+    fn request(&self, section: &Section) -> (Method, String, Value) {
+        let path = format!("{}?manager=console", section.path_of(&self.name));
+        match &self.spec {
+            Some(spec) => (Method::PUT, path, json!({ "spec": spec, "revision": self.revision, "secrets": self.secrets })),
+            None => (Method::DELETE, path, json!({})),
+        }
+    }
+
+    fn problems(&self, error: AdminError) -> Vec<String> {
+        if error.code == "precondition_failed" && self.revision == 0 {
+            return vec![format!("`{}` exists already. Choose another name, or open it from the list.", self.name)];
+        }
+        if error.code == "in_use" {
+            return vec![format!("`{}` has API keys, which would stop working. Move or revoke them first.", self.name)];
+        }
+        let mut error = teams::in_console_terms(error);
+        if self.spec.is_none() && error.code != "ownership_conflict" {
+            error
+                .problems
+                .iter_mut()
+                .for_each(|problem| problem.help = vec!["it refers to what you are deleting, so change or delete it first".to_owned()]);
+        }
+        if error.problems.is_empty() { vec![error.message] } else { error.problems.iter().map(ToString::to_string).collect() }
+    }
+}
+
+/// `result` is the dry run's.
+fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Value) -> Page {
+    let changes = items(&result["changes"]);
+    let is_own = |change: &&Value| change["kind"] == section.kind && change["name"] == *plan.name;
+    let (own, others): (Vec<&Value>, Vec<&Value>) = changes.iter().partition(is_own);
+    let lacking: Vec<&Value> =
+        items(&result["needs"]).iter().filter(|need| !cx.rights.admin_roles().iter().any(|role| need["role"] == role.as_str())).collect();
+    // No request reaches a new webhook or guardrail service, and nothing can refer to it until its rollout has ended.
+    let is_unused = plan.revision == 0 && matches!(section.provider, Some(ProviderKind::Service(kinds)) if kinds != ["mcp"]);
+    let fields = html! {
+        input type="hidden" name="plan" value=(cx.app.sealer.seal(Purpose::Plan, plan, cx.now_ms + REVIEW_MS));
+        label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" }
+    };
+    let body = html! {
+        @for change in own { (diff::cards(std::slice::from_ref(change))) }
+        @if !others.is_empty() { (further(&others)) }
+        @if let Some(why) = result["not_staged"].as_str() { p.notice.warn { "All edges get this at once: " (why) "." } }
+        @for name in plan.secrets.keys() { p.notice.none { "The secret of the credential " code { (name) } " is stored encrypted, and cannot be read back." } }
+        @for need in &lacking { p.notice.bad { "You lack the role " code { (text(&need["role"])) } ", which this needs: " (ui::message(text(&need["reason"]))) "." } }
+        @if changes.is_empty() && plan.secrets.is_empty() {
+            section.card { (ui::empty("Nothing would change", "Go back and edit a setting.")) }
+        } @else if lacking.is_empty() {
+            (teams::warning(cx))
+            section.card { (ui::change_form(&section.link(cx, "/apply"), fields, html! { button.primary { "Apply" } })) }
+        }
+        @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }
+    };
+    Page { title: "Review the change".into(), body, ..Page::default() }
+}
+
+/// What comes and goes with the resource, such as the models of a provider.
+fn further(changes: &[&Value]) -> Markup {
+    let mut names = BTreeMap::<(&str, &str), Vec<&str>>::new();
+    changes
+        .iter()
+        .for_each(|change| names.entry((text(&change["action"]), text(&change["kind"]))).or_default().push(text(&change["name"])));
+    let body = html! {
+        @for ((action, kind), names) in &names { details { summary { span.tag { (action) } " " (format::count(names.len(), kind)) } p.muted { (names.join(", ")) } } }
+    };
+    ui::card("With it", "", body)
+}
+
+const REVIEW_MS: u64 = 30 * 60_000;

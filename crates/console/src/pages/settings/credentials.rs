@@ -1,0 +1,163 @@
+//! The credentials of a provider: adding, removing and replacing one, and the connection test.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use http::{Method, Request};
+use maud::{Markup, html};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidegate_admin::read::{ConnectionTest, TestResult};
+use tidegate_admin::{AdminError, PREFIX, Result};
+
+use super::sections::ProviderKind;
+use super::{Target, editor};
+use crate::access::Right;
+use crate::context::Context;
+use crate::pages::fields::{items, text};
+use crate::params::encode;
+use crate::ui::{self, format};
+
+const SEALED: &str = "sealed";
+const NONE: &str = "none";
+const WEBHOOK: Option<ProviderKind> = Some(ProviderKind::Service(&["webhook"]));
+
+/// The names of those that have a stored secret.
+fn sealed(spec: &Value) -> Vec<&str> {
+    items(&spec["credentials"]).iter().filter(|one| one["secret"] == SEALED).map(|one| text(&one["name"])).collect()
+}
+
+/// The fields within the provider's form.
+pub(super) fn fields(cx: &Context<'_>, target: &Target) -> Markup {
+    let (name, is_first) = (cx.form.get("credential"), target.resource.is_null());
+    let about = match target.section.provider {
+        Some(ProviderKind::Vendor) => "The API key of your account. It is stored encrypted, and storing it needs `secret-admin`.",
+        _ => "Leave it empty if none is needed. It is stored encrypted, and storing it needs `secret-admin`.",
+    };
+    let check =
+        |name: &str, label: &str| html! { label.check { input type="checkbox" name=(name) checked[cx.form.get(name).is_some()]; (label) } };
+    html! {
+        div.field {
+            (ui::field("Secret", html! { input type="password" name="secret" autocomplete="off"; }))
+            small { (ui::message(about)) }
+            @if target.section.provider == Some(ProviderKind::Vendor) {
+                @if is_first { (check("no_secret", "It needs none")) }
+                (check("own_key", "The account is the callers' own: charge only the fee"))
+            }
+        }
+        @if target.section.provider == WEBHOOK {
+            div.field {
+                (ui::field("The secret is", html! {
+                    select name="credential" {
+                        option value="path" { "The secret end of the URL" }
+                        option value="signing" selected[name == Some("signing")] { "The key that signs alerts" }
+                    }
+                }))
+            }
+        } @else if !is_first {
+            div.field { (ui::field("Name of the credential", html! { input name="credential" value=[name] autocomplete="off"; })) small { "A new name adds one. An existing one gets the secret, and so does the only one if this is empty." } }
+        }
+        @for name in sealed(&target.resource["spec"]) { label.check.whole { input type="checkbox" name="remove" value=(name); "Remove " (name) } }
+    }
+}
+
+/// Changes the credentials of `spec` as the form asks, and returns the secret to store under its credential's name.
+pub(super) fn apply(cx: &Context<'_>, target: &Target, spec: &mut Value) -> std::result::Result<BTreeMap<String, String>, String> {
+    let (before, mut secrets) = (items(&spec["credentials"]).to_vec(), BTreeMap::new());
+    let mut all = before.clone();
+    all.retain(|one| !cx.form.all("remove").any(|name| one["name"] == name));
+    match (cx.form.get("secret"), cx.form.get("credential")) {
+        (Some(secret), name) => {
+            // Without a name, it is the new secret of the only credential.
+            let name = name.unwrap_or(if let [only] = sealed(&target.resource["spec"])[..] { only } else { "main" });
+            all.retain(|one| *one != NONE && one["secret"] != NONE);
+            if !all.iter().any(|one| one["name"] == name) {
+                all.push(json!({ "name": name }));
+            }
+            for one in all.iter_mut().filter(|one| one["name"] == name) {
+                one["secret"] = SEALED.into();
+                cx.form.get("own_key").into_iter().for_each(|_| one["own_key"] = true.into());
+            }
+            secrets.insert(name.to_owned(), secret.to_owned());
+        }
+        (None, Some(name)) if target.section.provider != WEBHOOK => {
+            return Err(format!("The credential `{name}` has no secret. Fill it in."));
+        }
+        (None, _) => {}
+    }
+    let is_new_vendor = target.resource.is_null() && target.section.provider == Some(ProviderKind::Vendor) && spec["identity"].is_null();
+    match (all.is_empty(), is_new_vendor) {
+        (true, true) if cx.form.get("no_secret").is_none() => {
+            return Err("The provider has no credential. Enter its secret, or check that it needs none.".to_owned());
+        }
+        (true, true) => all.push(NONE.into()),
+        (true, false) if !before.is_empty() => all.push(NONE.into()),
+        _ => {}
+    }
+    if all != before {
+        spec["credentials"] = all.into();
+    }
+    Ok(secrets)
+}
+
+/// The forms beside that of an existing provider.
+pub(super) fn cards(cx: &Context<'_>, target: &Target) -> Markup {
+    let names = sealed(&target.resource["spec"]);
+    let call = if target.section.provider == WEBHOOK { "sends it a test event" } else { "calls it with each credential" };
+    let test = html! { form method="post" action=(target.link(cx, "/test")) { button { "Test the connection" } } };
+    let fields = html! {
+        (ui::field("Credential", html! { select name="replaced" { @for name in &names { option { (name) } } } }))
+        (ui::field("New secret", html! { input type="password" name="secret" required autocomplete="off"; }))
+    };
+    let replace = ui::change_form(&target.link(cx, "/secret"), fields, html! { button { "Replace" } });
+    html! {
+        div.columns {
+            @if cx.may(Right::Operate) { (ui::card("Connection", &format!("An edge of each region {call}, at the saved address. No response body is shown."), test)) }
+            @if cx.may(Right::ChangeSecrets) && !names.is_empty() { (ui::card("Replace a secret", "All edges get it at once.", replace)) }
+        }
+    }
+}
+
+pub(crate) async fn replace(cx: &Context<'_>) -> Result<Response> {
+    let (target, name) = (Target::load(cx).await?, cx.form.required("replaced")?);
+    if !sealed(&target.resource["spec"]).contains(&name) {
+        return Err(AdminError::not_found("The provider has no such credential. Go back and reload the page."));
+    }
+    let body = json!({ "provider": target.name, "credential": name, "secret": cx.form.required("secret")? });
+    cx.change_with(&cx.rights.admin_roles(), Method::PUT, "/credentials", body).await?;
+    Ok(cx.redirect(&target.link(cx, "/edit").with("saved", 1)))
+}
+
+#[derive(Deserialize)]
+struct Tests {
+    #[serde(default)]
+    edges: Vec<ConnectionTest>,
+    #[serde(default)]
+    missing: Vec<String>,
+}
+
+/// The request names only the provider, so it cannot send a secret anywhere new.
+pub(crate) async fn test(cx: &Context<'_>) -> Result<Response> {
+    let target = Target::load(cx).await?;
+    let request = Request::post(format!("{PREFIX}/providers/{}/test", encode(cx.query.required("name")?)));
+    let Tests { edges, missing } = cx.call_with(&cx.rights.admin_roles(), request, "{}".into()).await?;
+    let rows = html! {
+        (ui::head(&["Edge", "Region", "Credential", "Result", "Detail"]))
+        tbody {
+            @for edge in &edges {
+                @for one in &edge.credentials {
+                    @let (class, label) = match one.result { TestResult::Passed => ("ok", "Passed"), TestResult::Reached => ("warn", "Reached"), TestResult::Failed => ("bad", "Failed") };
+                    tr { td { (edge.edge) } td { (edge.region) } td { (one.credential) } td { (ui::state(class, label)) } td.wrap { (ui::message(&one.detail)) } }
+                }
+                @if edge.credentials.is_empty() {
+                    tr { td { (edge.edge) } td { (edge.region) } td { (format::DASH) } td { (ui::state("none", "Not tested")) } td.wrap { "The edge does not have it yet. Cluster shows the rollout." } }
+                }
+            }
+        }
+    };
+    let body = html! {
+        @if edges.is_empty() { (ui::empty("No edge has responded", "The test runs on an edge. Cluster shows which are connected.")) } @else { (ui::table("Results by edge", rows)) }
+        @if !missing.is_empty() { p.note { "No response from " (format::list(&missing, 5)) "." } }
+    };
+    Ok(cx.show(&editor::view(cx, &target, ui::card("Connection test", "", body))))
+}

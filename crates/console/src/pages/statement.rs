@@ -1,0 +1,269 @@
+//! The statement of a month: charges by up to three dimensions, beside those of the month before.
+
+pub(crate) mod focus;
+mod month;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::{Serialize, Serializer};
+use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::{Facet, Money, UsageTotals, tags};
+
+pub(super) use self::month::Month;
+use crate::context::{Context, Format, Page};
+use crate::csv;
+use crate::data::{Group, Groups, Slice};
+use crate::market::Growth;
+use crate::params::{Choice, choice};
+use crate::ui::{self, Paging, format};
+
+#[derive(Serialize)]
+struct Statement {
+    /// Such as `2026-11`.
+    month: String,
+    /// Whether the month is over, and no region is behind.
+    complete: bool,
+    by: Vec<String>,
+    total: Line,
+    /// The highest charge first. On a page: 100 of them. As JSON or CSV: all.
+    rows: Vec<Line>,
+}
+
+#[derive(Default, Serialize)]
+struct Line {
+    /// One for each dimension; empty where it does not apply. A key has its id here.
+    names: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_name: Option<String>,
+    requests: u64,
+    prompt_tokens: u64,
+    completion_tokens: u64,
+    #[serde(rename = "cost_usd", serialize_with = "exact")]
+    cost: Money,
+    #[serde(rename = "fee_usd", serialize_with = "exact")]
+    fee: Money,
+    #[serde(rename = "charged_usd", serialize_with = "exact")]
+    charged: Money,
+    #[serde(rename = "charged_month_before_usd", serialize_with = "exact")]
+    before: Money,
+}
+
+fn exact<S: Serializer>(amount: &Money, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    serializer.collect_str(amount)
+}
+
+/// What lines are told apart by.
+struct Dimension {
+    /// In the URL, such as `model` or `tag:project`.
+    name: String,
+    label: String,
+    facet: Facet,
+}
+
+const FACETS: [Choice<Facet>; 8] = [
+    choice("organisation", "Organization", Facet::Organisation),
+    choice("workspace", "Workspace", Facet::Workspace),
+    choice("key", "Key", Facet::Key),
+    choice("user", "End user", Facet::User),
+    choice("model", "Model", Facet::Model),
+    choice("provider", "Provider", Facet::Provider),
+    choice("app", "App", Facet::App),
+    choice("region", "Region", Facet::Region),
+];
+
+pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
+    let (month, by) = (Month::of(cx)?, dimensions(cx)?);
+    let mut facets: Vec<Facet> = by.iter().map(|dimension| dimension.facet).collect();
+    facets.sort_by_key(|facet| facet.as_str());
+    facets.dedup();
+    let (used, before) = (usage(cx, month, &facets).await?, usage(cx, month.before(), &facets).await?);
+    let (total, mut rows) = lines(&by, &facets, &used, &before);
+    let paging = Paging::new(cx.query.number("page")?, 100, rows.len());
+    let mut tag_names = BTreeSet::new();
+    if cx.format()? == Format::Html {
+        rows = rows.drain(paging.skipped()..).take(100).collect();
+        let tagged = month.usage(cx, &Slice::days(cx.scope.usage_filter(), &[Facet::Tags])).await?;
+        tag_names.extend(
+            tagged
+                .iter()
+                .flat_map(|groups| groups.iter())
+                .flat_map(|group| tags::pairs(&group.names[0]))
+                .map(|(name, _)| format!("tag:{name}")),
+        );
+    }
+    if let Some(at) = by.iter().position(|dimension| dimension.facet == Facet::Key) {
+        let names = cx.key_names(rows.iter().map(|row| row.names[at].clone()).collect()).await;
+        rows.iter_mut().for_each(|row| row.key_name = Some(names.get(&row.names[at]).unwrap_or(&row.names[at]).clone()));
+    }
+    let is_over = month.days().end <= cx.today();
+    let data = Statement {
+        month: month.to_string(),
+        complete: is_over && cx.regions.iter().all(|region| !region.behind),
+        by: by.iter().map(|dimension| dimension.name.clone()).collect(),
+        total,
+        rows,
+    };
+    cx.respond(&data, Some(as_csv), || Page {
+        title: "Statement".into(),
+        note: if is_over { month.label() } else { format!("{}, so far", month.label()) },
+        controls: html! {
+            a.button href=(cx.here().with("month", month).with("format", "csv")) { "Download CSV" }
+            a.button href=(cx.link("/statement/focus").with("month", month)) { "Download FOCUS" }
+        },
+        body: html! {
+            (filters(cx, month, &by, tag_names))
+            section.card {
+                @if data.rows.is_empty() { (ui::empty("No usage in this month or the one before", "Choose another month.")) }
+                @else { (table(&data, &by, month)) (paging.links(&cx.here())) }
+            }
+        },
+        ..Page::default()
+    })
+}
+
+/// Totals of end users lack the requests that name nobody. Those are added with an empty name, so that every statement has the same total.
+async fn usage(cx: &Context<'_>, month: Month, facets: &[Facet]) -> Result<Vec<Groups>> {
+    let read = async |facets: &[Facet]| month.usage(cx, &Slice::days(cx.scope.usage_filter(), facets)).await;
+    let Some(at) = facets.iter().position(|facet| *facet == Facet::User) else { return read(facets).await };
+    // Read first, so that what arrives meanwhile is in the rest.
+    let mut of_users = read(facets).await?;
+    let mut rest = BTreeMap::<[Arc<str>; 3], UsageTotals>::new();
+    for group in read(&[&facets[..at], &facets[at + 1..]].concat()).await?.iter().flat_map(|groups| groups.iter()) {
+        let mut names = group.names.clone();
+        names[at..].rotate_right(1);
+        *rest.entry(names).or_default() += group.totals;
+    }
+    for group in of_users.iter().flat_map(|groups| groups.iter()) {
+        let mut names = group.names.clone();
+        names[at] = Arc::default();
+        rest.entry(names).and_modify(|totals| *totals = totals.beyond(&group.totals));
+    }
+    of_users.push(rest.into_iter().map(|(names, totals)| Group { names, totals }).collect());
+    Ok(of_users)
+}
+
+fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
+    let mut names: Vec<&str> = cx.query.all("by").flat_map(|list| list.split(',')).collect();
+    if names.is_empty() {
+        let catalog = cx.catalog()?;
+        let has_workspaces =
+            cx.scope.workspace.is_none() && cx.scope.key.is_none() && catalog.teams.iter().any(|team| team.workspace.is_some());
+        names = vec![if has_workspaces { "workspace" } else { "key" }, "model"];
+    }
+    let dimension = |name: &&str| {
+        let tag = name.strip_prefix("tag:").filter(|tag| tags::is_name(tag)).map(|tag| (tag, Facet::Tags));
+        let facet =
+            FACETS.iter().find(|facet| facet.name == name.replace("organization", "organisation")).map(|facet| (facet.label, facet.value));
+        let known = FACETS.map(|facet| facet.name).join(", ");
+        let (label, facet) = tag
+            .or(facet)
+            .ok_or_else(|| AdminError::bad_request(format!("`by` cannot be `{name}`. Use `tag:NAME`, or one of: {known}.")))?;
+        Ok(Dimension { name: (*name).to_owned(), label: label.to_owned(), facet })
+    };
+    if names.len() > 3 || names.iter().collect::<BTreeSet<_>>().len() < names.len() {
+        return Err(AdminError::bad_request("Choose up to three different dimensions."));
+    }
+    let all: Vec<Dimension> = names.iter().map(dimension).collect::<Result<_>>()?;
+    let has = |facets: &[Facet]| all.iter().any(|dimension| facets.contains(&dimension.facet));
+    if has(&[Facet::User]) && has(&[Facet::Model, Facet::Provider, Facet::App, Facet::Tags]) {
+        return Err(AdminError::bad_request(
+            "Totals of end users are kept only by organization, workspace, key and region. Choose among these.",
+        ));
+    }
+    Ok(all)
+}
+
+/// The total and the lines. The names of the groups are those of `facets`.
+fn lines(by: &[Dimension], facets: &[Facet], used: &[Groups], before: &[Groups]) -> (Line, Vec<Line>) {
+    let (mut total, mut lines) = (Line::default(), BTreeMap::<Vec<&str>, Line>::new());
+    for (groups, is_before) in used.iter().map(|groups| (groups, false)).chain(before.iter().map(|groups| (groups, true))) {
+        for group in groups.iter().filter(|group| group.totals.requests > 0) {
+            let name = |dimension: &Dimension| {
+                let value = facets.iter().position(|facet| *facet == dimension.facet).map_or("", |at| &*group.names[at]);
+                dimension.name.strip_prefix("tag:").map_or(value, |tag| tags::value_of(value, tag))
+            };
+            for line in [&mut total, lines.entry(by.iter().map(name).collect()).or_default()] {
+                if is_before { line.before += group.totals.charged } else { line.add(&group.totals) }
+            }
+        }
+    }
+    let mut lines: Vec<Line> =
+        lines.into_iter().map(|(names, line)| Line { names: names.into_iter().map(str::to_owned).collect(), ..line }).collect();
+    lines.sort_by_key(|line| std::cmp::Reverse((line.charged, line.before)));
+    (total, lines)
+}
+
+impl Line {
+    fn add(&mut self, totals: &UsageTotals) {
+        self.requests += totals.requests;
+        self.prompt_tokens += totals.prompt_tokens;
+        self.completion_tokens += totals.completion_tokens;
+        self.cost += totals.cost;
+        self.fee += totals.fee;
+        self.charged += totals.charged;
+    }
+
+    fn cells(&self) -> Markup {
+        let change = match (format::usd(self.before), format::usd(self.charged)) {
+            (0.0, 0.0) => None,
+            (0.0, _) => Some(Growth::New),
+            (before, now) => Some(Growth::Change(now / before - 1.0)),
+        };
+        html! {
+            td.num { (format::grouped(self.requests)) }
+            @for tokens in [self.prompt_tokens, self.completion_tokens] { td.num { (format::compact(tokens as f64)) } }
+            @for amount in [self.fee, self.before] { td.num { (ui::money(amount)) } }
+            td.num.muted { (format::or_dash(change, format::growth)) }
+            td.num { strong { (ui::money(self.charged)) } }
+        }
+    }
+}
+
+fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTreeSet<String>) -> Markup {
+    tag_names.extend(by.iter().filter(|dimension| dimension.facet == Facet::Tags).map(|dimension| dimension.name.clone()));
+    let mut months: Vec<Month> = std::iter::successors(Some(Month::containing(cx.now_ms)), |month| Some(month.before())).take(13).collect();
+    months.extend(Some(month).filter(|month| !months.contains(month)));
+    let fields = html! {
+        select.set name="month" aria-label="Month" data-submits { @for one in months { option value=(one) selected[one == month] { (one.label()) } } }
+        @for (at, label) in ["By", "Then by", "Last by"].into_iter().enumerate() {
+            @let options = FACETS.iter().map(|facet| (facet.name, facet.label)).chain(tag_names.iter().map(|name| (&**name, &**name)));
+            (ui::select("by", label, options, by.get(at).map(|dimension| &*dimension.name)))
+        }
+    };
+    ui::filters(&cx.here(), &["month", "by"], fields)
+}
+
+fn table(data: &Statement, by: &[Dimension], month: Month) -> Markup {
+    let before = format!("#{}", month.before().label());
+    let figures = ["#Requests", "#Input", "#Output", "#Fee", &before, "#Change", "#Charged"];
+    let rows = html! {
+        (ui::head(&by.iter().map(|dimension| &*dimension.label).chain(figures).collect::<Vec<_>>()))
+        tbody.dense {
+            @for row in &data.rows {
+                tr {
+                    @for (name, dimension) in row.names.iter().zip(by) {
+                        @let name = row.key_name.as_ref().filter(|_| dimension.facet == Facet::Key).unwrap_or(name);
+                        td.clip.muted[name.is_empty()] { @if name.is_empty() { "(none)" } @else { (name) } }
+                    }
+                    (row.cells())
+                }
+            }
+        }
+        tfoot { tr #total { td colspan=(by.len()) { "Total" } (data.total.cells()) } }
+    };
+    ui::table("Charges", rows)
+}
+
+fn as_csv(data: &Statement) -> String {
+    let names = data.by.iter().map(String::as_str).chain(data.by.iter().any(|name| name == "key").then_some("key_name"));
+    let figures = ["requests", "prompt_tokens", "completion_tokens", "cost_usd", "fee_usd", "charged_usd", "charged_month_before_usd"];
+    let line = |row: &Line| {
+        let counts = [row.requests, row.prompt_tokens, row.completion_tokens].map(|count| count.to_string());
+        let amounts = [row.cost, row.fee, row.charged, row.before].map(|amount| amount.to_string());
+        csv::line([&data.month].into_iter().chain(&row.names).chain(&row.key_name).chain(&counts).chain(&amounts))
+    };
+    std::iter::once(csv::line(["month"].into_iter().chain(names).chain(figures))).chain(data.rows.iter().map(line)).collect()
+}

@@ -1,0 +1,247 @@
+//! The charges of a month in FOCUS 1.2, the billing format of the FinOps Foundation.
+//!
+//! Each day, key, region, model, provider and set of tags has one row per line item. Fees, and charges without line items, have rows of their
+//! own, so `BilledCost` adds up to the statement.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use serde_json::Value;
+use tidegate_admin::read::{UsagePeriod, UsageQuery, UsageScope};
+use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::{Facet, Facets, Filter, ItemName, Money, Period, Row, UnixMillis, UsageTotals, tags};
+
+use super::Month;
+use crate::context::{self, Context};
+use crate::csv;
+use crate::market::author_of;
+use crate::ui::format;
+
+const BY: [Facet; 7] = [Facet::Organisation, Facet::Workspace, Facet::Key, Facet::Region, Facet::Model, Facet::Provider, Facet::Tags];
+
+/// What differs between the rows of one day and owner.
+#[derive(Debug, Default, PartialEq)]
+struct Charge {
+    category: &'static str,
+    description: String,
+    /// At the configured prices.
+    cost: Money,
+    billed: Money,
+    /// Only for the category `Usage`.
+    metered: Option<Metered>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Metered {
+    /// Such as `prompt_tokens`.
+    item: String,
+    quantity: u64,
+    /// Such as `Tokens`.
+    unit: &'static str,
+    /// The number of units that a price is for.
+    block: u32,
+    price: Money,
+}
+
+pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
+    let month = Month::of(cx)?;
+    let (name, days) = match cx.query.get("day") {
+        None => (month.to_string(), month.days().start..month.days().end.min(cx.today() + 1)),
+        Some(text) => {
+            let day = UnixMillis::parse_date(text).ok_or_else(|| AdminError::bad_request("`day` is not a date such as `2026-11-30`."))?;
+            (text.to_owned(), Period::day_of(day.0).number()..Period::day_of(day.0).number() + 1)
+        }
+    };
+    let mut file = csv::line(HEAD);
+    for day in days {
+        // The source, not the cache: the demo's history is on no bill.
+        let rows = async |by: Vec<Facet>| {
+            let filter = Filter { from: day, until: day + 1, ..cx.scope.usage_filter() };
+            let query = UsageQuery { by, period: UsagePeriod::Day, filter, scope: UsageScope::Region };
+            cx.data.source.usage(&query).await.map(|rows| Row::grouped(rows, &query.by))
+        };
+        // Items first: what arrives between the two reads is then a charge without line items, and never a negative one.
+        let mut items = BTreeMap::<Facets, Vec<Row>>::new();
+        for row in rows([&BY[..], &[Facet::Item]].concat()).await?.into_iter().filter(|row| !row.facets.item.is_empty()) {
+            items.entry(Facets { item: Default::default(), ..row.facets.clone() }).or_default().push(row);
+        }
+        let totals = rows(BY.to_vec()).await?;
+        let names = cx.key_names(totals.iter().map(|row| row.facets.key.to_string()).collect()).await;
+        for Row { facets, totals, .. } in &totals {
+            let key_name = names.get(&*facets.key).map_or(&*facets.key, String::as_str);
+            file.extend(
+                charges(totals, items.get(facets).map_or(&[], Vec::as_slice))
+                    .iter()
+                    .map(|charge| csv::line(row(day, facets, key_name, charge))),
+            );
+        }
+        if file.len() > MOST_BYTES {
+            return Err(AdminError::bad_request(
+                "The file would be larger than 256 MiB. Download one `day` at a time, or choose a smaller scope.",
+            ));
+        }
+    }
+    Ok(context::download(&format!("focus-{name}"), file))
+}
+
+fn charges(totals: &UsageTotals, items: &[Row]) -> Vec<Charge> {
+    let mut all: Vec<Charge> = items.iter().map(|row| of_item(&ItemName::parse(&row.facets.item), &row.totals)).collect();
+    let rest = totals.charged - totals.fee - all.iter().map(|charge| charge.billed).sum::<Money>();
+    let own_key = totals.own_key_cost - items.iter().map(|row| row.totals.own_key_cost).sum::<Money>();
+    for (description, cost, billed) in [("Usage without line items", rest + own_key, rest), ("Gateway fee", totals.fee, totals.fee)] {
+        all.push(Charge { category: "Adjustment", description: description.to_owned(), cost, billed, metered: None });
+    }
+    all.retain(|charge| charge.metered.is_some() || [charge.cost, charge.billed] != [Money::ZERO; 2]);
+    all
+}
+
+fn of_item(name: &ItemName<'_>, totals: &UsageTotals) -> Charge {
+    let rate = name.rate.unwrap_or_default();
+    let units = [("token", "Tokens"), ("character", "Characters"), ("second", "Seconds"), ("image", "Images"), ("request", "Requests")];
+    let unit = units.into_iter().find(|(word, _)| name.unit.contains(word)).map_or("Units", |(_, unit)| unit);
+    let block = if ["Tokens", "Characters"].contains(&unit) { 1_000_000 } else { 1 };
+    // The format demands that price times quantity is the cost.
+    let is_metered = totals.quantity > 0 && rate.times(totals.quantity) == totals.cost;
+    let metered = is_metered.then(|| Metered {
+        item: name.unit.to_string(),
+        quantity: totals.quantity,
+        unit,
+        block,
+        price: rate.times(block.into()),
+    });
+    let category = match &metered {
+        Some(_) => "Usage",
+        None if totals.cost < Money::ZERO => "Credit",
+        None => "Adjustment",
+    };
+    // A provider bills the requests with a caller's own credential itself.
+    Charge { category, description: name.unit.replace('_', " "), cost: totals.cost, billed: totals.cost - totals.own_key_cost, metered }
+}
+
+const HEAD: [&str; 37] = [
+    "BilledCost",
+    "EffectiveCost",
+    "ListCost",
+    "ContractedCost",
+    "BillingCurrency",
+    "BillingAccountId",
+    "BillingAccountName",
+    "SubAccountId",
+    "SubAccountName",
+    "BillingPeriodStart",
+    "BillingPeriodEnd",
+    "ChargePeriodStart",
+    "ChargePeriodEnd",
+    "ChargeCategory",
+    "ChargeClass",
+    "ChargeFrequency",
+    "ChargeDescription",
+    "ConsumedQuantity",
+    "ConsumedUnit",
+    "PricingQuantity",
+    "PricingUnit",
+    "ListUnitPrice",
+    "ContractedUnitPrice",
+    "SkuId",
+    "SkuPriceId",
+    "InvoiceIssuerName",
+    "ProviderName",
+    "PublisherName",
+    "ServiceCategory",
+    "ServiceSubcategory",
+    "ServiceName",
+    "RegionId",
+    "RegionName",
+    "ResourceId",
+    "ResourceName",
+    "Tags",
+    "x_OwnCredentialCost",
+];
+
+/// In the order of [`HEAD`]. An empty field is null.
+fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 37] {
+    let time = |day: u32| format::utc(Period::Day(day).begins_ms(), "%Y-%m-%dT%H:%M:%SZ");
+    let or_none = |name: &str| if name.is_empty() { "(none)" } else { name }.to_owned();
+    let metered = |text: &dyn Fn(&Metered) -> String| charge.metered.as_ref().map(text).unwrap_or_default();
+    let sku = |one: &Metered| format!("{}:{}:{}", facets.provider, facets.model, one.item);
+    let month = Month::containing(Period::Day(day).begins_ms()).days();
+    let tags: Value = tags::pairs(&facets.tags).collect();
+    [
+        charge.billed.to_string(),
+        charge.billed.to_string(),
+        charge.cost.to_string(),
+        charge.cost.to_string(),
+        "USD".to_owned(),
+        or_none(&facets.organisation),
+        or_none(&facets.organisation),
+        facets.workspace.to_string(),
+        facets.workspace.to_string(),
+        time(month.start),
+        time(month.end),
+        time(day),
+        time(day + 1),
+        charge.category.to_owned(),
+        String::new(),
+        "Usage-Based".to_owned(),
+        format!("{}: {}", or_none(&facets.model), charge.description),
+        metered(&|one| one.quantity.to_string()),
+        metered(&|one| one.unit.to_owned()),
+        // An amount of money is an exact decimal with twelve places.
+        metered(&|one| Money::from_picodollars(i128::from(one.quantity) * 1_000_000_000_000 / i128::from(one.block)).to_string()),
+        metered(&|one| if one.block == 1 { one.unit.to_owned() } else { format!("{} {}", one.block, one.unit) }),
+        metered(&|one| one.price.to_string()),
+        metered(&|one| one.price.to_string()),
+        metered(&sku),
+        metered(&|one| format!("{}:{}", sku(one), one.price)),
+        "Tidegate".to_owned(),
+        or_none(&facets.provider),
+        author_of(&facets.model).to_owned(),
+        "AI and Machine Learning".to_owned(),
+        "Generative AI".to_owned(),
+        or_none(&facets.model),
+        facets.region.to_string(),
+        facets.region.to_string(),
+        facets.key.to_string(),
+        key_name.to_owned(),
+        if facets.tags.is_empty() { String::new() } else { tags.to_string() },
+        (charge.cost - charge.billed).to_string(),
+    ]
+}
+
+const MOST_BYTES: usize = 256 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn usd(text: &str) -> Money {
+        Money::parse_usd(text).unwrap()
+    }
+
+    fn item(name: &str, quantity: u64, cost: &str, own_key_cost: &str) -> Row {
+        let totals = UsageTotals { quantity, cost: usd(cost), own_key_cost: usd(own_key_cost), ..UsageTotals::default() };
+        Row { period: Period::Total, facets: Facets { item: name.into(), ..Facets::default() }, totals }
+    }
+
+    #[test]
+    fn the_billed_costs_add_up_to_what_was_charged() {
+        let items =
+            [item("prompt_tokens@2000000", 1_500_000, "3", "1"), item("discount@", 0, "-0.5", "0"), item("web_search@", 2, "0", "0")];
+        let all = charges(&UsageTotals { charged: usd("5"), fee: usd("0.25"), own_key_cost: usd("3"), ..UsageTotals::default() }, &items);
+        assert_eq!(all.iter().map(|charge| charge.cost - charge.billed).sum::<Money>(), usd("3"));
+        let billed: Vec<_> = all.iter().map(|charge| (charge.category, charge.billed.to_string())).collect();
+        let expected = [("Usage", "2"), ("Credit", "-0.5"), ("Usage", "0"), ("Adjustment", "3.25"), ("Adjustment", "0.25")];
+        assert_eq!(billed, expected.map(|(category, amount)| (category, amount.to_owned())));
+    }
+
+    #[test]
+    fn a_row_has_the_quantity_and_the_price_of_its_line_item() {
+        let facets = Facets { tags: "team=a;feature=b".into(), ..Facets::default() };
+        let tokens = item("prompt_tokens@2000000", 1_500, "0.003", "0");
+        let fields: BTreeMap<_, _> =
+            HEAD.into_iter().zip(row(20_058, &facets, "", &charges(&UsageTotals::default(), &[tokens])[0])).collect();
+        let names = ["ConsumedQuantity", "PricingQuantity", "PricingUnit", "ListUnitPrice", "ListCost", "BillingPeriodEnd", "Tags"];
+        let expected = ["1500", "0.0015", "1000000 Tokens", "2", "0.003", "2025-01-01T00:00:00Z", r#"{"team":"a","feature":"b"}"#];
+        assert_eq!(names.map(|name| &*fields[name]), expected);
+    }
+}
