@@ -102,7 +102,10 @@ impl Plan {
         let request = Request::builder().method(method).uri(format!("{PREFIX}{path}&dry_run=true"));
         let result: Value = cx.call_with(&cx.rights.admin_roles(), request, body.to_string().into()).await?;
         let moves_secret = |need: &&Value| need["role"] == "secret-admin" && need["kind"] != "credential" && need["kind"] != "role_binding";
-        match items(&result["needs"]).iter().find(moves_secret) {
+        // A secret that equals the stored one does not count as new there, but whoever has typed it knows it.
+        let is_typed =
+            |need: &Value| self.secrets.keys().any(|name| text(&need["reason"]).starts_with(&format!("the credential `{name}` ")));
+        match items(&result["needs"]).iter().filter(moves_secret).find(|need| !is_typed(need)) {
             Some(need) => Err(forbidden(format!(
                 "The console does not do this: {}. Enter the secret again with this change, or use `tidegate apply`.",
                 text(&need["reason"])
