@@ -3,7 +3,7 @@
 mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
@@ -86,6 +86,11 @@ impl Visit {
 
     pub(crate) fn redirect(&self, to: &Link) -> Response {
         (StatusCode::SEE_OTHER, [(LOCATION, format!("{}{to}", self.app.config.url.origin()))]).into_response()
+    }
+
+    /// The last 30 days. Today is a range of its own, so that the totals of the days before it stay cached.
+    pub(crate) fn last_30_days(&self) -> [Range<u32>; 2] {
+        [self.today() - 29..self.today(), self.today()..self.today() + 1]
     }
 
     pub(crate) fn today(&self) -> u32 {

@@ -10,6 +10,7 @@ mod ranking;
 use serde::Serialize;
 
 pub(crate) use ranking::LEAST_REQUESTS;
+pub(crate) use ranking::exact;
 pub use ranking::{Growth, MarketTotals, Measure, Ranked, WINDOWS, Window, rank};
 
 /// Models that are ranked against each other.

@@ -171,7 +171,7 @@ impl Facets {
     }
 
     /// The same names with `(other)` in place of what clients have chosen: the application, and the values of request tags.
-    pub fn of_other_app(&self) -> Self {
+    pub fn without_client_names(&self) -> Self {
         let app = if self.app.is_empty() { Arc::clone(&self.app) } else { OTHER.into() };
         let tags = crate::tags::with_request_values(&self.tags, OTHER).map_or_else(|| Arc::clone(&self.tags), Into::into);
         Self { app, tags, ..self.clone() }
@@ -417,7 +417,7 @@ fn sum(all: impl Iterator<Item = UsageTotals>) -> UsageTotals {
 
 fn put(bucket: &mut Bucket, mut facets: Facets, totals: UsageTotals) {
     if bucket.len() >= MOST_ROWS && !bucket.contains_key(&facets) {
-        facets = facets.of_other_app();
+        facets = facets.without_client_names();
     }
     *bucket.entry(facets).or_default() += totals;
 }

@@ -136,7 +136,7 @@ fn growth(now: &MarketTotals, before: &MarketTotals, measure: Measure) -> Option
 }
 
 /// As a decimal in a string, because most parsers would round a JSON number.
-fn exact<S: Serializer>(money: &Money, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn exact<S: Serializer>(money: &Money, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(money)
 }
 

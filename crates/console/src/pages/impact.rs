@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use tidegate_admin::read::Detour;
 use tidegate_ledger::Money;
 
+use crate::market::exact;
 use crate::ui::format;
 
 #[derive(Debug, Serialize)]
@@ -21,10 +22,6 @@ pub(super) struct Impact {
     pub(super) cost: Money,
     /// The most edges that saw it in one minute.
     pub(super) edges: u32,
-}
-
-fn exact<S: Serializer>(amount: &Money, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(amount)
 }
 
 impl Impact {

@@ -108,7 +108,7 @@ async fn load(cx: &Context<'_>) -> Result<Setup> {
     let examples = offers.iter().filter(|offer| offer.configured).filter_map(|offer| offer.example_model.as_ref());
     let chat = catalog.models.values().filter(|model| model.market == Market::Chat).map(|model| &model.slug);
     let model = examples.chain(chat).find(|slug| catalog.snapshot.model(slug).is_some()).cloned();
-    let days = [cx.today() - 29..cx.today(), cx.today()..cx.today() + 1];
+    let days = cx.last_30_days();
     let used = cx.optional("Usage", cx.app.recorded.usage(&Slice::days(Filter::default(), &[]).without_probes(), &days).await);
     let has_response = used.iter().flatten().flat_map(|groups| groups.iter()).any(|group| group.totals.requests > group.totals.failed);
     Ok(Setup { providers, offers, has_key: has_key(cx), has_response, model })

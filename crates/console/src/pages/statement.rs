@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use maud::{Markup, html};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, UsageTotals, tags};
 
@@ -16,7 +16,7 @@ pub(super) use self::month::Month;
 use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::data::{Group, Groups, Slice};
-use crate::market::Growth;
+use crate::market::{Growth, exact};
 use crate::params::{Choice, choice};
 use crate::ui::{self, Paging, format};
 
@@ -49,10 +49,6 @@ struct Line {
     charged: Money,
     #[serde(rename = "charged_month_before_usd", serialize_with = "exact")]
     before: Money,
-}
-
-fn exact<S: Serializer>(amount: &Money, serializer: S) -> std::result::Result<S::Ok, S::Error> {
-    serializer.collect_str(amount)
 }
 
 /// What lines are told apart by.

@@ -22,6 +22,8 @@ pub(crate) struct Spender {
     spent: Money,
     /// How many more rounds look at them. A second one sees what other edges had yet to report.
     rounds: u8,
+    /// When a round last did, in Unix milliseconds.
+    checked_ms: u64,
 }
 
 /// The spend of one key or person in one hour.
@@ -53,23 +55,31 @@ impl Spenders {
         let mut all = self.0.lock();
         if all.len() < MOST_SPENDERS || all.contains_key(id) {
             let spent = all.get(id).filter(|known| known.hour == hour).map_or(charged, |known| known.spent + charged);
-            all.insert(Arc::clone(id), Spender { id: Arc::clone(id), caller: Arc::clone(caller), hour, spent, rounds: 2 });
+            let checked_ms = all.get(id).map_or(0, |known| known.checked_ms);
+            all.insert(Arc::clone(id), Spender { id: Arc::clone(id), caller: Arc::clone(caller), hour, spent, rounds: 2, checked_ms });
         }
     }
 
-    /// Those to look at now, the largest first. With up to 100 edges, one of them sees a hundredth of any spend.
+    /// Those to look at now: the ones that have waited longest, then the largest. With up to 100 edges, one of them sees a hundredth of any spend.
     pub(crate) fn due(&self, now_ms: u64) -> Vec<Spender> {
+        self.due_among(now_ms, |one| {
+            one.rule().is_some_and(|rule| one.spent.picodollars().saturating_mul(100) >= rule.minimum.picodollars())
+        })
+    }
+
+    fn due_among(&self, now_ms: u64, is_large: impl Fn(&Spender) -> bool) -> Vec<Spender> {
         let mut due = Vec::new();
         self.0.lock().retain(|_, spender| {
-            if spender.rounds > 0 {
-                spender.rounds -= 1;
-                due.push(spender.clone());
-            }
-            spender.rounds > 0 || spender.hour >= Period::hour_of(now_ms).number()
+            due.extend((spender.rounds > 0).then(|| spender.clone()));
+            spender.hour >= Period::hour_of(now_ms).number().saturating_sub(1)
         });
-        due.retain(|one| one.rule().is_some_and(|rule| one.spent.picodollars().saturating_mul(100) >= rule.minimum.picodollars()));
-        due.sort_unstable_by_key(|spender| std::cmp::Reverse(spender.spent));
+        let (mut due, small): (Vec<_>, Vec<_>) = due.into_iter().partition(is_large);
+        due.sort_unstable_by_key(|spender| (spender.checked_ms, std::cmp::Reverse(spender.spent)));
         due.truncate(MOST_IN_A_ROUND);
+        let mut all = self.0.lock();
+        for one in due.iter().chain(&small) {
+            all.get_mut(&one.id).into_iter().for_each(|known| (known.rounds, known.checked_ms) = (known.rounds.saturating_sub(1), now_ms));
+        }
         due
     }
 }
@@ -159,6 +169,24 @@ mod tests {
         let new_key = |today| find(&[("a", [today, 0, 0, 0, 0, 0, 0, 0])]).map(|(_, size)| size);
         assert_eq!([9, 10, 39, 40, 160].map(new_key), [None, Some(0), Some(0), Some(1), Some(2)]);
         assert!(find(&[("a", [30, 900, 1, 1, 1, 1, 1, 1])]).is_some(), "one bad day does not become usual");
+    }
+
+    #[test]
+    fn a_small_spender_gets_its_turn_beside_many_large_ones() {
+        use crate::active_config::auth::{Membership, Policy};
+        let policy = Policy::new(Default::default(), bytes::Bytes::new());
+        let caller = Arc::new(Caller::of_token("a", None, policy, Arc::new(Membership { organisation: None, workspace: None })));
+        let spenders = Spenders::default();
+        for number in 0..3 * MOST_IN_A_ROUND {
+            let (id, spent): (Arc<str>, _) = (number.to_string().into(), Money::from_picodollars(number as i128));
+            spenders
+                .0
+                .lock()
+                .insert(Arc::clone(&id), Spender { id, caller: Arc::clone(&caller), hour: 0, spent, rounds: 9, checked_ms: 0 });
+        }
+        let seen: std::collections::BTreeSet<_> =
+            (1..=3).flat_map(|now_ms| spenders.due_among(now_ms, |_| true)).map(|one| one.id).collect();
+        assert_eq!(seen.len(), 3 * MOST_IN_A_ROUND);
     }
 
     #[test]

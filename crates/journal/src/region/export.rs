@@ -322,7 +322,7 @@ impl Export {
             };
             push(keys.len().to_string().as_bytes());
             push(keep.to_string().as_bytes());
-            let (all, crowd) = (facets, facets.of_other_app());
+            let (all, crowd) = (facets, facets.without_client_names());
             for facets in [all, &crowd] {
                 push(row::prefix(facets).as_bytes());
                 push(&row::over(facets));
