@@ -213,8 +213,8 @@ async fn a_full_queue_loses_records_and_counts_them_while_quotas_stay_right() {
     let left = Money::parse_usd(&counted["limit_remaining"].to_string()).expect("an amount");
     assert_eq!(Money::from_picodollars(1_000_000_000 * 1_000_000) - left, paid, "the budget knows of every request: {counted}");
     // With room again the journal goes on, with what waited first.
-    std::fs::remove_file(ballast).expect("the ballast");
     let before = first.metric("tidegate_ledger_written_bytes_total", &[]);
+    std::fs::remove_file(ballast).expect("the ballast");
     first.until_metric("tidegate_ledger_written_bytes_total", &[], |bytes| bytes > before).await;
     served(&first, 5).await;
     let registry = first.edge.registry().clone();
