@@ -357,7 +357,11 @@ impl Relaying {
 
     /// The stream ended well: usage, cost, metadata and the end mark, at once with whatever is left.
     fn finish(&mut self) -> Step {
-        let Self { generation, reader, .. } = self;
+        let Self { generation, reader, body, .. } = self;
+        // The client's next turn may arrive before the last bytes of this body, and must find its replica free.
+        if let Some(body) = body {
+            body.release();
+        }
         let calls = reader.take_calls();
         generation.judge(reader.facts(), || calls.map(ResponseToolCalls::Gathered));
         let details = self.details();

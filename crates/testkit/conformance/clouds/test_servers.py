@@ -4,7 +4,10 @@ import json
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
 
 import pytest
 from network import Authority, Response
@@ -40,10 +43,22 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(json.dumps({"data": [{"id": name, "max_model_len": 40960} for name in self.server.models]}))
 
     def do_POST(self):
-        self.server.served.append(json.loads(self.rfile.read(int(self.headers["content-length"]))))
+        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        self.server.served.append(request)
+        if request.get("stream"):
+            return self.stream()
         self.server.may_respond.wait(30)
         choice = {"index": 0, "message": {"role": "assistant", "content": "ok"}, "finish_reason": "stop"}
         self.respond(json.dumps({"choices": [choice], "usage": {"prompt_tokens": 1000, "completion_tokens": 1000}}))
+
+    def stream(self):
+        """The body stays open after its last event until the replica may respond."""
+        self.send_response(200)
+        self.send_header("content-type", "text/event-stream")
+        self.end_headers()
+        chunk = {"choices": [{"index": 0, "delta": {"content": "ok"}, "finish_reason": "stop"}]}
+        self.wfile.write(f"data: {json.dumps(chunk)}\n\ndata: [DONE]\n\n".encode())
+        self.server.may_respond.wait(30)
 
     def respond(self, body):
         self.send_response(200)
@@ -113,6 +128,19 @@ def test_a_conversation_stays_on_its_replica_until_that_has_a_queue(world, servi
     home.waiting, readings = 2, home.readings
     until(lambda: home.readings > readings + 2)
     assert world.chat(MODEL, session_id="one").status == 200 and len(other.served) == 1
+
+
+def test_a_slot_is_free_when_the_client_has_the_end_of_its_stream(world, service):
+    edge = world.start({"gpu": {**GPU, "server": {"slots": 1}}})
+    for replica in service[:2]:
+        replica.may_respond.clear()
+    body = json.dumps({"model": MODEL, "messages": [{"role": "user", "content": "Hi"}], "session_id": "one", "stream": True})
+    with ExitStack() as connections:
+        for _ in range(6):
+            connection = connections.enter_context(closing(HTTPConnection(urlsplit(edge.url).netloc)))
+            connection.request("POST", "/v1/chat/completions", body, edge.headers)
+            assert b"data: [DONE]\n" in connection.getresponse()
+    assert sorted(len(replica.served) for replica in service[:2]) == [0, 6]
 
 
 @pytest.mark.parametrize(("model", "overflow"), [(MODEL, 429), (CLAUDE, 200)])

@@ -51,4 +51,4 @@ def test_tokens_are_counted_by_the_server(servers):
 def test_a_conversation_stays_with_the_replica_that_has_its_prompt(servers):
     with llama.serving("chat") as second, replicas.balancing([servers["chat"], second]) as edge:
         turns = replicas.converse(lambda: (edge.url, edge.headers), conversations=1, turns=4, sentences=3)
-    assert all(later.cached >= earlier.prompt - 1 for earlier, later in itertools.pairwise(turns))
+    assert all(later.cached >= earlier.prompt - 1 for earlier, later in itertools.pairwise(turns)), turns

@@ -38,6 +38,11 @@ impl ResponseBody {
         self.1 = Some(Box::new(lease));
     }
 
+    /// Frees the replica's slot before the body ends: the server has stopped generating.
+    pub(crate) fn release(&mut self) {
+        self.1 = None;
+    }
+
     /// A chunk may be about to come: see [`tidegate_wire::prefetch`].
     pub(crate) fn prefetch(&self) {
         if let Kind::Http1 { body, .. } = &self.0 {
@@ -76,7 +81,7 @@ impl ResponseBody {
     }
 
     fn end(&mut self, well: bool) {
-        self.1 = None;
+        self.release();
         if let Kind::Http1 { body, pool_return } = std::mem::replace(&mut self.0, Kind::Ended)
             && well
             && let Some(connection) = body.into_connection()
