@@ -109,7 +109,8 @@ async fn a_long_scan_lets_other_requests_pass_and_stops_when_its_client_leaves()
         let (left_at, mut latest) = (ticks(&edge), 0);
         poll.reset();
         while std::mem::replace(&mut latest, ticks(&edge)) != latest {
-            assert!(latest < left_at + 150, "the scan goes on");
+            // Parsing the body cannot be stopped, and takes about 250 ticks in a debug build. The whole scan takes about 2,800.
+            assert!(latest < left_at + 1_000, "the scan goes on");
             poll.tick().await;
         }
         assert_eq!(sim.stats().requests, served);
