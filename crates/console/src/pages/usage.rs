@@ -65,8 +65,7 @@ const RANGES: [Choice<u32>; 5] =
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let (by, days, filter) = (cx.query.choice("by", &BY)?.unwrap_or(BY[0]), days(cx)?, filter(cx)?);
     let periods = periods(&days, by.value.is_none());
-    let used = cx.data.usage(&Slice::days(filter.clone(), by.value.as_slice()), &periods).await?;
-    let cached = response_cache(cx, filter, &days).await?;
+    let (used, cached) = load(cx, filter, by.value, &periods).await?;
     let mut rows = if by.value.is_some() { by_name(&used) } else { by_day(&periods, &used) };
     let mut charged_usd = match by.value {
         Some(_) => {
@@ -110,13 +109,21 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// It counts as a provider.
-async fn response_cache(cx: &Context<'_>, filter: Filter, days: &Range<u32>) -> Result<UsageTotals> {
-    // The days before today stay cached.
-    let today = cx.today().clamp(days.start, days.end);
-    let ranges: Vec<_> = [days.start..today, today..days.end].into_iter().filter(|range| !range.is_empty()).collect();
-    let used = cx.data.usage(&Slice::days(filter, &[Facet::Provider]), &ranges).await?;
-    Ok(breakdown::sum(used.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[0] == *RESPONSE_CACHE)))
+/// The usage of each period with `by` as its first name, and the total of the response cache, which counts as a provider.
+async fn load(cx: &Context<'_>, filter: Filter, by: Option<Facet>, periods: &[Range<u32>]) -> Result<(Vec<Groups>, UsageTotals)> {
+    let read = async |facets: &[Facet]| cx.data.usage(&Slice::days(filter.clone(), facets), periods).await;
+    let of_cache = |used: &[Groups], provider: usize| {
+        breakdown::sum(used.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[provider] == *RESPONSE_CACHE))
+    };
+    // One pass gives both, except where each of many names uses every provider.
+    let facets = match by {
+        None | Some(Facet::Provider) => vec![Facet::Provider],
+        Some(few @ (Facet::Model | Facet::Region | Facet::Organisation)) => vec![few, Facet::Provider],
+        Some(many) => return Ok((read(&[many]).await?, of_cache(&read(&[Facet::Provider]).await?, 0))),
+    };
+    let used = read(&facets).await?;
+    let cached = of_cache(&used, facets.len() - 1);
+    Ok((used, cached))
 }
 
 fn months(cx: &Context<'_>, shown: &Range<u32>) -> Markup {
