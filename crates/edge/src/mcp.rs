@@ -8,6 +8,8 @@
 //! | `single`, `combined` | the two addresses |
 //! | `outgoing` | admits a client's message, by the sequence that model requests pass too |
 //! | `relay` | passes one message to a server, and its responses back |
+//! | `server_requests` | what a server asks the client during a call, on its own stream |
+//! | `protected_resource` | where a client signs in |
 //! | `link`, `tools` | the gateway as a client: handshakes and tool lists |
 //! | `attempt`, `guard`, `access` | health, limits and records; guardrails; allow-lists |
 //! | `upstream` | HTTP and server-sent events from a server |
@@ -23,13 +25,14 @@ mod failure;
 mod guard;
 mod link;
 mod outgoing;
+pub(crate) mod protected_resource;
 mod relay;
 mod seal;
+mod server_requests;
 mod single;
 mod tools;
 mod upstream;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, WWW_AUTHENTICATE};
@@ -40,7 +43,6 @@ use tidegate_wire::{Api, ErrorType};
 
 use self::client::Client;
 use self::failure::{Failure, Result};
-use crate::active_config::state::RoutingState;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::net::offload::offload_if_large;
@@ -60,7 +62,7 @@ pub(crate) async fn respond(
 ) -> Result<Reply, EdgeError> {
     let shared = &worker.shared;
     let state = shared.state.load_full();
-    let host = request.head.fields.text("host").map(str::to_owned);
+    let challenge = protected_resource::challenge(&state, connection, &request.head);
     let (mut client, mut id) = (None, None);
     let served = Box::pin(serve(worker, connection, &arrived, request, (&mut client, &mut id))).await;
     if !client.as_ref().is_some_and(|client| client.has_record()) {
@@ -77,7 +79,7 @@ pub(crate) async fn respond(
     }
     let mut reply = served.unwrap_or_else(|failure| failure.to_reply(id.as_ref()));
     if reply.status == StatusCode::UNAUTHORIZED {
-        reply.headers.insert(WWW_AUTHENTICATE, challenge(&state, host.as_deref()));
+        reply.headers.insert(WWW_AUTHENTICATE, challenge);
     }
     Ok(reply.with_id(&arrived.id))
 }
@@ -137,15 +139,7 @@ async fn serve(
 
 /// Protects against DNS rebinding where no key does.
 fn is_loopback(origin: &[u8]) -> bool {
-    let is_own = |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    Uri::try_from(origin).is_ok_and(|origin| origin.host().is_some_and(is_own))
-}
-
-/// Tells a client where to sign in, if an issuer has a `login` (RFC 9728).
-fn challenge(state: &RoutingState, host: Option<&str>) -> HeaderValue {
-    let host = host.filter(|host| !host.contains(['"', '\\']) && state.config.issuers.iter().any(|issuer| issuer.login.is_some()));
-    let located = host.map(|host| format!("Bearer resource_metadata=\"https://{host}/.well-known/oauth-protected-resource\""));
-    located.and_then(|text| text.try_into().ok()).unwrap_or(HeaderValue::from_static("Bearer"))
+    Uri::try_from(origin).is_ok_and(|origin| origin.host().is_some_and(protected_resource::is_loopback))
 }
 
 fn preflight(head: &Head) -> Reply {

@@ -133,7 +133,7 @@ impl SimulatedEdge {
     pub fn decide(&self, key: &str, model: &str) -> Decision {
         let bearer = format!("Bearer {key}");
         let fields = Fields::of([("authorization", bearer.as_bytes())]);
-        let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)) };
+        let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)), is_tls: false };
         let now = Timestamp(self.shared.clock.micros());
         match authenticate_for_models(&self.shared, &connection, &fields, now) {
             Ok(_) => {}

@@ -39,6 +39,7 @@ use crate::config::Limits;
 use crate::context::Arrived;
 use crate::error::EdgeError;
 use crate::mcp;
+use crate::mcp::protected_resource::METADATA_PATH;
 use crate::net::draining::Draining;
 use crate::net::reply::{Content, Reply};
 use crate::net::request::ConnectionInfo;
@@ -153,7 +154,7 @@ async fn respond(worker: &Arc<Worker>, connection: &ConnectionInfo, mut arrived:
         return Box::pin(mcp::respond(worker, connection, Arrived { api: Api::Mcp, ..arrived }, request)).await;
     }
     let Some(below) = below else {
-        let reply = root(shared, &request.head)?;
+        let reply = root(shared, connection, &request.head)?;
         account(shared, &arrived.id, arrived.created_ms, reply.status.as_u16(), "");
         return Ok(reply);
     };
@@ -236,11 +237,16 @@ fn note(shared: &Shared, api: Option<Api>, id: &str, created_ms: u64, end: (u16,
 }
 
 /// Serves a path outside the versioned prefixes.
-fn root(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
+fn root(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Reply, EdgeError> {
     let (method, path, allowed) = (&head.method, head.path(), "GET, HEAD, OPTIONS");
-    let route = ROOT_ROUTES.iter().find(|route| route.path == path).ok_or_else(|| no_route(method, path))?;
+    // The metadata of `/mcp/` is asked for with the final slash.
+    let plain = if path.starts_with(METADATA_PATH) { path.trim_end_matches('/') } else { path };
+    let route = ROOT_ROUTES
+        .iter()
+        .find(|route| route.path == plain || matched(route.path, plain).is_some())
+        .ok_or_else(|| no_route(method, path))?;
     match *method {
-        Method::GET | Method::HEAD => (route.serve)(shared, head),
+        Method::GET | Method::HEAD => (route.serve)(shared, connection, head),
         Method::OPTIONS => Ok(preflight(allowed, &head.fields)),
         _ => Err(EdgeError::MethodNotAllowed { allowed }),
     }

@@ -13,12 +13,12 @@ use tidegate_wire::ErrorType;
 use super::attempt::{Attempt, Responded, plan};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
-use super::link::{Link, Session};
+use super::link::{Link, Opened, Session};
 use super::outgoing::{Cleared, clear};
 use super::relay::{Mode, Relay, SERVER_REQUEST};
-use super::seal;
 use super::tools::{self, Known, SEPARATOR};
 use super::upstream::{self, PROTOCOL_TIMEOUT, within};
+use super::{seal, server_requests};
 use crate::error::EdgeError;
 use crate::net::reply::{Content, Reply};
 use crate::pipeline::admit::Permit;
@@ -57,7 +57,7 @@ pub(super) async fn serve(client: &Arc<Client>, message: Option<Message>) -> Res
         (CALL, _) => return Box::pin(call(client, message, session.as_ref(), is_stateless)).await,
         ("initialize", false) => return initialize(client, &message).await,
         ("ping", false) => Object::default(),
-        ("server/discover", true) => Object::of(&json!({ "supportedVersions": [STATELESS], "capabilities": { "tools": {} } })),
+        ("server/discover", true) => discover(client).await,
         (LIST, _) => list(client, &message, session.as_ref(), is_stateless).await?,
         (method, _) => {
             let text = format!("`/mcp` serves tools, and has no method `{method:.64}`. `/mcp/NAME` serves all that one server offers.");
@@ -95,9 +95,10 @@ async fn initialize(client: &Arc<Client>, message: &Message) -> Result<Reply> {
         return Err(Failure::invalid(INVALID_PARAMS, format!("`capabilities` has more than {MAX_CAPABILITIES} bytes.")));
     }
     let (mut session, servers) = (Session { id: client.id.to_string(), capabilities, links: Vec::new() }, client.servers());
-    let links = join_all(servers.iter().map(|server| observed(client, server, Link::open(client, server, Some(&session))))).await;
-    let mut room = MAX_SEALED;
-    for (server, link) in servers.iter().zip(links).filter_map(|(server, link)| Some((server, link.ok()?))) {
+    let opened = join_all(servers.iter().map(|server| observed(client, server, Link::open(client, server, Some(&session))))).await;
+    let (mut room, mut all_instructions) = (MAX_SEALED, Vec::new());
+    for (server, Opened { link, instructions }) in servers.iter().zip(opened).filter_map(|(server, opened)| Some((server, opened.ok()?))) {
+        all_instructions.push((server, instructions));
         let entry = (Link::owner(client, server), link);
         match room.checked_sub(json!(entry).to_string().len()) {
             Some(left) => {
@@ -109,12 +110,31 @@ async fn initialize(client: &Arc<Client>, message: &Message) -> Result<Reply> {
     }
     let asked = message.param::<String>("protocolVersion").filter(|version| WITH_SESSIONS.contains(&version.as_str()));
     let version = asked.as_deref().unwrap_or(WITH_SESSIONS[0]);
-    let result = Object::of(&json!({ "protocolVersion": version, "capabilities": { "tools": {} }, "serverInfo": implementation() }));
+    let mut result = Object::of(&json!({ "protocolVersion": version, "capabilities": { "tools": {} }, "serverInfo": implementation() }));
+    add_instructions(&mut result, all_instructions);
     let mut reply = Reply::json(message::response(message.id.as_ref(), &result));
     if let Ok(sealed) = HeaderValue::try_from(seal::seal(client, PURPOSE, &session)?) {
         reply.headers.insert(SESSION, sealed);
     }
     Ok(reply)
+}
+
+async fn discover(client: &Arc<Client>) -> Object {
+    let servers = client.servers();
+    let all = join_all(servers.iter().map(|server| observed(client, server, Link::instructions(client, server)))).await;
+    let mut result = Object::of(&json!({ "supportedVersions": [STATELESS], "capabilities": { "tools": {} } }));
+    add_instructions(&mut result, servers.iter().zip(all).filter_map(|(server, text)| Some((server, text.ok()?))).collect());
+    result
+}
+
+/// Joins the servers' instructions. Each calls its tools by their own names, so its heading gives the prefix.
+fn add_instructions(result: &mut Object, all: Vec<(&Server, String)>) {
+    let section =
+        |(server, text): (&Server, String)| format!("## {0}: the tools whose names begin with `{0}{SEPARATOR}`\n\n{text}", server.name());
+    let sections: Vec<String> = all.into_iter().filter(|(_, text)| !text.is_empty()).map(section).collect();
+    if !sections.is_empty() {
+        result.set("instructions", sections.join("\n\n"));
+    }
 }
 
 /// The tools of all servers that respond. The others are named; if none responds, that is an error and not an empty list.
@@ -194,8 +214,14 @@ async fn call(client: &Arc<Client>, mut message: Message, session: Option<&Sessi
         // The clients of one key share the server's session, and each counts its IDs from 0.
         message.id = Some((*client.id).into());
     }
+    // Servers also ask clients that lack the capability, and wait for their error.
+    let can_be_asked = link.has_session() && session.is_some();
+    let requests = if can_be_asked { Some(server_requests::listen(client, &server, &link).await) } else { None };
     let mode = Mode::Linked { link, has_session: session.is_some(), is_stateless };
     let mut relay = Relay { client: Arc::clone(client), server, permit, attempt, guard, awaited, timeout: client.timeout, mode };
+    if let Some(requests) = requests {
+        return Ok(relay.call_with(requests, headers, message));
+    }
     let response = relay.send(Method::POST, headers, Some(&message)).await?;
     if response.status.is_client_error() && matches!(&relay.mode, Mode::Linked { link, .. } if !link.has_session()) {
         // The server may speak another version by now.

@@ -1,17 +1,18 @@
 //! The gateway as the client of a server: finds the version that the server speaks, and keeps a session where that version has one.
 
+use std::fmt;
 use std::time::Duration;
 
-use http::Method;
+use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
-use serde_json::{Number, Value, json};
+use serde_json::json;
 use tidegate_routing::AttemptEnd;
 
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::{self, Body, Headers, Response};
 use crate::pipeline::admit::Permit;
-use crate::storage::Name;
+use crate::storage::{Kind, Name, Owner};
 use tidegate_wire::mcp::message::{
     META_CAPABILITIES, META_VERSION, METHOD_NOT_FOUND, Message, Object, SESSION, STATELESS, VERSION, WITH_SESSIONS, implementation,
 };
@@ -31,21 +32,62 @@ pub(super) struct Session {
     pub(super) links: Vec<(String, Link)>,
 }
 
+/// The result of a handshake.
+pub(super) struct Opened {
+    pub(super) link: Link,
+    /// What the server tells models about its tools; may be empty.
+    pub(super) instructions: String,
+}
+
+/// A server's response that is no result.
+pub(super) struct Refusal {
+    status: StatusCode,
+    code: Option<i32>,
+}
+
 impl Link {
     /// A link that works. A session is tested with a ping first, so that a call never has to be sent again.
     ///
     /// Links that a session ID does not hold are in the storage: those of stateless clients, and those made after the handshake.
     pub(super) async fn to(client: &Client, server: &Server, session: Option<&Session>) -> Result<Self> {
         if let Some(link) = Self::known(client, server, session).await {
-            if !link.has_session() || link.ask(client, server, "ping", Object::default()).await?.is_ok() {
+            if !link.has_session() || link.is_alive(client, server).await? {
                 return Ok(link);
             }
             client.shared().metrics.policy("mcp_session", server.name(), "renewed");
             client.note(format!("the MCP server {} has lost its session: a new one was opened", server.name()));
         }
-        let link = Self::open(client, server, session).await?;
+        let Opened { link, .. } = Self::open(client, server, session).await?;
         link.store(client, server, session).await;
         Ok(link)
+    }
+
+    /// Servers without `ping` respond to it in many ways. None of those says that the session is lost.
+    async fn is_alive(&self, client: &Client, server: &Server) -> Result<bool> {
+        match self.ask(client, server, "ping", Object::default()).await {
+            Ok(Ok(_)) => Ok(true),
+            Ok(Err(refusal)) => Ok(refusal.is_unknown_method() || (refusal.code.is_none() && refusal.status.is_success())),
+            Err(failure) if matches!(failure.end, Some(AttemptEnd::Server(_))) => Ok(true),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// A server's instructions for a stateless client. They come only with a handshake, so they are stored for a while.
+    pub(super) async fn instructions(client: &Client, server: &Server) -> Result<String> {
+        let name = client.derive(&["instructions 1", server.name(), server.url()]);
+        if let Ok(Some(stored)) = client.shared().storage.get(&name).await {
+            return Ok(String::from_utf8_lossy(&stored).into_owned());
+        }
+        let Opened { link, instructions } = Self::open(client, server, None).await?;
+        if Self::known(client, server, None).await.is_none() {
+            link.store(client, server, None).await;
+        } else if link.has_session() {
+            // The known session has the clients' state. If this one is not ended, it expires.
+            let _ = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::DELETE, link.headers(), None).await;
+        }
+        // Without the storage, the next client asks the server again.
+        let _ = client.shared().store(&name, storage_owner(client), instructions.clone().into(), INSTRUCTIONS_KEPT_FOR).await;
+        Ok(instructions)
     }
 
     pub(super) async fn known(client: &Client, server: &Server, session: Option<&Session>) -> Option<Self> {
@@ -56,7 +98,7 @@ impl Link {
     }
 
     /// Tries the client's own kind of protocol first, because only then can the server ask the client for input.
-    pub(super) async fn open(client: &Client, server: &Server, session: Option<&Session>) -> Result<Self> {
+    pub(super) async fn open(client: &Client, server: &Server, session: Option<&Session>) -> Result<Opened> {
         if session.is_none()
             && let Some(link) = Self::discover(client, server).await?
         {
@@ -72,12 +114,7 @@ impl Link {
 
     pub(super) async fn store(&self, client: &Client, server: &Server, session: Option<&Session>) {
         let json = serde_json::to_vec(self).unwrap_or_default();
-        let owner = client.shared().storage.owner(
-            crate::storage::Kind::McpSession,
-            client.account.workspace.as_deref(),
-            client.caller.counted_as(),
-        );
-        if let Err(error) = client.shared().store(&name(client, server, session), owner, json.into(), KEPT_FOR).await {
+        if let Err(error) = client.shared().store(&name(client, server, session), storage_owner(client), json.into(), KEPT_FOR).await {
             tracing::warn!(%error, server = server.name(), "cannot store an MCP session: the next request opens another one");
         }
     }
@@ -117,8 +154,8 @@ impl Link {
         }
     }
 
-    /// A request of the gateway's own. The inner error describes the server's refusal.
-    pub(super) async fn ask(&self, client: &Client, server: &Server, method: &str, mut params: Object) -> Result<Result<Object, String>> {
+    /// A request of the gateway's own.
+    pub(super) async fn ask(&self, client: &Client, server: &Server, method: &str, mut params: Object) -> Result<Result<Object, Refusal>> {
         self.address(&mut params, &Object::default());
         let message = Message::new(method, Some(&format!("{}-{}", client.id, fastrand::u32(..))), params);
         let response = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, self.headers(), Some(&message)).await?;
@@ -135,37 +172,38 @@ impl Link {
         upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, self.headers(), Some(&response)).await.map(drop)
     }
 
-    async fn discover(client: &Client, server: &Server) -> Result<Option<Self>> {
+    async fn discover(client: &Client, server: &Server) -> Result<Option<Opened>> {
         let link = Self(STATELESS.to_owned(), None);
         let result = match link.ask(client, server, "server/discover", Object::default()).await {
             // Some older servers fail on a method that they do not know.
             Err(failure) if matches!(failure.end, Some(AttemptEnd::Server(_))) => return Ok(None),
             result => result?.unwrap_or_default(),
         };
-        Ok(result.get::<Vec<String>>("supportedVersions").unwrap_or_default().contains(&link.0).then_some(link))
+        Ok(result.get::<Vec<String>>("supportedVersions").unwrap_or_default().contains(&link.0).then(|| Opened::of(link, &result)))
     }
 
-    async fn initialize(client: &Client, server: &Server, session: Option<&Session>) -> Result<Result<Self, String>> {
+    async fn initialize(client: &Client, server: &Server, session: Option<&Session>) -> Result<Result<Opened, String>> {
         let mut params = Object::of(&json!({ "protocolVersion": WITH_SESSIONS[0], "clientInfo": implementation() }));
         params.set("capabilities", session.map(|session| session.capabilities.clone()).unwrap_or_default());
         let message = Message::new("initialize", Some(&client.id), params);
         let response = upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, Headers::new(), Some(&message)).await?;
         let mut link = Self(WITH_SESSIONS[0].to_owned(), response.session.clone());
-        link.0 = match link.result(client, server, response).await? {
-            Ok(result) => result.get("protocolVersion").unwrap_or_default(),
-            Err(refusal) => return Ok(Err(refusal)),
+        let result = match link.result(client, server, response).await? {
+            Ok(result) => result,
+            Err(refusal) => return Ok(Err(refusal.to_string())),
         };
+        link.0 = result.get("protocolVersion").unwrap_or_default();
         if !WITH_SESSIONS.contains(&link.0.as_str()) {
             return Ok(Err(format!("the unknown version `{:.20}`", link.0)));
         }
         let initialized = Message::new("notifications/initialized", None, Object::default());
         upstream::send(client, server, Permit::WITHOUT_CLIENT_DATA, Method::POST, link.headers(), Some(&initialized)).await?;
-        Ok(Ok(link))
+        Ok(Ok(Opened::of(link, &result)))
     }
 
-    async fn result(&self, client: &Client, server: &Server, response: Response) -> Result<Result<Object, String>> {
+    async fn result(&self, client: &Client, server: &Server, response: Response) -> Result<Result<Object, Refusal>> {
         let message = match response.body {
-            Body::Other => return Ok(Err(format!("{} and no JSON-RPC message", response.status))),
+            Body::Other => return Ok(Err(Refusal { status: response.status, code: None })),
             Body::Message(message) => message,
             Body::Events(mut events) => loop {
                 match events.next().await?.ok_or_else(|| upstream::broke_off(server))?.1 {
@@ -179,9 +217,34 @@ impl Link {
                 }
             },
         };
-        let code = message.object("error").get::<Number>("code").map_or(Value::Null, Value::Number);
-        Ok(message.get("result").ok_or_else(|| format!("{} and the JSON-RPC error {code}", response.status)))
+        Ok(message.get("result").ok_or_else(|| Refusal { status: response.status, code: message.object("error").get("code") }))
     }
+}
+
+impl Opened {
+    fn of(link: Link, handshake: &Object) -> Self {
+        let instructions = handshake.get::<String>("instructions").unwrap_or_default();
+        Self { link, instructions: format!("{:.MAX_INSTRUCTIONS$}", instructions.trim()) }
+    }
+}
+
+impl Refusal {
+    pub(super) fn is_unknown_method(&self) -> bool {
+        self.code == Some(METHOD_NOT_FOUND)
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.code {
+            Some(code) => write!(formatter, "{} and the JSON-RPC error {code}", self.status),
+            None => write!(formatter, "{} and no JSON-RPC message", self.status),
+        }
+    }
+}
+
+fn storage_owner(client: &Client) -> Owner {
+    client.shared().storage.owner(Kind::McpSession, client.account.workspace.as_deref(), client.caller.counted_as())
 }
 
 fn name(client: &Client, server: &Server, session: Option<&Session>) -> Name {
@@ -190,5 +253,8 @@ fn name(client: &Client, server: &Server, session: Option<&Session>) -> Name {
 
 /// Longer than an agent's working day.
 const KEPT_FOR: Duration = Duration::from_secs(86_400);
+const INSTRUCTIONS_KEPT_FOR: Duration = Duration::from_secs(3_600);
+/// Characters per server.
+const MAX_INSTRUCTIONS: usize = 8_000;
 /// Servers end a stream right after its response.
 const STREAM_END: Duration = Duration::from_millis(20);

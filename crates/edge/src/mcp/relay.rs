@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use http::{Method, StatusCode};
 use serde_json::Value;
@@ -17,6 +18,7 @@ use super::failure::{Failure, Result};
 use super::guard::MessageGuard;
 use super::link::Link;
 use super::seal;
+use super::server_requests::ServerRequests;
 use super::tools::Known;
 use super::upstream::{self, Body, Events, Headers, Response};
 use crate::net::body::EdgeBody;
@@ -56,7 +58,8 @@ pub(super) enum Mode {
 /// A stream in progress.
 struct Streaming {
     relay: Relay,
-    events: Box<Events>,
+    source: Source,
+    server_requests: ServerRequests,
     /// Where the server can go on after it has closed the stream, and how long to wait for that.
     last_id: Option<String>,
     retry: Duration,
@@ -64,7 +67,51 @@ struct Streaming {
     has_ended: bool,
 }
 
+/// Where the server's messages about a request come from.
+enum Source {
+    /// The head of the response has not arrived.
+    Pending(BoxFuture<'static, Result<Response>>),
+    Events(Box<Events>),
+}
+
+impl Source {
+    /// Dropping the future loses nothing.
+    async fn next(&mut self, server: &Server) -> Result<Option<(Event, Option<Object>)>> {
+        loop {
+            let Response { status, body, .. } = match self {
+                Self::Events(events) => return events.next().await,
+                Self::Pending(response) => response.await?,
+            };
+            match body {
+                Body::Events(events) => *self = Self::Events(events),
+                Body::Message(message) => return Ok(Some((Event::default(), Some(message)))),
+                Body::Other => return Err(upstream::not_mcp(server, status)),
+            }
+        }
+    }
+}
+
 impl Relay {
+    /// Sends a call and streams its response, together with what the server asks in the meantime.
+    pub(super) fn call_with(self, server_requests: ServerRequests, mut headers: Headers, message: Message) -> Reply {
+        headers.extend(self.attempt.trace(&self.server));
+        let (client, server, permit) = (Arc::clone(&self.client), self.server.clone(), self.permit);
+        let response = Box::pin(async move { upstream::send(&client, &server, permit, Method::POST, headers, Some(&message)).await });
+        self.stream(StatusCode::OK, Source::Pending(response), server_requests)
+    }
+
+    fn stream(mut self, status: StatusCode, source: Source, server_requests: ServerRequests) -> Reply {
+        // The first chunk sends the head, which a client waits for.
+        let opening = matches!(self.mode, Mode::Listening).then_some(Bytes::from_static(KEEP_ALIVE));
+        if opening.is_some() {
+            self.attempt.end(Ok(Responded::Result));
+        }
+        let streaming =
+            Streaming { relay: self, source, server_requests, last_id: None, retry: MIN_RETRY, revocations_seen: 0, has_ended: false };
+        let chunks = stream::unfold(Box::new(streaming), |mut streaming| async { Some((streaming.next().await?, streaming)) });
+        Reply { body: EdgeBody::of_chunks(stream::iter(opening).chain(chunks)), ..Reply::whole(status, Content::Events, "") }
+    }
+
     /// A failure ends the attempt.
     pub(super) async fn send(&mut self, method: Method, mut headers: Headers, message: Option<&Message>) -> Result<Response> {
         headers.extend(self.attempt.trace(&self.server));
@@ -76,16 +123,7 @@ impl Relay {
     pub(super) async fn reply(mut self, Response { status, body, .. }: Response) -> Result<Reply> {
         let is_linked = matches!(self.mode, Mode::Linked { .. });
         match body {
-            Body::Events(events) => {
-                // The first chunk sends the head, which a client waits for.
-                let opening = matches!(self.mode, Mode::Listening).then_some(Bytes::from_static(KEEP_ALIVE));
-                if opening.is_some() {
-                    self.attempt.end(Ok(Responded::Result));
-                }
-                let streaming = Streaming { relay: self, events, last_id: None, retry: MIN_RETRY, revocations_seen: 0, has_ended: false };
-                let chunks = stream::unfold(Box::new(streaming), |mut streaming| async { Some((streaming.next().await?, streaming)) });
-                Ok(Reply { body: EdgeBody::of_chunks(stream::iter(opening).chain(chunks)), ..Reply::whole(status, Content::Events, "") })
-            }
+            Body::Events(events) => Ok(self.stream(status, Source::Events(events), stream::pending().boxed())),
             Body::Message(mut message) => {
                 self.edit(&mut message).await.inspect_err(|failure| self.attempt.end(Err(failure)))?;
                 // At `/mcp`, a 404 would end the client's session with all servers.
@@ -214,8 +252,14 @@ impl Streaming {
                 return if is_listening { Ok(None) } else { Err(upstream::timed_out(&client, &self.relay.server, self.relay.timeout)) };
             }
             let event = {
-                // Dropping this is safe: `Events::next` keeps what it has read.
-                let event = pin!(tokio::time::timeout(left.min(shared.config.limits.keep_alive_comment), self.events.next()));
+                // Dropping this is safe: both sides keep what they have read.
+                let next = async {
+                    tokio::select! {
+                        event = self.source.next(&self.relay.server) => event,
+                        request = self.server_requests.next() => Ok(Some((Event::default(), request))),
+                    }
+                };
+                let event = pin!(tokio::time::timeout(left.min(shared.config.limits.keep_alive_comment), next));
                 if is_listening { client.worker.draining.or(event).await } else { Some(event.await) }
             };
             if shared.revoked_keys.includes(|| &client.caller.public_id, &mut self.revocations_seen) {
@@ -271,7 +315,7 @@ impl Streaming {
         let Body::Events(events) = upstream::within(client, server, *timeout, resuming).await?.body else {
             return Err(upstream::broke_off(server));
         };
-        self.events = events;
+        self.source = Source::Events(events);
         Ok(true)
     }
 }

@@ -16,7 +16,7 @@ use super::failure::{Failure, Result};
 use super::link::Link;
 use super::upstream::Headers;
 use crate::storage::Name;
-use tidegate_wire::mcp::message::{INVALID_PARAMS, LIST, METHOD_NOT_FOUND, Object, PARAM, encode_header};
+use tidegate_wire::mcp::message::{INVALID_PARAMS, LIST, Object, PARAM, encode_header};
 
 /// The tools that a server has listed, by name. Edges that share a storage share this.
 #[derive(Default, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ pub(super) async fn fetch(client: &Client, server: &Server, link: &Link) -> Resu
         let page = match page {
             Ok(page) => page,
             // It has only resources or prompts.
-            Err(refusal) if refusal.ends_with(&METHOD_NOT_FOUND.to_string()) => return Ok(tools),
+            Err(refusal) if refusal.is_unknown_method() => return Ok(tools),
             Err(refusal) => return Err(failed(format!("refuses to list its tools, with {refusal}"))),
         };
         tools.extend(page.get::<Vec<Object>>("tools").ok_or_else(|| failed("sent a list without `tools`".to_owned()))?);

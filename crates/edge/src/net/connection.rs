@@ -1,7 +1,6 @@
 //! One downstream connection: TLS, then HTTP/1.1 or HTTP/2, until it ends.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +30,7 @@ pub(crate) async fn serve_plain(service: &Arc<impl Service>, arrival: Arrival) {
     let Ok(stream) = TcpStream::from_std(stream) else { return };
     // A drain does not wait for a caller who has not sent anything yet; nothing has been taken from the socket then.
     let Some(version) = service.draining().or(pin!(spoken(&stream, service.limits().idle))).await else { return };
-    speak(service, stream, peer, version).await;
+    speak(service, stream, ConnectionInfo { peer, is_tls: false }, version).await;
 }
 
 /// Like [`serve_plain`], after a handshake.
@@ -56,7 +55,7 @@ pub(crate) async fn serve_tls(service: &Arc<impl Service>, arrival: Arrival, tls
     let resumed = session.handshake_kind() == Some(rustls::HandshakeKind::Resumed);
     service.count_handshake(&listener.name, if resumed { "resumed" } else { "full" });
     let version = if session.alpn_protocol() == Some(b"h2") { Version::Http2 } else { Version::Http1 };
-    speak(service, stream, peer, version).await;
+    speak(service, stream, ConnectionInfo { peer, is_tls: true }, version).await;
 }
 
 enum Version {
@@ -71,11 +70,10 @@ async fn spoken(stream: &TcpStream, timeout: Duration) -> Version {
     if matches!(peeked, Ok(Ok(3))) && &first == b"PRI" { Version::Http2 } else { Version::Http1 }
 }
 
-async fn speak<S>(service: &Arc<impl Service>, stream: S, peer: SocketAddr, version: Version)
+async fn speak<S>(service: &Arc<impl Service>, stream: S, info: ConnectionInfo, version: Version)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let info = ConnectionInfo { peer };
     match version {
         Version::Http1 => http1::serve(service, stream, &info).await,
         // Boxed: a task is as large as its largest branch, and where there are many connections, most speak HTTP/1.1.
@@ -125,9 +123,12 @@ where
 fn request_of(request: http::Request<Incoming>) -> Result<Request, Unreadable> {
     let (parts, body) = request.into_parts();
     let fields = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-    let head = Head::of(parts.method, parts.uri.path(), parts.uri.query().unwrap_or_default(), fields);
+    let mut head = Head::of(parts.method, parts.uri.path(), parts.uri.query().unwrap_or_default(), fields);
     let authority = parts.uri.authority().map_or(Authority::Optional, |authority| Authority::Named(authority.as_str()));
     check(&head.fields, authority)?;
+    if let Some(authority) = parts.uri.authority().filter(|_| !parts.headers.contains_key(http::header::HOST)) {
+        head.fields.push("host", authority.as_str().as_bytes());
+    }
     Ok(Request { head: Box::new(head), body: RequestBody::Http2(body) })
 }
 

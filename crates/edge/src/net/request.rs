@@ -13,6 +13,7 @@ use crate::net::http1::Upload;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ConnectionInfo {
     pub(crate) peer: SocketAddr,
+    pub(crate) is_tls: bool,
 }
 
 /// Head and body.

@@ -65,7 +65,7 @@ impl Fixture {
     async fn read(&self, body: &Value) -> ModelRequest<'_> {
         let (worker, bearer) = (self.edge.worker().unwrap(), format!("Bearer {KEY}"));
         let head = Head::of(Method::POST, "/v1/chat/completions", "", [("authorization", bearer.as_bytes())]);
-        let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)) };
+        let connection = ConnectionInfo { peer: SocketAddr::from(([127, 0, 0, 1], 1)), is_tls: false };
         let arrived = arrive(&worker.shared, Api::Chat);
         let http = Request { head: Box::new(head), body: RequestBody::Whole(body.to_string().into()) };
         read::run(worker, &connection, (arrived, http), Purpose::Generate).await.unwrap()

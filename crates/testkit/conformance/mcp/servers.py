@@ -67,6 +67,8 @@ class Scripted(ThreadingHTTPServer):
         self.seen: list[tuple[dict[str, str], str]] = []
         # For tool calls: a status, `close`, `cut` or `hang`.
         self.fault: int | str | None = None
+        # The status with which it says that it has no `ping`.
+        self.without_ping: int | None = None
         self.text: str | None = None
         # It is also the identity provider.
         self.signing_keys: list[dict[str, Any]] = []
@@ -96,6 +98,10 @@ class Handler(BaseHTTPRequestHandler):
             return self.respond(404 if session else 400)
         elif "id" not in request:
             return self.respond(202)
+        elif method == "ping" and server.without_ping:
+            return self.respond(
+                server.without_ping, json.dumps({"jsonrpc": "2.0", "id": request["id"], "error": {"code": -32601, "message": "?"}})
+            )
         elif method == "tools/list":
             at = int(params.get("cursor", 0))
             name, description = list(server.tools.items())[at]

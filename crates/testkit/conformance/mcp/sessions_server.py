@@ -32,7 +32,7 @@ class Events(EventStore):
         return stream
 
 
-server = FastMCP("sessions", event_store=Events(), retry_interval=100, log_level="WARNING")
+server = FastMCP("sessions", "Count before you call.", event_store=Events(), retry_interval=100, log_level="WARNING")
 calls: Counter[object] = Counter()
 PIXELS = b"\x89PNG\r\n\x1a\n"
 IMAGE = types.ImageContent(type="image", data=base64.b64encode(PIXELS).decode(), mimeType="image/png")
@@ -58,6 +58,12 @@ def count(ctx: Context) -> str:
     """Counts the calls of this session."""
     calls[ctx.session] += 1
     return str(calls[ctx.session])
+
+
+@tool
+async def roots(ctx: Context) -> str:
+    """The SDK sends this request on the session's own stream, not on that of the call."""
+    return str((await ctx.session.list_roots()).roots[0].uri)
 
 
 @tool

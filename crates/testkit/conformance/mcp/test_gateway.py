@@ -279,6 +279,14 @@ def test_failures_open_the_circuit_breaker_and_a_success_closes_it(start, script
     wait_for(lambda: "result" in message(session.call()))
 
 
+@pytest.mark.parametrize("status", [200, 404, 501])
+def test_a_server_without_ping_keeps_its_session(start, scripted, status):
+    scripted.without_ping = status
+    session = Session(start(providers(docs=scripted.url)), "/mcp")
+    assert all("result" in message(session.call()) for _ in range(3))
+    assert len(scripted.sessions) == 1
+
+
 def test_a_company_token_has_the_tools_limits_and_sessions_of_its_holder(start, scripted):
     private, issuer = ec.generate_private_key(ec.SECP256R1()), scripted.url.removesuffix("/mcp/")
     scripted.signing_keys = [{**jwt.algorithms.ECAlgorithm.to_jwk(private.public_key(), as_dict=True), "kid": "1", "alg": "ES256"}]

@@ -101,6 +101,19 @@ def test_a_client_with_sessions_uses_all_servers_at_one_address(edges):
     assert len(seen["results"][-1]) == 3_000_000
 
 
+def test_a_server_asks_for_roots_on_its_own_stream(edges):
+    assert with_sessions_client(edges, "/mcp", ("sessions__roots", {}))["results"] == ["file:///project"]
+
+
+def test_both_kinds_of_client_get_the_servers_instructions(edges):
+    async def stateless():
+        async with connect(edges, "/mcp") as client:
+            return client.instructions
+
+    expected = "## sessions: the tools whose names begin with `sessions__`\n\nCount before you call."
+    assert [with_sessions_client(edges, "/mcp")["instructions"], anyio.run(stateless)] == [expected] * 2
+
+
 def test_the_current_client_agrees_on_a_version_with_each_single_server(edges):
     async def run():
         async with connect(edges, "/mcp/stateless") as client:

@@ -6,11 +6,13 @@ use tidegate_wire::{ErrorType, RequestError};
 
 use super::json_response;
 use crate::error::EdgeError;
+use crate::mcp::protected_resource::{METADATA_PATH, origin, scopes};
 use crate::net::reply::Reply;
+use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;
 
 /// 404 unless an issuer has a `login`.
-pub(super) fn metadata(shared: &Shared, head: &Head) -> Result<Reply, EdgeError> {
+pub(super) fn metadata(shared: &Shared, connection: &ConnectionInfo, head: &Head) -> Result<Reply, EdgeError> {
     let state = shared.state.load();
     let logins = state.config.issuers.iter().filter_map(|issuer| {
         let client = issuer.login.as_ref()?;
@@ -24,9 +26,15 @@ pub(super) fn metadata(shared: &Shared, head: &Head) -> Result<Reply, EdgeError>
     });
     let logins: Vec<Value> = logins.collect();
     let servers: Vec<&Value> = logins.iter().map(|login| &login["issuer"]).collect();
-    let resource = head.fields.text("host").map(|host| format!("https://{host}"));
+    let resource = origin(connection, head).map(|origin| origin + head.path().strip_prefix(METADATA_PATH).unwrap_or_default());
     if logins.is_empty() {
         return Err(RequestError::of(ErrorType::NotFound, "this gateway offers no sign-in: no issuer has a `login`").into());
     }
-    Ok(json_response(&json!({ "resource": resource, "authorization_servers": servers, "tidegate_logins": logins })))
+    Ok(json_response(&json!({
+        "resource": resource,
+        "authorization_servers": servers,
+        "scopes_supported": scopes(&state),
+        "bearer_methods_supported": ["header"],
+        "tidegate_logins": logins,
+    })))
 }

@@ -13,6 +13,7 @@ use crate::api::openapi::{self, Operation, account, catalog as of_catalog, gemin
 use crate::error::{ERRORS_PATH, EdgeError};
 use crate::mcp;
 use crate::net::reply::Reply;
+use crate::net::request::ConnectionInfo;
 use crate::shared::Shared;
 
 /// A route below each of [`PREFIXES`].
@@ -108,15 +109,21 @@ pub(super) static ROUTES: &[Route] = &[
 /// A `GET` route without a prefix.
 pub(super) struct RootRoute {
     pub(super) path: &'static str,
-    pub(super) serve: fn(&Shared, &Head) -> Result<Reply, EdgeError>,
+    pub(super) serve: fn(&Shared, &ConnectionInfo, &Head) -> Result<Reply, EdgeError>,
     operation: &'static Operation,
 }
 
 pub(super) static ROOT_ROUTES: &[RootRoute] = &[
-    RootRoute { path: "/", serve: |_, _| Ok(service::index()), operation: &openapi::service::INDEX },
-    RootRoute { path: "/openapi.json", serve: |_, _| Ok(service::document()), operation: &openapi::service::DOCUMENT },
-    RootRoute { path: ERRORS_PATH, serve: |_, _| Ok(service::errors()), operation: &openapi::service::ERRORS },
+    RootRoute { path: "/", serve: |_, _, _| Ok(service::index()), operation: &openapi::service::INDEX },
+    RootRoute { path: "/openapi.json", serve: |_, _, _| Ok(service::document()), operation: &openapi::service::DOCUMENT },
+    RootRoute { path: ERRORS_PATH, serve: |_, _, _| Ok(service::errors()), operation: &openapi::service::ERRORS },
     RootRoute { path: "/.well-known/oauth-protected-resource", serve: login::metadata, operation: &openapi::service::SIGN_IN },
+    RootRoute { path: "/.well-known/oauth-protected-resource/mcp", serve: login::metadata, operation: &openapi::service::MCP_SIGN_IN },
+    RootRoute {
+        path: "/.well-known/oauth-protected-resource/mcp/{server}",
+        serve: login::metadata,
+        operation: &openapi::service::SERVER_SIGN_IN,
+    },
 ];
 
 /// The operation of each method in [`mcp::SERVED`].

@@ -61,3 +61,9 @@ pub(crate) const SIGN_IN: Operation = Operation {
     errors: &[404],
     ..INDEX
 };
+
+pub(crate) const MCP_SIGN_IN: Operation =
+    Operation { id: "getMcpProtectedResource", summary: "Find out where to sign in for MCP", ..SIGN_IN };
+
+pub(crate) const SERVER_SIGN_IN: Operation =
+    Operation { id: "getMcpServerProtectedResource", summary: "Find out where to sign in for one MCP server", ..SIGN_IN };
