@@ -1,6 +1,6 @@
 //! The operator's inference servers: their models become endpoints of this edge, without a change of the configuration.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -28,11 +28,13 @@ pub(crate) struct Found {
 }
 
 /// What a server says of one model.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServedModel {
     pub(crate) name: String,
     pub(crate) context_length: Option<u32>,
     pub(crate) output: Option<&'static str>,
+    /// See [`mark_ambiguous`].
+    pub(crate) is_ambiguous: bool,
 }
 
 impl Server {
@@ -56,9 +58,15 @@ impl Server {
         let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
         for served in self.compiled.iter().filter(|served| !configured.contains(&served.name)) {
             let mapped = self.config.models.iter().find(|(name, _)| *name == served.name).map(|(_, slug)| slug.clone());
-            let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", plain_name(&served.name)));
+            let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", served.own_name()));
             let name = format!("{slug}@{provider}");
             if mesh.models.iter().any(|model| model.aliases.contains(&slug)) || !endpoint_names.insert(name.clone()) {
+                tracing::warn!(
+                    provider,
+                    model = served.name,
+                    slug,
+                    "a discovered model is not served because its name is taken: give it another in `server.models`"
+                );
                 continue;
             }
             if !mesh.models.iter().any(|model| model.slug == slug) {
@@ -88,9 +96,53 @@ impl Server {
     }
 }
 
+impl ServedModel {
+    /// The name in its slug: `hobbyist/qwen3:8b` is `qwen3:8b`, unless another model has had that name.
+    fn own_name(&self) -> String {
+        if self.is_ambiguous { self.long_name() } else { plain_name(&self.name) }
+    }
+
+    /// With its namespace: `hobbyist-qwen3:8b`.
+    fn long_name(&self) -> String {
+        plain_name(&self.name.trim_matches(['/', '\\']).replace(['/', '\\'], "-"))
+    }
+}
+
+/// Marks the models that share their plain name with another one, or did so `before`. The mark stays, so that a name does not pass
+/// to another model when its own is removed.
+pub(crate) fn mark_ambiguous(models: &mut [ServedModel], before: &[ServedModel]) {
+    let mut names: HashMap<String, HashSet<String>> = HashMap::new();
+    for model in &*models {
+        names.entry(plain_name(&model.name)).or_default().insert(model.name.clone());
+    }
+    for model in models {
+        let was_ambiguous = before.iter().any(|known| known.is_ambiguous && known.name == model.name);
+        model.is_ambiguous = was_ambiguous || names[&plain_name(&model.name)].len() > 1;
+    }
+}
+
 /// `Qwen/Qwen3-32B`, `/models/qwen3-32b.gguf` and `qwen3-32b:latest` are all `qwen3-32b`.
 pub(crate) fn plain_name(name: &str) -> String {
     let last = name.trim_end_matches('/').rsplit(['/', '\\']).next().unwrap_or_default();
     let plain = |letter: char| if letter.is_ascii_alphanumeric() || "._:".contains(letter) { letter.to_ascii_lowercase() } else { '-' };
     last.trim_end_matches(".gguf").trim_end_matches(":latest").chars().map(plain).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn models_with_the_same_last_name_keep_their_namespaces() {
+        let names = ["hobbyist/qwen3:8b", "qwen3:8b", "Qwen/Qwen3-32B", "/a/model.gguf", "/b/model.gguf"];
+        let served = |names: &[&str], before: &[ServedModel]| {
+            let mut models: Vec<_> = names.iter().map(|name| ServedModel { name: (*name).to_owned(), ..ServedModel::default() }).collect();
+            mark_ambiguous(&mut models, before);
+            models
+        };
+        let own_names = |models: &[ServedModel]| models.iter().map(ServedModel::own_name).collect::<Vec<_>>();
+        let all = served(&names, &[]);
+        assert_eq!(own_names(&all), ["hobbyist-qwen3:8b", "qwen3:8b", "qwen3-32b", "a-model", "b-model"]);
+        assert_eq!(own_names(&served(&names[..1], &served(&names[..1], &all))), ["hobbyist-qwen3:8b"], "after the other is removed");
+    }
 }

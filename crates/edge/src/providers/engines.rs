@@ -1,8 +1,10 @@
 //! Parses the model lists and load metrics of vLLM, SGLang, llama.cpp and Ollama.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::{Instant, timeout_at};
 
 use crate::active_config::discovery::{ServedModel, plain_name};
 use crate::active_config::inquiry::Inquiry;
@@ -11,10 +13,16 @@ use crate::net::upstream::Origin;
 /// Every model becomes series of metrics, so a server cannot list without bound.
 const MAX_MODELS: usize = 256;
 const MAX_NAME: usize = 200;
+/// For the descriptions of all of Ollama's models together.
+const DESCRIBE_ALL: Duration = Duration::from_secs(30);
 const WAITING: [&str; 3] = ["vllm:num_requests_waiting", "sglang:num_queue_reqs", "llamacpp:requests_deferred"];
 
-/// The models of a replica, and its number of slots if it has one.
-pub(super) async fn models(inquiry: &Inquiry<'_>, replica: &Arc<Origin>) -> Result<(Vec<ServedModel>, Option<u32>), String> {
+/// The models of a replica, and its number of slots if it has one. A model that cannot be described keeps what was `known` of it.
+pub(super) async fn models(
+    inquiry: &Inquiry<'_>,
+    replica: &Arc<Origin>,
+    known: &[ServedModel],
+) -> Result<(Vec<ServedModel>, Option<u32>), String> {
     let list = inquiry.json(replica, &format!("{}/models", replica.base_path), None).await?;
     let mut models = listed(&list).ok_or("the list of models has no `data`")?;
     let mut slots = None;
@@ -23,10 +31,16 @@ pub(super) async fn models(inquiry: &Inquiry<'_>, replica: &Arc<Origin>) -> Resu
             slots = inquiry.json(replica, &at_root(replica, "props"), None).await.ok().and_then(|props| number(&props["total_slots"]))
         }
         Some("ollama") => {
+            let (path, deadline) = (at_root(replica, "api/show"), Instant::now() + DESCRIBE_ALL);
             for model in &mut models {
-                let shown =
-                    inquiry.json(replica, &at_root(replica, "api/show"), Some(json!({ "model": model.name }).to_string().into())).await?;
-                describe(model, &shown);
+                let show = inquiry.json(replica, &path, Some(json!({ "model": model.name }).to_string().into()));
+                match (timeout_at(deadline, show).await, known.iter().find(|known| known.name == model.name)) {
+                    (Ok(Ok(shown)), _) => describe(model, &shown),
+                    (_, Some(known)) => model.clone_from(known),
+                    (_, None) => {
+                        tracing::warn!(model = model.name, "Ollama does not describe this model, so it has the defaults of `server`")
+                    }
+                }
             }
         }
         _ => {}
@@ -46,12 +60,15 @@ fn at_root(replica: &Origin, path: &str) -> String {
 
 fn listed(list: &Value) -> Option<Vec<ServedModel>> {
     // Ollama without models has `null` here.
-    let models = list.get("data").filter(|data| data.is_array() || data.is_null())?.as_array().into_iter().flatten();
+    let models = list.get("data").filter(|data| data.is_array() || data.is_null())?.as_array().into_iter().flatten().take(MAX_MODELS);
+    let context_of = |model: &Value| number(&model["max_model_len"]).or(number(&model["meta"]["n_ctx"]));
+    // A LoRA adapter has the context of the model that it adapts.
+    let of_parent = |adapter: &Value| context_of(models.clone().find(|model| model["id"] == adapter["parent"])?);
     let model = |model: &Value| {
         let name = model["id"].as_str().filter(|name| name.len() <= MAX_NAME && !plain_name(name).is_empty())?.to_owned();
-        Some(ServedModel { name, context_length: number(&model["max_model_len"]).or(number(&model["meta"]["n_ctx"])), output: None })
+        Some(ServedModel { name, context_length: context_of(model).or_else(|| of_parent(model)), ..ServedModel::default() })
     };
-    Some(models.filter_map(model).take(MAX_MODELS).collect())
+    Some(models.clone().filter_map(model).collect())
 }
 
 /// Ollama cuts prompts at `num_ctx`, whatever the model was trained for, so only that is a context length.
@@ -80,6 +97,12 @@ mod tests {
         let vllm = "# HELP vllm:num_requests_waiting Number 1\nvllm:num_requests_waiting{engine=\"0\",model_name=\"a b\"} 2.0\n\
                     vllm:num_requests_waiting{engine=\"1\"} 1.0\nvllm:num_requests_waiting_by_reason{reason=\"capacity\"} 3.0\n";
         assert_eq!([vllm, "llamacpp:requests_deferred 0", "404 page not found"].map(waiting_in), [Some(3), Some(0), None]);
+    }
+
+    #[test]
+    fn an_adapter_has_the_context_of_its_parent() {
+        let list = json!({ "data": [{ "id": "sql", "parent": "base", "max_model_len": null }, { "id": "base", "max_model_len": 9 }] });
+        assert_eq!(listed(&list).unwrap()[0].context_length, Some(9));
     }
 
     #[test]

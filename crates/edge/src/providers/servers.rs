@@ -12,7 +12,7 @@ use tidegate_runtime::Tasks;
 use tokio::sync::oneshot;
 
 use super::engines;
-use crate::active_config::discovery::Server;
+use crate::active_config::discovery::{Server, mark_ambiguous};
 use crate::active_config::inquiry::Inquiry;
 use crate::active_config::state::{Provider, RoutingState};
 use crate::net::shortage::Shortage;
@@ -100,8 +100,9 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
         Ok(addresses) => (Arc::new(addresses.into_iter().take(MAX_REPLICAS).map(replica).collect::<Vec<_>>()), None),
         Err(problem) => (Arc::clone(&known), Some(problem)),
     };
-    let mut models = Vec::new();
-    for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin))).await) {
+    let (mut models, before) = (Vec::new(), found.models.load_full());
+    for (replica, response) in all.iter().zip(join_all(all.iter().map(|replica| engines::models(inquiry, &replica.origin, &before))).await)
+    {
         if response.is_ok() || Shortage::now().is_none() {
             replica.is_down.store(response.is_err(), Relaxed);
         }
@@ -116,12 +117,13 @@ async fn discover(inquiry: &Inquiry<'_>, server: &Server) -> Result<(), String> 
     }
     found.replicas.all.store(all);
     if problem.is_some() {
-        let missing: Vec<_> = found.models.load().iter().filter(|old| !models.iter().any(|new| new.name == old.name)).cloned().collect();
+        let missing: Vec<_> = before.iter().filter(|old| !models.iter().any(|new| new.name == old.name)).cloned().collect();
         models.extend(missing);
     }
     // Where replicas differ, the shortest context holds.
     models.sort();
     models.dedup_by(|later, first| later.name == first.name);
+    mark_ambiguous(&mut models, &before);
     if **found.models.load() != models {
         tracing::info!(provider = provider.info.slug, models = models.len(), "discovered models");
         found.models.store(Arc::new(models));

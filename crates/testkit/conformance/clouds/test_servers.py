@@ -46,7 +46,8 @@ class Handler(BaseHTTPRequestHandler):
         request = json.loads(self.rfile.read(int(self.headers["content-length"])))
         self.server.served.append(request)
         if request.get("stream"):
-            return self.stream()
+            self.stream()
+            return
         self.server.may_respond.wait(30)
         choice = {"index": 0, "message": {"role": "assistant", "content": "ok"}, "finish_reason": "stop"}
         self.respond(json.dumps({"choices": [choice], "usage": {"prompt_tokens": 1000, "completion_tokens": 1000}}))
