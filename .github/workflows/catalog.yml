@@ -18,6 +18,7 @@ jobs:
       - name: Read the newest price list
         run: |
           bash .ci/catalog latest > "$RUNNER_TEMP/plan"
+          bash .ci/test catalog >> "$RUNNER_TEMP/plan" || echo '! the cross-check fails' >> "$RUNNER_TEMP/plan"
           TIDEGATE_UPDATE_GOLDEN=1 cargo test --locked -p tidegate --test integration docs::
       - name: Open or update the pull request
         env:

@@ -27,6 +27,7 @@ models:
   cohere/rerank-v4.0-pro: {name: Rerank 4 Pro, output_modalities: [rerank]}
   cohere/rerank-v5.0-fast: {name: Rerank 5 Fast, output_modalities: [rerank]}
   cohere/rerank-v5.0-pro: {name: Rerank 5 Pro, output_modalities: [rerank]}
+  deepseek/deepseek-flash: {name: DeepSeek Flash, description: "The Flash model that DeepSeek serves at present."}
   deepseek/deepseek-v4-flash: {name: DeepSeek V4 Flash}
   deepseek/deepseek-v4-pro: {name: DeepSeek V4 Pro}
   deepseek/deepseek-v4.1-flash: {name: DeepSeek V4.1 Flash}
@@ -1032,6 +1033,20 @@ endpoints:
       cache_read: "0.006"
       cache_write: "0"
       overrides: *deepseek-off-peak
+  - provider: deepseek
+    model: deepseek/deepseek-flash
+    context_length: 1000000
+    max_output: 393216
+    inputs: [text, image]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, parallel_tool_calls, response_format, structured_outputs, reasoning]
+    data_policy: {trains: true}
+    implicit_caching: true
+    prices:
+      prompt: "0.3"
+      completion: "1.2"
+      cache_read: "0.006"
+      cache_write: "0"
+      overrides: *deepseek-off-peak
 
   # groq
   - provider: groq
@@ -1094,7 +1109,7 @@ endpoints:
     model: openai/gpt-oss-120b
     context_length: 131072
     max_output: 131072
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: false}
     prices: {prompt: "0.22", completion: "0.59"}
   - provider: sambanova
@@ -1103,7 +1118,7 @@ endpoints:
     context_length: 131072
     max_output: 131072
     inputs: [text, image]
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs]
     data_policy: {trains: false}
     prices: {prompt: "0.38", completion: "1.15"}
 
@@ -1238,7 +1253,7 @@ endpoints:
     upstream_model: openai/gpt-oss-120b
     context_length: 131072
     max_output: 131072
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs]
     data_policy: {trains: false}
     prices: {prompt: "0.037", completion: "0.17"}
 
@@ -1247,7 +1262,7 @@ endpoints:
     model: z-ai/glm-5.3
     upstream_model: zai-org/GLM-5.3
     context_length: 1024000
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: false}
     prices: {prompt: "1.4", completion: "4.4", cache_read: "0.26"}
   - provider: nebius
@@ -1256,14 +1271,14 @@ endpoints:
     context_length: 1024000
     max_output: 1024000
     inputs: [text, image]
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: false}
     prices: {prompt: "0.15", completion: "0.5", cache_read: "0.03"}
   - provider: nebius
     model: qwen/qwen3.8-27b
     upstream_model: Qwen/Qwen3.8-27B
     context_length: 262144
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: false}
     prices: {prompt: "0.45", completion: "3", cache_read: "0.1"}
   - provider: nebius
@@ -1271,7 +1286,7 @@ endpoints:
     upstream_model: openai/gpt-oss-120b
     context_length: 131072
     max_output: 131072
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: false}
     prices: {prompt: "0.15", completion: "0.6", cache_read: "0.1"}
 
@@ -1301,7 +1316,7 @@ endpoints:
     context_length: 1048576
     max_output: 128000
     inputs: [text, image]
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: true}
     implicit_caching: true
     prices: {prompt: "0.15", completion: "0.5", cache_read: "0.03", cache_write: "0"}
@@ -1309,7 +1324,7 @@ endpoints:
     model: z-ai/glm-5.2
     context_length: 1000000
     max_output: 128000
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: true}
     implicit_caching: true
     prices: {prompt: "1.4", completion: "4.4", cache_read: "0.26", cache_write: "0"}
@@ -1321,7 +1336,7 @@ endpoints:
     context_length: 1000000
     max_output: 128000
     inputs: [text, image]
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, reasoning]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs, reasoning]
     data_policy: {trains: true}
     prices:
       prompt: "0.3"
@@ -1336,14 +1351,14 @@ endpoints:
     upstream_model: command-a-03-2025
     context_length: 256000
     max_output: 8000
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs]
     data_policy: {trains: true}
     prices: {prompt: "2.5", completion: "10"}
   - provider: cohere
     model: cohere/command-r7b-12-2024
     context_length: 128000
     max_output: 4096
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, tools, tool_choice, response_format, structured_outputs]
     data_policy: {trains: true}
     prices: {prompt: "0.0375", completion: "0.15"}
 
@@ -1351,7 +1366,7 @@ endpoints:
   - provider: perplexity
     model: perplexity/sonar
     context_length: 128000
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, web_search_options]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, web_search_options, response_format, structured_outputs]
     data_policy: {trains: false}
     prices:
       prompt: "1"
@@ -1365,7 +1380,7 @@ endpoints:
     model: perplexity/sonar-pro
     context_length: 200000
     max_output: 8000
-    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, web_search_options]
+    parameters: [max_tokens, stop, temperature, top_p, seed, frequency_penalty, presence_penalty, web_search_options, response_format, structured_outputs]
     data_policy: {trains: false}
     prices:
       prompt: "3"

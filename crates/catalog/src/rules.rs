@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::glob;
 
@@ -19,7 +20,32 @@ pub(crate) struct Rules {
     families: BTreeMap<String, Vec<String>>,
     authors: BTreeMap<String, String>,
     pub(crate) names: BTreeMap<String, Vec<String>>,
+    pub(crate) openrouter: BTreeMap<String, String>,
+    redirected: BTreeMap<String, String>,
+    corrections: Vec<Correction>,
     pub(crate) providers: BTreeMap<String, ProviderRules>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Correction {
+    endpoint: String,
+    /// `name` or `name.name` in the settings of a listing.
+    field: String,
+    #[serde(default)]
+    from: Value,
+    to: Value,
+}
+
+/// OpenRouter's slug of a model; `None` if OpenRouter does not serve it.
+pub fn openrouter_slug(model: &str) -> Option<&str> {
+    Some(RULES.openrouter.get(model).map_or(model, String::as_str)).filter(|slug| !slug.is_empty())
+}
+
+/// The model that a built-in provider serves when it is asked for `model`, if that is another one.
+pub fn redirected(model: &str, provider: &str) -> Option<&'static str> {
+    let is_meant = |endpoint: &&String| endpoint.split_once('@') == Some((model, provider));
+    RULES.redirected.iter().find(|(endpoint, _)| is_meant(endpoint)).map(|(_, served)| served.as_str())
 }
 
 #[derive(Default, Deserialize)]
@@ -34,6 +60,15 @@ pub(crate) struct ProviderRules {
 }
 
 impl Rules {
+    /// Replaces the known mistakes of the price list in the settings of `model@provider`.
+    pub(crate) fn correct(&self, endpoint: &str, settings: &mut Value) {
+        for correction in self.corrections.iter().filter(|correction| correction.endpoint == endpoint) {
+            if *correction.field.split('.').fold(&*settings, |value, name| &value[name]) == correction.from {
+                *correction.field.split('.').fold(&mut *settings, |value, name| &mut value[name]) = correction.to.clone();
+            }
+        }
+    }
+
     pub(crate) fn takes(&self, provider: &ProviderRules, id: &str) -> bool {
         let is_in = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, id));
         let is_skipped = is_in(&self.skip) || is_in(&provider.skip) || (!provider.closed && is_in(&self.closed));

@@ -34,7 +34,7 @@ pub enum Action {
     HoldBack,
 }
 
-/// `accept` has patterns of `model@provider` whose suspicious prices are taken.
+/// `accept` has patterns of `model@provider` whose suspicious changes are taken.
 pub fn plan(current: &Listings, list: Listings, accept: &[String], validate: Validate) -> Plan {
     let mut list = list.without(current);
     let mut steps = Vec::new();
@@ -62,6 +62,9 @@ fn suspicion(old: Option<&Listing>, new: &Listing) -> Option<String> {
             amount(&after["prompt"]) + amount(&after["request"]) == 0.0 || (new.output.is_none() && amount(&after["completion"]) == 0.0);
         return is_free.then(|| "the price is 0".to_owned());
     };
+    if old.upstream_model != new.upstream_model {
+        return Some(format!("`{}` may be another model than `{}`", new.upstream_model, old.upstream_model));
+    }
     let before = old.prices();
     if before != after && new.off_peak {
         return Some("it has prices by time of day, which an update cannot change".to_owned());
@@ -119,8 +122,10 @@ mod tests {
     fn small_changes_are_taken_and_suspicious_ones_wait_for_a_decision() {
         let (one, cached) = (r#""input_cost_per_token": 1e-6"#, r#""input_cost_per_token": 1e-6, "cache_read_input_token_cost": 1e-7"#);
         let none = Listings::new("2026-01-01", "", []);
-        let current =
-            list(&[("gpt-a", one), ("gpt-b", one), ("gpt-c", one), ("gpt-d", cached), ("gpt-gone", one), ("gpt-same", one)], &none);
+        let current = list(
+            &[("gpt-a", one), ("gpt-b", one), ("gpt-c", one), ("gpt-d", cached), ("gpt-gone", one), ("gpt-moved", one), ("gpt-same", one)],
+            &none,
+        );
         let newer = [
             ("gpt-a", r#""input_cost_per_token": 1.5e-6, "deprecation_date": "2026-12-31""#),
             ("gpt-b", r#""input_cost_per_token": 1e-3"#),
@@ -128,6 +133,7 @@ mod tests {
             ("gpt-d", one),
             ("gpt-ended", r#""input_cost_per_token": 1e-6, "deprecation_date": "2026-12-31""#),
             ("gpt-free", r#""input_cost_per_token": 0"#),
+            ("gpt-moved-2026-12-01", one),
             ("gpt-new", one),
             ("gpt-same", one),
         ];
@@ -139,6 +145,7 @@ mod tests {
             "HoldBack openai/gpt-c@openai: prompt would go from 1 to 0",
             "HoldBack openai/gpt-d@openai: cache_read would go from 0.1 to none",
             "HoldBack openai/gpt-free@openai: the price is 0",
+            "HoldBack openai/gpt-moved@openai: `gpt-moved-2026-12-01` may be another model than `gpt-moved`",
             "Add openai/gpt-new@openai: 1 / 1",
         ];
         assert_eq!(steps, expected);

@@ -20,6 +20,7 @@ pub(crate) struct ServiceAccount {
     key_id: String,
     email: String,
     token_uri: String,
+    quota_project: Option<String>,
 }
 
 impl ServiceAccount {
@@ -29,7 +30,13 @@ impl ServiceAccount {
         let der = PrivatePkcs8KeyDer::from_pem_slice(field("private_key")?.as_bytes()).ok();
         let key =
             der.and_then(|der| RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).ok()).ok_or("`private_key` is not an RSA key in PEM")?;
-        Ok(Self { key, key_id: field("private_key_id")?, email: field("client_email")?, token_uri: field("token_uri")? })
+        Ok(Self {
+            key,
+            key_id: field("private_key_id")?,
+            email: field("client_email")?,
+            token_uri: field("token_uri")?,
+            quota_project: field(QUOTA_PROJECT).ok(),
+        })
     }
 
     pub(crate) async fn token(&self, now: u64) -> Result<Token, String> {
@@ -40,14 +47,15 @@ impl ServiceAccount {
         self.key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature).map_err(|_| "the key cannot sign")?;
         let assertion = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature));
         let fields = [("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"), ("assertion", &assertion)];
-        Token::of_oauth(&post_form(&self.token_uri, &fields).await?, now)
+        Ok(for_project(Token::of_oauth(&post_form(&self.token_uri, &fields).await?, now)?, self.quota_project.as_deref()))
     }
 }
 
 pub(crate) async fn metadata_token(now: u64) -> Result<Token, String> {
     let host = variable("GCE_METADATA_HOST").unwrap_or_else(|_| "metadata.google.internal".to_owned());
     let request = Request::get(format!("http://{host}/computeMetadata/v1/instance/service-accounts/default/token"));
-    Token::of_oauth(&issuer::json(&issuer::send(request.header("metadata-flavor", "Google"), Bytes::new()).await?)?, now)
+    let response = issuer::json(&issuer::send(request.header("metadata-flavor", "Google"), Bytes::new()).await?)?;
+    Ok(for_project(Token::of_oauth(&response, now)?, None))
 }
 
 /// Exchanges the pod's token (RFC 8693), and then impersonates a service account if the file names one.
@@ -61,7 +69,8 @@ pub(crate) async fn federated_token(now: u64) -> Result<Token, String> {
     if let Some(name) = source["format"]["subject_token_field_name"].as_str() {
         subject = required(&issuer::json(&subject)?, name)?.to_owned();
     }
-    let fields = [
+    let options = file["workforce_pool_user_project"].as_str().map(|project| json!({ "userProject": project }).to_string());
+    let mut fields = vec![
         ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
         ("audience", required(&file, "audience")?),
         ("scope", SCOPE),
@@ -69,17 +78,25 @@ pub(crate) async fn federated_token(now: u64) -> Result<Token, String> {
         ("subject_token", &subject),
         ("subject_token_type", required(&file, "subject_token_type")?),
     ];
+    fields.extend(options.as_deref().map(|options| ("options", options)));
+    let quota_project = file[QUOTA_PROJECT].as_str();
     let federated = Token::of_oauth(&post_form(required(&file, "token_url")?, &fields).await?, now)?;
-    let Some(url) = file["service_account_impersonation_url"].as_str() else { return Ok(federated) };
+    let Some(url) = file["service_account_impersonation_url"].as_str() else { return Ok(for_project(federated, quota_project)) };
     let bearer = format!("Bearer {}", federated.sent_secret().unwrap_or_default());
     let request = Request::post(url).header(AUTHORIZATION, bearer).header(CONTENT_TYPE, "application/json");
     let response = issuer::json(&issuer::send(request, json!({ "scope": [SCOPE] }).to_string().into()).await?)?;
     let credential = Credential::Bearer(required(&response, "accessToken")?.into());
-    Ok(Token { credential, expires_at: unix_seconds(response["expireTime"].as_str())? })
+    Ok(for_project(Token { credential, expires_at: unix_seconds(response["expireTime"].as_str())?, quota_project: None }, quota_project))
+}
+
+/// As in Google's libraries, the variable wins over the file.
+fn for_project(token: Token, of_file: Option<&str>) -> Token {
+    Token { quota_project: variable("GOOGLE_CLOUD_QUOTA_PROJECT").ok().or(of_file.map(str::to_owned)), ..token }
 }
 
 fn required<'a>(object: &'a Value, name: &str) -> Result<&'a str, String> {
     object[name].as_str().ok_or_else(|| format!("the field `{name}` is missing"))
 }
 
+const QUOTA_PROJECT: &str = "quota_project_id";
 const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";

@@ -144,7 +144,7 @@ mod tests {
     use crate::token::Credential;
 
     fn issued(expires_at: u64) -> Result<Token, String> {
-        Ok(Token { credential: Credential::Bearer("t".into()), expires_at })
+        Ok(Token { credential: Credential::Bearer("t".into()), expires_at, quota_project: None })
     }
 
     #[test]

@@ -14,6 +14,8 @@ pub struct Token {
     pub credential: Credential,
     /// Unix seconds. `u64::MAX` for static keys.
     pub expires_at: u64,
+    /// The Google project whose quota and bill a request counts against, if that is not the one in its path.
+    pub quota_project: Option<String>,
 }
 
 /// The secret of a token.
@@ -31,13 +33,19 @@ impl Token {
         let token = response["access_token"].as_str().ok_or("the response has no `access_token`")?;
         let lifetime = response["expires_in"].as_u64().or_else(|| response["expires_in"].as_str()?.parse().ok());
         let lifetime = lifetime.ok_or("the response has no `expires_in`")?;
-        Ok(Self { credential: Credential::Bearer(token.into()), expires_at: now.saturating_add(lifetime) })
+        Ok(Self { credential: Credential::Bearer(token.into()), expires_at: now.saturating_add(lifetime), quota_project: None })
     }
 
     /// The headers to add to a request that is sent at `now`, in Unix seconds. `None` if the token cannot be in a header.
     pub fn authenticate(&self, request: &Unsigned<'_>, now: u64) -> Option<Vec<(HeaderName, HeaderValue)>> {
         match &self.credential {
-            Credential::Bearer(token) => Some(vec![(AUTHORIZATION, sensitive(format!("Bearer {}", token.expose_secret()))?)]),
+            Credential::Bearer(token) => {
+                let mut headers = vec![(AUTHORIZATION, sensitive(format!("Bearer {}", token.expose_secret()))?)];
+                if let Some(project) = &self.quota_project {
+                    headers.push((HeaderName::from_static("x-goog-user-project"), project.try_into().ok()?));
+                }
+                Some(headers)
+            }
             Credential::Aws(keys) => sigv4::sign(keys, request, now),
         }
     }

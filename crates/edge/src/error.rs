@@ -383,14 +383,14 @@ fn no_route(why: &NoRoute, models: &[String]) -> Fault {
         Some(constraint) => format!("{message} `{}`: {}.", constraint.field, constraint.detail),
         None => message,
     };
-    // Agents take a 404 for a missing model. A 400 makes them compact the conversation, or drop the image.
+    // Agents take a 404 for a missing model. A 400 makes them compact the conversation, or drop the image or the tools.
     let detail = why.constraint.as_ref().map_or("", |constraint| &constraint.detail);
     let fault = match why.excluded.iter().map(|one| one.reason).max() {
         Some(Exclusion::ContextLength) => Fault::of(
             ErrorType::ContextLengthExceeded,
             format!("The prompt is too long: {detail}. Shorten it, or use a model with a longer context."),
         ),
-        Some(Exclusion::Inputs) => Fault::of(ErrorType::InvalidRequest, message),
+        Some(Exclusion::Inputs | Exclusion::Capability) => Fault::of(ErrorType::InvalidRequest, message),
         _ => Fault { status: why.code.status(), ..Fault::of(ErrorType::NotFound, message) },
     };
     fault.available(why.code.as_str(), models.to_vec()).adjust(|availability| {

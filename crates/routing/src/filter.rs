@@ -52,9 +52,11 @@ pub enum Exclusion {
     Inputs,
     /// Does not support every parameter, and all are required.
     Parameters,
+    /// Cannot use the request's tools or response schema.
+    Capability,
     /// Was seen to refuse a field of the request.
     Refusing,
-    /// Others support the tools, output format or verbosity asked for; this one does not.
+    /// Others support the output format or verbosity asked for; this one does not.
     Steering,
     /// Prompt and response together may be longer than the context, and other endpoints have room for both.
     TightContext,
@@ -79,8 +81,9 @@ impl Exclusion {
             Exclusion::OutputLength => "output limit too low",
             Exclusion::Inputs => "input modality not accepted",
             Exclusion::Parameters => "parameter not supported",
+            Exclusion::Capability => "tools or response schema not supported",
             Exclusion::Refusing => "rejects a field of the request",
-            Exclusion::Steering => "others support the tools, format or verbosity asked for",
+            Exclusion::Steering => "others support the format or verbosity asked for",
             Exclusion::TightContext => "others have room for prompt and output",
         }
     }
@@ -96,7 +99,9 @@ impl Exclusion {
             Exclusion::Quantization => Some("quantization"),
             Exclusion::MaxPrice => Some("max_price"),
             Exclusion::ContextLength | Exclusion::OutputLength | Exclusion::TightContext => Some("context_length"),
-            Exclusion::Inputs | Exclusion::Parameters | Exclusion::Refusing | Exclusion::Steering => Some("require_parameters"),
+            Exclusion::Inputs | Exclusion::Parameters | Exclusion::Capability | Exclusion::Refusing | Exclusion::Steering => {
+                Some("require_parameters")
+            }
         }
     }
 
@@ -113,6 +118,7 @@ impl Exclusion {
             | Exclusion::OutputLength
             | Exclusion::Inputs
             | Exclusion::Parameters
+            | Exclusion::Capability
             | Exclusion::Refusing
             | Exclusion::Steering
             | Exclusion::TightContext => NoRouteCode::ConstraintFiltered,
@@ -293,6 +299,7 @@ impl Filter<'_> {
                 preferences.require_parameters == Some(true) && !needs.parameters.required().missing_from(endpoint.parameters).is_empty(),
                 Exclusion::Parameters,
             ),
+            (needs.parameters.essential_missing_from(endpoint.parameters).is_some(), Exclusion::Capability),
         ];
         checks.into_iter().find(|(excluded, _)| *excluded).map(|(_, reason)| reason)
     }
@@ -346,6 +353,11 @@ fn constraint(snapshot: &Snapshot, intent: &Intent, reason: Exclusion, excluded:
         Exclusion::Inputs => {
             let missing: Vec<&str> = needs.inputs.names().filter(|name| *name != "text").collect();
             ("messages", format!("no provider of this model accepts {} input", missing.join(" and ")))
+        }
+        Exclusion::Capability => {
+            let field = endpoints().find_map(|one| needs.parameters.essential_missing_from(one.parameters))?;
+            let what = if field == "tools" { "tools" } else { "a response schema" };
+            (field, format!("no provider of this model supports {what}. Leave the field out, or use another model"))
         }
         Exclusion::Refusing => {
             let field = intent.refusing.first().map_or("provider", |(_, field)| field);

@@ -63,14 +63,26 @@ impl ParameterSet {
         ParameterSet(bits)
     }
 
-    /// Parameters that are preferred but not demanded (reference section 2.4): tools, output format, verbosity.
+    /// The request field that an endpoint with the `supported` parameters cannot serve, and that must not be left out: `tools`, or a
+    /// `response_format` with a schema. An endpoint that has only JSON mode gets the schema as an instruction.
+    pub const fn essential_missing_from(self, supported: ParameterSet) -> Option<&'static str> {
+        if self.0 & !supported.0 & TOOLS != 0 {
+            Some("tools")
+        } else if self.0 & SCHEMA != 0 && supported.0 & (SCHEMA | FORMAT) == 0 {
+            Some("response_format")
+        } else {
+            None
+        }
+    }
+
+    /// Parameters that are preferred but not demanded: output format and verbosity.
     pub const fn steering(self) -> ParameterSet {
         ParameterSet(self.0 & STEERING)
     }
 
     /// Whether tools are part of the request.
     pub const fn has_tools(self) -> bool {
-        self.0 & bit("tools") != 0
+        self.0 & TOOLS != 0
     }
 
     /// Wire names of the members.
@@ -104,8 +116,12 @@ const fn bit(name: &str) -> u64 {
     panic!("every name used in this file is in the table; checked when compiling");
 }
 
+const TOOLS: u64 = bit("tools");
+const FORMAT: u64 = bit("response_format");
+const SCHEMA: u64 = bit("structured_outputs");
+
 /// Preferred but never demanded. `structured_outputs` travels inside `response_format`, so asking for the latter is enough.
-const STEERING: u64 = bit("tools") | bit("response_format") | bit("verbosity");
+const STEERING: u64 = FORMAT | bit("verbosity");
 
 /// Parameters that the gateway itself understands, or that do not change the response: an endpoint that lacks them still does what was asked.
 const GATEWAY: u64 = bit("service_tier")
@@ -189,8 +205,8 @@ mod tests {
     }
 
     #[test]
-    fn steering_is_tools_format_and_verbosity() {
+    fn steering_is_format_and_verbosity() {
         let asked = ParameterSet::from_names(["tools", "temperature", "response_format", "verbosity"]);
-        assert_eq!(asked.steering().names().collect::<Vec<_>>(), ["tools", "response_format", "verbosity"]);
+        assert_eq!(asked.steering().names().collect::<Vec<_>>(), ["response_format", "verbosity"]);
     }
 }

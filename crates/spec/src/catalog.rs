@@ -12,7 +12,7 @@ use std::path::Path;
 pub use expand::{Catalog, parse, validate};
 use serde_json::{Map, Value, json};
 pub use supplied::{Supplied, endpoint_name};
-use tidegate_catalog::{Account, Deployment, Listing, Listings};
+use tidegate_catalog::{Account, Deployment, Listing, Listings, openrouter_slug, redirected};
 use tidegate_runtime::text_file;
 
 use crate::file::File;
@@ -39,6 +39,8 @@ pub struct Selection {
     pub endpoints: Vec<Value>,
     /// The day of the prices.
     pub updated: String,
+    /// The models whose only endpoint serves another model: the model, the provider, and what it serves.
+    pub redirected: Vec<(String, String, &'static str)>,
 }
 
 impl Selection {
@@ -48,7 +50,7 @@ impl Selection {
         let listings = changed.as_ref().unwrap_or(Listings::shipped());
         let reviewed = Reviewed::read(changes);
         let own_names = file.models.0.iter().flat_map(|(slug, model)| model.aliases.iter().chain([slug]));
-        let taken: HashSet<String> = own_names.chain(reviewed.models.keys()).map(|name| short_name(name)).collect();
+        let taken: HashSet<String> = own_names.clone().chain(reviewed.models.keys()).map(|name| short_name(name)).collect();
         // A generated model neither joins a model of the file nor makes its short name ambiguous.
         let is_free = |model: &str| reviewed.models.contains_key(model) || !taken.contains(&short_name(model));
 
@@ -60,6 +62,7 @@ impl Selection {
             served.extend(by_hand.into_iter().map(|endpoint| (listings.find((slug, model_of(&endpoint), "")), endpoint)));
             served.extend(generated.into_iter().map(|(listing, endpoint)| (Some(listing), endpoint)));
         }
+        let redirected = remove_redirected(&mut served);
         let mut offers: BTreeMap<&str, Vec<Option<&Listing>>> = BTreeMap::new();
         if all_models {
             let generated = listings.lines.iter().map(|line| line.model.as_str()).filter(|model| is_free(model));
@@ -68,18 +71,43 @@ impl Selection {
         for (listing, endpoint) in &served {
             offers.entry(model_of(endpoint)).or_default().push(*listing);
         }
-        let model = |(slug, offers): (&str, Vec<_>)| Some((slug.to_owned(), model_entry(slug, &offers, &reviewed, listings)?));
+        let servers = file.providers.0.iter().filter_map(|(_, provider)| provider.server.as_ref());
+        let discovered = servers.flat_map(|server| &server.models).map(|(_, slug)| slug);
+        let in_file: HashSet<&str> = own_names.chain(discovered).map(String::as_str).collect();
+        let is_alias = |name: &&str| !in_file.contains(name) && !listings.lines.iter().any(|line| line.model == *name);
+        let model = |(slug, offers): (&str, Vec<_>)| {
+            let mut entry = model_entry(slug, &offers, &reviewed, listings)?;
+            if let Some(alias) = openrouter_slug(slug).filter(|theirs| *theirs != slug).filter(is_alias) {
+                entry["aliases"] = json!([alias]);
+            }
+            if let Some((_, provider, served)) = redirected.iter().find(|(model, ..)| model == slug) {
+                entry["description"] = format!("Retired at `{provider}`, which serves and bills `{served}` under this name.").into();
+            }
+            Some((slug.to_owned(), entry))
+        };
         let models = offers.into_iter().filter_map(model).collect();
         Selection {
             models,
             endpoints: served.into_iter().map(|(_, endpoint)| endpoint).collect(),
             updated: listings.header.updated.clone(),
+            redirected,
         }
     }
 
     pub fn document(self) -> String {
         json!({ "models": Value::Object(self.models), "endpoints": Value::Array(self.endpoints) }).to_string()
     }
+}
+
+/// Removes the endpoints that serve another model than their name says, so that a failover never changes the model. One that is its model's
+/// last stays, and is returned.
+fn remove_redirected(served: &mut Vec<(Option<&Listing>, Value)>) -> Vec<(String, String, &'static str)> {
+    let provider = |endpoint: &Value| endpoint["provider"].as_str().unwrap_or_default().to_owned();
+    let other_model = |endpoint: &Value| redirected(model_of(endpoint), endpoint["provider"].as_str()?);
+    let faithful = served.iter().filter(|(_, endpoint)| other_model(endpoint).is_none());
+    let faithful: HashSet<String> = faithful.map(|(_, endpoint)| model_of(endpoint).to_owned()).collect();
+    served.retain(|(_, endpoint)| other_model(endpoint).is_none() || !faithful.contains(model_of(endpoint)));
+    served.iter().filter_map(|(_, endpoint)| Some((model_of(endpoint).to_owned(), provider(endpoint), other_model(endpoint)?))).collect()
 }
 
 fn account<'a>(file: &'a File, slug: &'a str) -> Account<'a> {

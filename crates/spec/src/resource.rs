@@ -21,7 +21,7 @@ pub use endpoint::{EndpointConfig, Prior};
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{ClaimMapping, IssuerConfig, KeySource, LoginClient};
 pub use key::{KeyConfig, KeyPolicy};
-pub use model::{Class, ModelConfig};
+pub use model::{Class, DefaultParameters, ModelConfig};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use preset::{JsonObject, PresetConfig};
 pub use provider::{CredentialConfig, ProviderConfig, ProviderTls, ProxyChoice, ServerConfig, ServiceConfig, ServiceKind, UpstreamHttp};

@@ -407,7 +407,9 @@ pub(crate) fn config_without_providers(slugs: &[&str]) -> MeshConfig {
 
 fn provider_config(draft: &ProviderDraft, address: SocketAddr) -> ProviderConfig {
     let (base_url, auth, rate_limits) = match draft.dialect {
-        Dialect::OpenaiChat | Dialect::OpenaiResponses => (format!("http://{address}/v1"), AuthScheme::Bearer, RateLimitScheme::Openai),
+        Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::BedrockConverse => {
+            (format!("http://{address}/v1"), AuthScheme::Bearer, RateLimitScheme::Openai)
+        }
         Dialect::AnthropicMessages => (format!("http://{address}"), AuthScheme::Header("x-api-key".to_owned()), RateLimitScheme::Anthropic),
         Dialect::Gemini => (format!("http://{address}/v1beta"), AuthScheme::Header("x-goog-api-key".to_owned()), RateLimitScheme::None),
     };

@@ -31,8 +31,8 @@ pub use model::{
     paid::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderError, ProviderInfo, providers},
     quirks::{
-        BadPattern, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName, NamePattern,
-        Quirks, ReasoningField, ReasoningStyle, RequiredFeatures, ResultMedia, ThinkingOff, ThinkingStyle, TokenRange,
+        BadPattern, CachePoints, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,
+        NamePattern, Quirks, ReasoningField, ReasoningStyle, RequiredFeatures, ResultMedia, ThinkingOff, ThinkingStyle, TokenRange,
     },
     rate_limit::{RateLimitScheme, RateLimits, rate_limits},
     reasoning::Effort,

@@ -1,5 +1,6 @@
 //! LiteLLM's `model_prices_and_context_window.json`: a flat mapping from ids to facts, prices in USD per token.
 
+mod capabilities;
 mod listings;
 mod options;
 mod spelling;
@@ -11,7 +12,11 @@ use serde_json::value::RawValue;
 use tidegate_ledger::Rate;
 
 use super::{ImportError, Imported, Number, Offer, Override, Prices, Selection, Skipped, Unit, Validate, names, without};
+use crate::Listings;
+use crate::rules::RULES;
+use capabilities::Capabilities;
 pub use listings::listings;
+use spelling::{Slugs, Spelling};
 
 /// One entry, as far as we use it. Everything is optional in the list.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -40,13 +45,14 @@ struct Entry {
     /// Of a tier: the prompt lengths for which it holds.
     range: Vec<Number>,
     off_peak_pricing: Option<Box<RawValue>>,
-    supports_function_calling: bool,
-    supports_tool_choice: bool,
-    supports_parallel_function_calling: bool,
-    supports_response_schema: bool,
-    supports_reasoning: bool,
+    // A missing flag means that the list does not know.
+    supports_function_calling: Option<bool>,
+    supports_tool_choice: Option<bool>,
+    supports_parallel_function_calling: Option<bool>,
+    supports_response_schema: Option<bool>,
+    supports_reasoning: Option<bool>,
     supports_sampling_params: Option<bool>,
-    supports_vision: bool,
+    supports_vision: Option<bool>,
     supports_pdf_input: bool,
     supports_audio_input: bool,
     supports_video_input: bool,
@@ -55,41 +61,82 @@ struct Entry {
 /// Reads the list.
 pub fn read(text: &str, selection: &Selection, validate: Validate) -> Result<Imported, ImportError> {
     let entries = entries(text)?;
-    let mut imported = Imported::default();
+    let (mut imported, mut rows, shipped) = (Imported::default(), Vec::new(), shipped_slugs());
     for (id, raw) in entries.iter().filter(|(id, _)| *id != "sample_spec") {
-        let entry: Entry = match serde_json::from_str(raw.get()) {
-            Ok(entry) => entry,
-            Err(error) => {
-                imported.skipped.push(Skipped { id: id.clone(), reason: format!("not readable: {error}") });
-                continue;
-            }
-        };
-        let theirs = entry.litellm_provider.as_deref().unwrap_or_default();
-        let ours = names::provider(theirs);
-        if !selection.wants_provider(ours.unwrap_or_default(), theirs) {
-            continue;
+        match serde_json::from_str(raw.get()) {
+            Ok(entry) => rows.push(Row::of(id, entry, raw, &shipped)),
+            Err(error) => imported.skipped.push(Skipped { id: id.clone(), reason: format!("not readable: {error}") }),
         }
-        let upstream = id.strip_prefix(theirs).and_then(|rest| rest.strip_prefix('/')).unwrap_or(id);
-        let slug = names::model(upstream);
-        if !slug.as_deref().is_none_or(|slug| selection.wants_model(slug)) {
-            continue;
-        }
-        match offer(upstream, ours, slug, &entry, raw) {
+    }
+    let mut by_model: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+    for row in &rows {
+        by_model.entry(row.slug.as_deref().unwrap_or(row.id)).or_default().push(&row.entry);
+    }
+    let is_wanted = |row: &&Row<'_>| {
+        selection.wants_provider(row.provider.unwrap_or_default(), row.entry.list())
+            && row.slug.as_deref().is_none_or(|slug| selection.wants_model(slug))
+    };
+    for row in rows.iter().filter(is_wanted) {
+        match offer(row, Capabilities::of(&[&row.entry], &by_model[row.slug.as_deref().unwrap_or(row.id)])) {
             Ok(offer) => imported.offers.push(offer),
-            Err(reason) => imported.skipped.push(Skipped { id: id.clone(), reason }),
+            Err(reason) => imported.skipped.push(Skipped { id: row.id.to_owned(), reason }),
         }
     }
     imported.tidy(validate);
     Ok(imported)
 }
 
-fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &Entry, raw: &RawValue) -> Result<Offer, String> {
+/// The slug of the shipped model that some provider calls `upstream`, whatever its spelling and snapshot.
+pub fn shipped_model(provider: &str, upstream: &str) -> Option<String> {
+    let by_alias = RULES.openrouter.iter().find(|(_, theirs)| *theirs == upstream).map(|(ours, _)| ours.clone());
+    by_alias.or_else(|| shipped_slugs().of(&Spelling::of(provider, upstream)).map(str::to_owned))
+}
+
+fn shipped_slugs() -> Slugs {
+    Slugs::new(Listings::shipped().lines.iter().map(|line| line.model.as_str()), std::iter::empty())
+}
+
+/// An entry with our names for its provider and model.
+struct Row<'a> {
+    id: &'a str,
+    entry: Entry,
+    raw: &'a RawValue,
+    provider: Option<&'static str>,
+    upstream: &'a str,
+    slug: Option<String>,
+    /// At Bedrock, the inference profile that the id begins with.
+    profile: String,
+}
+
+impl<'a> Row<'a> {
+    fn of(id: &'a str, entry: Entry, raw: &'a RawValue, shipped: &Slugs) -> Self {
+        let (provider, upstream) = (names::provider(entry.list()), entry.upstream(id));
+        let (slug, profile) = match provider.filter(|provider| is_bedrock(provider)) {
+            Some(provider) => {
+                let spelling = Spelling::of(provider, upstream);
+                let by_author = || Some(format!("{}/{}", spelling.author.as_ref()?, spelling.name));
+                (shipped.of(&spelling).map(str::to_owned).or_else(by_author), spelling.scope)
+            }
+            None => (names::model(upstream), String::new()),
+        };
+        Row { id, entry, raw, provider, upstream, slug, profile }
+    }
+}
+
+fn is_bedrock(provider: &str) -> bool {
+    provider.starts_with("amazon-bedrock")
+}
+
+fn offer(row: &Row<'_>, capabilities: Capabilities) -> Result<Offer, String> {
+    let Row { entry, raw, provider, upstream, slug, profile, .. } = row;
     match entry.mode.as_deref() {
         Some("chat" | "responses") => {}
         Some(mode) => return Err(format!("not a chat model ({mode})")),
         None => return Err("the list does not say what kind of model it is".to_owned()),
     }
-    if entry.supported_endpoints.as_ref().is_some_and(|paths| !paths.iter().any(|path| path == "/v1/chat/completions")) {
+    let lacks_chat = entry.supported_endpoints.as_ref().is_some_and(|paths| !paths.iter().any(|path| path == "/v1/chat/completions"));
+    // Bedrock is called by other APIs.
+    if lacks_chat && !provider.is_some_and(is_bedrock) {
         return Err("not served as chat completions".to_owned());
     }
     let provider =
@@ -97,7 +144,10 @@ fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &E
     if upstream.split_once('/').is_some_and(|(zone, _)| is_zone(zone)) {
         return Err("a price of one region; give the endpoint a `region` and its price by hand".to_owned());
     }
-    let model = slug.ok_or("the author of the model cannot be told from its name")?;
+    if is_bedrock(provider) && upstream.contains('/') {
+        return Err("a route of LiteLLM, and not an ID of Bedrock".to_owned());
+    }
+    let model = slug.clone().ok_or("the author of the model cannot be told from its name")?;
     let mut remarks = Vec::new();
     let (prices, overrides) = rates(entry, raw, provider, &mut remarks)?;
     let context_length = entry.context_length().ok_or("no context length")?;
@@ -109,15 +159,15 @@ fn offer(upstream: &str, provider: Option<&str>, slug: Option<String>, entry: &E
     }
     Ok(Offer {
         provider: provider.to_owned(),
-        tag: provider.to_owned(),
+        tag: if profile.is_empty() { provider.to_owned() } else { format!("{provider}/{profile}") },
         model,
-        upstream_model: upstream.to_owned(),
+        upstream_model: (*upstream).to_owned(),
         prices,
         overrides,
         context_length,
         max_output: entry.max_output_tokens.as_ref().and_then(Number::whole).filter(|max| (1..=context_length).contains(max)),
-        parameters: parameters(entry),
-        inputs: inputs(entry),
+        parameters: without(&capabilities.groups()),
+        inputs: capabilities.inputs,
         remarks,
         ..Offer::default()
     })
@@ -128,6 +178,16 @@ fn entries(text: &str) -> Result<BTreeMap<String, Box<RawValue>>, ImportError> {
 }
 
 impl Entry {
+    /// LiteLLM's name of the provider.
+    fn list(&self) -> &str {
+        self.litellm_provider.as_deref().unwrap_or_default()
+    }
+
+    /// The id without the provider in front.
+    fn upstream<'a>(&self, id: &'a str) -> &'a str {
+        [self.list(), "vertex_ai", "bedrock"].iter().find_map(|list| id.strip_prefix(list)?.strip_prefix('/')).unwrap_or(id)
+    }
+
     fn context_length(&self) -> Option<u32> {
         self.max_input_tokens.as_ref().or(self.max_tokens.as_ref()).and_then(Number::whole).filter(|tokens| *tokens > 0)
     }
@@ -183,27 +243,4 @@ fn tiered(tiers: &RawValue, provider: &str, remarks: &mut Vec<String>) -> Result
 fn is_zone(name: &str) -> bool {
     let region = name.matches('-').count() >= 2 && name.ends_with(|c: char| c.is_ascii_digit());
     region || matches!(name, "us" | "eu" | "apac" | "us-gov" | "global" | "global-standard")
-}
-
-fn parameters(entry: &Entry) -> Option<Vec<&'static str>> {
-    without(&[
-        (entry.supports_sampling_params.unwrap_or(true), &["temperature", "top_p"]),
-        (entry.supports_function_calling, &["tools", "functions", "function_call"]),
-        (entry.supports_tool_choice, &["tool_choice"]),
-        (entry.supports_parallel_function_calling, &["parallel_tool_calls"]),
-        (entry.supports_response_schema, &["response_format", "structured_outputs"]),
-        (entry.supports_reasoning, &["reasoning"]),
-    ])
-}
-
-fn inputs(entry: &Entry) -> Vec<&'static str> {
-    [
-        (entry.supports_vision, "image"),
-        (entry.supports_pdf_input, "file"),
-        (entry.supports_audio_input, "audio"),
-        (entry.supports_video_input, "video"),
-    ]
-    .into_iter()
-    .filter_map(|(supported, name)| supported.then_some(name))
-    .collect()
 }

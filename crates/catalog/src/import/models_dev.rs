@@ -19,7 +19,7 @@ struct Model {
     attachment: bool,
     reasoning: bool,
     temperature: Option<bool>,
-    tool_call: bool,
+    tool_call: Option<bool>,
     structured_output: Option<bool>,
     release_date: Option<String>,
     status: Option<String>,
@@ -163,11 +163,10 @@ fn prices(cost: &Cost) -> Result<Prices, String> {
 }
 
 fn parameters(entry: &Model) -> Option<Vec<&'static str>> {
-    let schemas = entry.structured_output.unwrap_or(entry.tool_call);
     without(&[
         (entry.temperature.unwrap_or(true), &["temperature", "top_p"]),
-        (entry.tool_call, &["tools", "tool_choice", "parallel_tool_calls", "functions", "function_call"]),
-        (schemas, &["response_format", "structured_outputs"]),
+        (entry.tool_call.unwrap_or(true), &["tools", "tool_choice", "parallel_tool_calls", "functions", "function_call"]),
+        (entry.structured_output.unwrap_or(true), &["response_format", "structured_outputs"]),
         (entry.reasoning, &["reasoning"]),
     ])
 }

@@ -5,10 +5,12 @@ use tidegate_wire::ProviderCatalog;
 use crate::rules::RULES;
 
 /// Names that lists use for providers that we know under another slug.
-const PROVIDERS: [(&str, &str); 18] = [
+const PROVIDERS: [(&str, &str); 20] = [
     ("google", "google-ai-studio"),
     ("gemini", "google-ai-studio"),
     ("bedrock", "amazon-bedrock"),
+    ("bedrock_converse", "amazon-bedrock"),
+    ("bedrock_mantle", "amazon-bedrock-mantle"),
     ("together_ai", "together"),
     ("togetherai", "together"),
     ("fireworks_ai", "fireworks"),

@@ -12,7 +12,8 @@ const LITELLM: &str = r#"{
   "gpt-test": {"litellm_provider": "openai", "mode": "chat", "max_input_tokens": 272000, "max_output_tokens": 128000,
     "input_cost_per_token": 2.5e-07, "output_cost_per_token": 0.000002, "cache_read_input_token_cost": 2.5e-08,
     "input_cost_per_token_above_272k_tokens": 5e-07, "output_cost_per_token_above_272k_tokens": 3e-06,
-    "supports_function_calling": true, "supports_vision": true, "supports_reasoning": true, "supports_sampling_params": false},
+    "supports_function_calling": true, "supports_vision": true, "supports_reasoning": true, "supports_sampling_params": false,
+    "supports_response_schema": false},
   "claude-steps": {"litellm_provider": "anthropic", "mode": "chat", "max_input_tokens": 1000000, "input_cost_per_token": 1e-07,
     "output_cost_per_token": 5e-07, "cache_creation_input_token_cost_above_1hr": 2e-07, "input_cost_per_token_above_100k_tokens": 5e-07,
     "cache_creation_input_token_cost_above_1hr_above_100k_tokens": 1e-06, "input_cost_per_token_above_512k_tokens": 1e-06,
@@ -105,6 +106,21 @@ fn litellm_entries_become_endpoints_with_exact_prices() {
     let oss = catalog.endpoints.iter().find(|endpoint| endpoint.provider == "groq").unwrap();
     assert_eq!((oss.model.as_str(), oss.upstream_model.as_str()), ("openai/gpt-oss-test", "openai/gpt-oss-test"));
     assert!(text.contains("# the provider announced its end for 2027-01-01"));
+}
+
+#[test]
+fn bedrocks_entries_get_the_catalogs_slugs_and_a_tag_for_each_profile() {
+    let entry = |id: &str| {
+        let facts = r#""mode": "chat", "max_input_tokens": 9, "input_cost_per_token": 1e-06, "output_cost_per_token": 1e-06"#;
+        format!(r#""{id}": {{"litellm_provider": "bedrock_converse", {facts}}}"#)
+    };
+    let ids = ["eu.anthropic.claude-haiku-4-5-20251001-v1:0", "us.anthropic.claude-haiku-4-5-20251001-v1:0", "amazon.nova-new-v1:0"];
+    let (_, catalog) = accepted(&litellm::read(&format!("{{{}}}", ids.map(entry).join(",")), &Selection::default(), validate).unwrap());
+    let names: Vec<&str> = catalog.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
+    let expected =
+        ["amazon/nova-new@amazon-bedrock", "anthropic/claude-haiku-4.5@amazon-bedrock/eu", "anthropic/claude-haiku-4.5@amazon-bedrock/us"];
+    assert_eq!(names, expected);
+    assert!(catalog.endpoints.iter().all(|endpoint| endpoint.parameters.has_tools()), "the list does not deny tools");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! Every part is validated before it joins the result, so a part that cannot be used costs one finding and not the whole import.
 
 mod catalog;
+mod endpoint;
 mod guardrails;
 mod hints;
 mod keys;
@@ -31,6 +32,8 @@ pub struct Input<'a> {
     pub include: &'a dyn Fn(&str) -> Result<Text, String>,
     /// The export of the database, as JSON lines.
     pub keys: Option<&'a Text>,
+    /// LiteLLM's price list, for the models that the catalog lacks.
+    pub prices: Option<&'a Text>,
     /// LiteLLM's environment, for addresses and regions. Secrets stay references.
     pub environment: &'a Environment,
     /// SHA-256 as hex digits, for the master key.
@@ -49,7 +52,12 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
             input.config.name
         ));
     }
-    let cx = Context { source: &source, environment: input.environment, literals: RefCell::default() };
+    let read = |list: &Text| {
+        serde_json::from_str(&list.text)
+            .map_err(|error| format!("{} is not LiteLLM's model_prices_and_context_window.json: {error}", list.name))
+    };
+    let price_list = input.prices.map(read).transpose()?.unwrap_or_default();
+    let cx = Context { source: &source, price_list, environment: input.environment, literals: RefCell::default() };
     let mut providers = providers::Providers::default();
     let mut models = models::Models::read(&cx, &mut providers);
     let guardrails = guardrails::Guardrails::read(&cx, &mut providers);
@@ -97,6 +105,8 @@ pub fn convert(input: &Input<'_>) -> Result<Imported, String> {
 /// The input, with LiteLLM's `os.environ/NAME` notation.
 struct Context<'a> {
     source: &'a Source,
+    /// Entries by the name of their model.
+    price_list: Map<String, Value>,
     environment: &'a Environment,
     /// The number of the variable that stands for each literal secret.
     literals: RefCell<HashMap<String, usize>>,

@@ -19,9 +19,10 @@ use std::time::Duration;
 use http::{HeaderName, HeaderValue};
 use secrecy::{ExposeSecret, SecretString};
 use tidegate_cloud::Identity;
-use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Timestamp};
+use tidegate_ledger::PriceOption;
+use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Tier, Timestamp};
 pub use tidegate_spec::StateProblem;
-use tidegate_wire::Failure;
+use tidegate_wire::{Failure, nonstandard_tier};
 
 use crate::active_config::auth::Owners;
 use crate::active_config::issuers::Issuers;
@@ -59,6 +60,8 @@ pub(crate) struct RoutingState {
     models: Vec<ModelFacts>,
     origins: HashMap<String, Arc<Origin>>,
     presets: HashMap<String, PresetConfig>,
+    /// JSON objects, for the models that have any.
+    default_parameters: HashMap<ModelIndex, String>,
     bare_names: BareNames,
 }
 
@@ -119,6 +122,25 @@ impl RoutingState {
         of_model.chain(by_upstream_name).find(of_provider).map(AsRef::as_ref)
     }
 
+    /// The endpoint whose prices hold for a response of `target` in the `reported` service tier: a provider may serve a request in a lower tier
+    /// than it asked for, and the tiers may be separate endpoints.
+    pub(crate) fn target_of_tier<'a>(&'a self, target: &'a Target, reported: &str) -> &'a Target {
+        let tier = match nonstandard_tier(reported) {
+            None => Tier::Default,
+            Some(name) if target.has_price(PriceOption::ServiceTier, name) => return target,
+            Some("flex") => Tier::Flex,
+            Some("priority") => Tier::Priority,
+            Some(_) => return target,
+        };
+        if tier == target.tier {
+            return target;
+        }
+        let of_model = self.snapshot.model(&target.model).into_iter().flat_map(|model| self.snapshot.endpoints_of(model));
+        let siblings = of_model.map(|endpoint| &**self.target(*endpoint));
+        let siblings = siblings.filter(|other| other.tier == tier && Arc::ptr_eq(&other.provider, &target.provider));
+        siblings.min_by_key(|other| (other.upstream_model != target.upstream_model, other.region != target.region)).unwrap_or(target)
+    }
+
     /// The header that authenticates us with this credential.
     pub(crate) fn credential_header(&self, credential: CredentialIndex) -> Option<(HeaderName, HeaderValue)> {
         self.credentials[credential.get()].header.clone()
@@ -175,6 +197,15 @@ impl RoutingState {
     /// The endpoint with this id in the mesh, if this configuration has it.
     pub(crate) fn endpoint_in_mesh(&self, id: EndpointId) -> Option<EndpointIndex> {
         self.health.endpoint_known_as(id)
+    }
+
+    /// The `default_parameters` of the model with this name.
+    pub(crate) fn default_parameters<'n>(&self, name: impl FnOnce() -> Option<&'n str>) -> Option<&str> {
+        if self.default_parameters.is_empty() {
+            return None;
+        }
+        let model = self.named(name().or(self.config.defaults.model.as_deref())?)?;
+        self.default_parameters.get(&model).map(String::as_str)
     }
 
     pub(crate) fn preset(&self, slug: &str) -> Option<&PresetConfig> {

@@ -262,7 +262,8 @@ pub(crate) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
     if let Call::Media(call) = &ask.call {
         return Box::pin(media::open_stream(shared, call, (&head.fields, body), prepared, rate)).await;
     }
-    if is_json(&head.fields) {
+    // Converse responds whole to a request with tools that the model cannot stream.
+    if is_json(&head.fields) && prepared.form.dialect != Dialect::BedrockConverse {
         // Some hosts report errors of a stream request as a plain JSON body with status 200.
         let bytes = read_up_to(body, ERROR_BYTES).await;
         let failure = classify(head.status.as_u16(), &*head.fields, &bytes, now);
@@ -466,7 +467,7 @@ fn encode_for(
         && media.is_none()
         && let Ok(request) = &mut request
     {
-        adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref())?;
+        adapt_to_cloud(request, &ask.call, &target, ask.anthropic_beta.as_ref());
     }
     if completes && let Ok(request) = &mut request {
         to_text_completion(request)?;
@@ -509,7 +510,9 @@ fn headers_of(
     if encoded.iter().all(|(name, _)| name != CONTENT_TYPE) {
         headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
     }
-    headers.push((ACCEPT, HeaderValue::from_static(accept)));
+    if encoded.iter().all(|(name, _)| name != ACCEPT) {
+        headers.push((ACCEPT, HeaderValue::from_static(accept)));
+    }
     headers.push((USER_AGENT, HeaderValue::from_static(concat!("tidegate/", env!("CARGO_PKG_VERSION")))));
     headers.extend(target.provider.headers.iter().cloned());
     headers.extend(encoded);

@@ -113,6 +113,7 @@ impl Bill {
         let mut invoice = Invoice::default();
         if let Some(target) = target.filter(|_| is_charged) {
             let Delivered { service_tier, extras, changes, .. } = *delivered;
+            let target = service_tier.map_or(target, |tier| context.state.target_of_tier(target, tier));
             let time = PriceTime::at(context.arrived.created_ms / 1000);
             let metered = media.as_ref().map(|media| &media.metered[..]);
             invoice =

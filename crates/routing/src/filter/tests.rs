@@ -85,15 +85,22 @@ fn each_need_removes_what_cannot_meet_it() {
 }
 
 #[test]
-fn tools_steer_but_never_exclude_everybody() {
-    let tools = ParameterSet::from_name("tools").unwrap();
-    let mut with_tools = intent(&pair(|_| ()), "{}");
-    with_tools.needs.parameters = tools | ParameterSet::from_name("temperature").unwrap();
-    let some = pair(|one| one.parameters = ParameterSet::EMPTY);
-    assert_eq!(kept(&some, &with_tools), "plain");
-    let mut none = vec![endpoint("plain", 1), endpoint("other", 1)];
-    none.iter_mut().for_each(|one| one.parameters = ParameterSet::EMPTY);
-    assert_eq!(kept(&World::new(none), &with_tools), "plain other");
+fn tools_and_schemas_are_never_left_out() {
+    for (asked, supported, rejected) in [
+        (&["tools", "temperature"][..], &["temperature"][..], Some("tools")),
+        (&["response_format", "structured_outputs"], &["tools"], Some("response_format")),
+        (&["response_format", "structured_outputs"], &["response_format"], None),
+        (&["response_format", "verbosity"], &[], None),
+    ] {
+        let mut request = intent(&pair(|_| ()), "{}");
+        request.needs.parameters = ParameterSet::from_names(asked.iter().copied());
+        let mut only = endpoint("only", 1);
+        only.parameters = ParameterSet::from_names(supported.iter().copied());
+        let world = World::new(vec![only]);
+        let field = crate::Plan::new(&world.snapshot, request.clone()).err().map(|why| why.constraint.unwrap().field);
+        assert_eq!(field, rejected, "{asked:?} at {supported:?}");
+        assert_eq!(kept(&pair(|one| one.parameters = ParameterSet::EMPTY), &request), "plain");
+    }
 }
 
 #[test]

@@ -73,6 +73,14 @@ impl Validator<'_> {
         });
         let slugs: Vec<&str> = providers.iter().map(|provider| provider.info.slug.as_str()).collect();
         let selection = Selection::of(file, &slugs, changes.as_ref(), self.secrets == Secrets::Optional);
+        for (model, provider, served) in &selection.redirected {
+            let message = format!("`{provider}` has retired `{model}`, and serves and bills `{served}` under that name");
+            self.warning(
+                root.get("catalog"),
+                message,
+                format!("let clients ask for `{served}`, or add a provider that still has the model"),
+            );
+        }
         let updated = unix_seconds(&selection.updated);
         let catalog = match parse("the catalog", selection.document(), &slugs) {
             Ok(catalog) => catalog,

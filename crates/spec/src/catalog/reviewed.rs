@@ -1,7 +1,7 @@
 //! The part of the catalog that is written by hand, and OpenRouter's endpoints, which follow from it.
 
 use serde_json::{Map, Value};
-use tidegate_catalog::{Listings, REVIEWED};
+use tidegate_catalog::{Listings, REVIEWED, openrouter_slug};
 
 use super::model_of;
 use crate::document::Node;
@@ -44,14 +44,14 @@ impl Reviewed {
         self.endpoints.iter().filter(|endpoint| endpoint["provider"] == provider).cloned().collect()
     }
 
-    /// OpenRouter uses the same slugs and passes list prices on, so the model's lowest price holds. A request is charged the cost that it reports.
+    /// OpenRouter passes list prices on, so the model's lowest price holds. A request is charged the cost that it reports.
     fn at_openrouter(&self, model: &str) -> Option<Value> {
         let price = |endpoint: &Value| -> f64 {
             ["prompt", "completion"].iter().filter_map(|name| endpoint["prices"][name].as_str()?.parse::<f64>().ok()).sum()
         };
         let mut endpoint = self.endpoints.iter().filter(|one| model_of(one) == model).min_by(|a, b| price(a).total_cmp(&price(b)))?.clone();
         endpoint["provider"] = OPENROUTER.into();
-        endpoint["upstream_model"] = model.into();
+        endpoint["upstream_model"] = openrouter_slug(model)?.into();
         endpoint["prices"]["list_price"] = true.into();
         Some(endpoint)
     }

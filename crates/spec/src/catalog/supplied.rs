@@ -62,7 +62,7 @@ impl Supplied {
         }
     }
 
-    fn add_selection(&mut self, Selection { models, mut endpoints, updated }: Selection, tree: &Node) {
+    fn add_selection(&mut self, Selection { models, mut endpoints, updated, .. }: Selection, tree: &Node) {
         let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
         let own: HashSet<String> = own.iter().map(|endpoint| endpoint_name(&canonical(endpoint))).collect();
         endpoints.retain(|endpoint| !own.contains(&endpoint_name(endpoint)));

@@ -96,6 +96,30 @@ endpoints: [{provider: own, model: qwen/qwen3-32b, context_length: 9, prices: {p
 }
 
 #[test]
+fn a_redirected_endpoint_serves_only_where_its_model_has_no_other() {
+    for (variables, provider, is_warned) in
+        [(&["DEEPSEEK_API_KEY"][..], "deepseek", true), (&["DEEPSEEK_API_KEY", "DEEPINFRA_API_KEY"], "deepinfra", false)]
+    {
+        let (mesh, report) = parsed("", variables);
+        let endpoints = mesh.unwrap().endpoints.into_iter().filter(|endpoint| endpoint.model == "deepseek/deepseek-v4-flash");
+        assert_eq!(endpoints.map(|endpoint| endpoint.provider).collect::<Vec<_>>(), [provider]);
+        assert_eq!(report.render(false).contains("serves and bills `deepseek/deepseek-flash`"), is_warned);
+    }
+}
+
+#[test]
+fn openrouters_slug_is_an_alias_unless_the_file_uses_it() {
+    let aliases = |text: &str| {
+        let models = mesh(&format!("providers: {{novita: {{credentials: [none]}}}}\n{text}"), &[]).models;
+        models.into_iter().find(|model| model.slug == "qwen/qwen3-coder-480b-a35b-instruct").unwrap().aliases
+    };
+    assert_eq!(aliases(""), ["qwen/qwen3-coder"]);
+    assert!(aliases("models: {a/b: {aliases: [qwen/qwen3-coder]}}").is_empty());
+    let mesh = mesh("", &["OPENROUTER_API_KEY"]);
+    assert_eq!(endpoint(&mesh, "mistralai/mistral-medium-3.5@openrouter").upstream_model, "mistralai/mistral-medium-3-5");
+}
+
+#[test]
 fn a_model_retires_with_its_last_provider() {
     let retires = |text: &str| {
         mesh(text, &["OPENAI_API_KEY"]).models.into_iter().find(|model| model.slug == "openai/gpt-5").unwrap().retires.unwrap()

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smart_default::SmartDefault;
+use tidegate_wire::{ChatCall, ReadLimits};
 
 use crate::document::Place;
 use crate::validator::{Names, Validator, is_model_slug};
@@ -19,6 +20,10 @@ pub struct ModelConfig {
     pub name: String,
     /// Other slugs that mean this model, such as `~author/family-latest`.
     pub aliases: Vec<String>,
+    /// The names under which model lists show it, in place of its slug. Each is the slug or one of `aliases`.
+    pub listed_as: Vec<String>,
+    /// Values for the fields that a request and its preset leave out. For chat models only.
+    pub default_parameters: DefaultParameters,
     /// Slugs of the models to try when this one fails, as if the request had them in `models`. For chat models only.
     pub fallbacks: Vec<String>,
     /// Description in model lists.
@@ -46,7 +51,45 @@ pub struct ModelConfig {
     pub slug: String,
 }
 
+/// Fields of a chat request.
+#[derive(Debug, Clone, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct DefaultParameters {
+    /// From 0 to 2.
+    pub temperature: Option<f64>,
+    /// From 0 to 1.
+    pub top_p: Option<f64>,
+    /// Number of most likely tokens to sample from.
+    pub top_k: Option<u32>,
+    /// From -2 to 2.
+    pub frequency_penalty: Option<f64>,
+    /// From -2 to 2.
+    pub presence_penalty: Option<f64>,
+    /// Limit of the response, in tokens.
+    pub max_tokens: Option<u32>,
+    /// Seed for sampling.
+    pub seed: Option<u32>,
+    /// Texts that end the response.
+    pub stop: Option<Vec<String>>,
+    /// Such as `low` or `high`.
+    pub reasoning_effort: Option<String>,
+}
+
+impl DefaultParameters {
+    /// The fields that are set, as a JSON object; `None` if there are none.
+    pub fn to_json(&self) -> Option<String> {
+        let serde_json::Value::Object(mut fields) = serde_json::to_value(self).ok()? else { return None };
+        fields.retain(|_, value| !value.is_null());
+        (!fields.is_empty()).then(|| serde_json::Value::Object(fields).to_string())
+    }
+}
+
 impl ModelConfig {
+    /// The names under which model lists show it.
+    pub fn listed_names(&self) -> &[String] {
+        if self.listed_as.is_empty() { std::slice::from_ref(&self.slug) } else { &self.listed_as }
+    }
+
     /// A chat model with every setting at its default.
     #[must_use]
     pub fn new(slug: impl Into<String>) -> Self {
@@ -112,8 +155,24 @@ impl Validator<'_> {
                 self.error(place.get("aliases").item(index), format!("`{alias}` cannot be an alias"), "leave out spaces and `@`");
             }
         }
+        for (index, name) in raw.listed_as.iter().enumerate().filter(|(_, name)| *name != slug && !raw.aliases.contains(name)) {
+            self.error(place.get("listed_as").item(index), format!("`{name}` is not a name of this model"), "add it to `aliases`");
+        }
+        self.default_parameters(raw, place.get("default_parameters"));
         let name = if place.is_set("name") { raw.name.clone() } else { slug.to_owned() };
         ModelConfig { slug: slug.to_owned(), name, ..raw.clone() }
+    }
+
+    /// An invalid default would fail every request for the model, so it is checked as a request is.
+    fn default_parameters(&mut self, model: &ModelConfig, place: Place<'_>) {
+        let Some(fields) = model.default_parameters.to_json() else { return };
+        if model.output_modalities.iter().all(|output| output != "text") {
+            self.error(place, "only chat models have default parameters", "remove them");
+        }
+        let request = ChatCall::read(r#"{"messages":[{"role":"user","content":"."}]}"#.into(), &ReadLimits::default());
+        if let Err(error) = request.and_then(|request| request.with_preset(&fields)) {
+            self.error(place, error.message, "use a value that a request may have");
+        }
     }
 
     /// Checks that are possible only when all models are known.

@@ -95,11 +95,13 @@ class Clouds:
             case "invoke" | "invoke-with-response-stream":
                 return invoke(body, streams=action != "invoke")
             case "converse" | "converse-stream":
-                return converse(body, streams=action != "converse")
+                return converse(request.path.split("/")[2], body, streams=action != "converse")
             case "rawPredict" | "streamRawPredict" if "model" not in body and body.pop("anthropic_version", None):
                 return simulated(f"{MESSAGES}/v1/messages", body)
             case "messages":
                 return simulated(f"{MESSAGES}/v1/messages", body)
+            case "completions" if "mistral" in body["model"].lower() and {"max_completion_tokens", "user", "stream_options"} & set(body):
+                return Response({"error": {"message": "Extra inputs are not permitted"}}, 422)
             case "completions" | "responses":
                 return simulated(f"{CHAT}/v1/{'chat/' if action == 'completions' else ''}{action}", body)
             case "generateContent" | "streamGenerateContent":
@@ -110,6 +112,8 @@ class Clouds:
 def invoke(body: dict[str, Any], streams: bool) -> Response:
     if "model" in body or "stream" in body or not body.pop("anthropic_version", None):
         return aws_error(400, "ValidationException", "Malformed input request")
+    if re.search(r'"cache_control": \{[^{}]*"scope"|"type": "clear_thinking', json.dumps(body)):
+        return aws_error(400, "ValidationException", "Extra inputs are not permitted")
     body.pop("anthropic_beta", None)
     response = simulated(f"{MESSAGES}/v1/messages", {**body, "stream": streams})
     if not streams or response.status != 200:
@@ -118,13 +122,38 @@ def invoke(body: dict[str, Any], streams: bool) -> Response:
     return event_stream(*(frame("chunk", {"bytes": base64.b64encode(event).decode(), "p": "abcdef"}) for event in events))
 
 
-def converse(body: dict[str, Any], streams: bool) -> Response:
+def broken_rule(model: str, body: dict[str, Any], streams: bool) -> str | None:
+    """What Bedrock rejects although its service model allows it. The limits of families are from public error reports."""
+    roles = [message["role"] for message in body["messages"]]
+    blocks = [block for message in body["messages"] for block in message["content"]]
+    tools = body.get("toolConfig", {})
+    uses = [block["toolUse"] for block in blocks if "toolUse" in block]
+    names = [tool["toolSpec"]["name"] for tool in tools.get("tools", []) if "toolSpec" in tool]
+    names += [use["name"] for use in uses]
+    choice = next(iter(tools.get("toolChoice", {})), "auto")
+    rules = {
+        "roles must alternate, beginning with user": roles != [("user", "assistant")[at % 2] for at in range(len(roles))],
+        "text is blank": any(not block.get("text", "x").strip() for block in blocks),
+        "toolConfig must be defined when using toolUse and toolResult": uses and not tools,
+        "a tool's name is not valid": not all(re.fullmatch(r"[\w-]{1,64}", name, re.ASCII) for name in names),
+        "a call's ID is not valid": not all(re.fullmatch(r"[\w.:-]{1,64}", use["toolUseId"], re.ASCII) for use in uses),
+        "this model doesn't support tool use in streaming mode": streams and tools and re.search("llama|mistral", model),
+        "this model doesn't support toolChoice": ("llama" in model and choice != "auto") or ("mistral" in model and choice == "tool"),
+        "this model doesn't support stopSequences": "qwen" in model and "stopSequences" in body.get("inferenceConfig", {}),
+        "this model doesn't support prompt caching": "cachePoint" in json.dumps(body) and not re.search("nova|claude", model),
+    }
+    return next((message for message, is_broken in rules.items() if is_broken), None)
+
+
+def converse(model: str, body: dict[str, Any], streams: bool) -> Response:
     """Calls the first tool until it has a result."""
     report = ParamValidator().validate(
         {**body, "modelId": "m"}, BEDROCK.operation_model("ConverseStream" if streams else "Converse").input_shape
     )
     if report.has_errors():
         return aws_error(400, "ValidationException", report.generate_report())
+    if problem := broken_rule(model, body, streams):
+        return aws_error(400, "ValidationException", problem)
     calls = "toolConfig" in body and not any("toolResult" in block for block in body["messages"][-1]["content"])
     tool = {"toolUseId": "tooluse_1", "name": body["toolConfig"]["tools"][0]["toolSpec"]["name"]} if calls else {}
     stop, metadata = {"stopReason": "tool_use" if calls else "end_turn"}, {"usage": CONVERSE_USAGE, "metrics": {"latencyMs": 1}}

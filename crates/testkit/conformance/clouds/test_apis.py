@@ -222,6 +222,17 @@ def test_provisioned_throughput_is_filled_first(world):
     assert world.chat(GPT).status == 200 and world.network.requests[-1].json()["model"] == "cheaper"
 
 
+@pytest.mark.parametrize(("reported", "cost"), [("priority", 0.004), ("default", 0.002)])
+def test_a_request_is_charged_at_the_endpoint_of_the_tier_that_served_it(world, reported, cost):
+    choice = {"index": 0, "message": {"role": "assistant", "content": "ok"}, "finish_reason": "stop"}
+    usage = {"prompt_tokens": 1000, "completion_tokens": 1000}
+    world.clouds.scripted["own.test"] = Response({"choices": [choice], "usage": usage, "service_tier": reported})
+    usual = {"provider": "own", "model": "a/b", "context_length": 9000, "prices": {"prompt": 1, "completion": 1}}
+    priority = {**usual, "tag": "own/priority", "tier": "priority", "prices": {"prompt": 2, "completion": 2}}
+    world.start({"own": {"base_url": "https://own.test/v1", **KEY}}, models={"a/b": {}}, endpoints=[usual, priority])
+    assert world.chat("a/b", service_tier="priority").json()["usage"]["cost"] == cost
+
+
 def test_residency_and_the_regional_price(world):
     london = {"inherits": "google-vertex", "project": "p", "region": "europe-west2", **GKE}
     world.start({"london": london, "anthropic": KEY, "amazon-bedrock": {**SIGNED, "global_profiles": True}})

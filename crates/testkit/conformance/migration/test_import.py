@@ -26,14 +26,14 @@ class World:
     def __init__(self, folder, environment, seen):
         self.folder, self.environment, self.seen, self.result = folder, environment, seen, folder / "tidegate.yaml"
 
-    def run(self, config=None, rows=None):
+    def run(self, config=None, rows=None, more=()):
         (self.folder / "config.yaml").write_text(config or CONFIG.read_text())
         (self.folder / "keys.jsonl").write_text(rows if isinstance(rows, str) else "".join(json.dumps(one) + "\n" for one in rows or []))
         keys = ["--keys", self.folder / "keys.jsonl"] if rows else []
-        return tidegate("import", "litellm", self.folder / "config.yaml", *keys, "-o", self.result, environment=self.environment)
+        return tidegate("import", "litellm", self.folder / "config.yaml", *keys, *more, "-o", self.result, environment=self.environment)
 
-    def imported(self, config=None, rows=None):
-        done = self.run(config, rows)
+    def imported(self, config=None, rows=None, more=()):
+        done = self.run(config, rows, more)
         assert done.returncode == 0, done.stderr
         assert tidegate("check", self.result, environment={}).returncode == 0
         return yaml.safe_load(self.result.read_text()), done.stderr
@@ -63,6 +63,71 @@ def test_clients_keep_their_model_names_and_their_key(world):
         assert chat(url, MASTER_KEY, "gpt-4o-mini").status == 400
 
 
+def test_chat_interfaces_find_their_names_and_get_the_default_parameters(world):
+    deployment = "model: openai/gpt-4o, api_base: os.environ/OWN_BASE, api_key: none"
+    world.imported(f"""model_list:
+  - {{model_name: house-default, litellm_params: {{{deployment}}}}}
+  - {{model_name: house-writer, litellm_params: {{{deployment}, temperature: 0.2, max_tokens: 77, stop: END}}}}
+general_settings: {{master_key: {MASTER_KEY}}}
+""")
+    with serving(world.result, world.environment) as url:
+        listed = harness.exchange(f"{url}/v1/models").json()["data"]
+        assert sorted((model["id"], model["name"]) for model in listed) == [("house-default",) * 2, ("house-writer",) * 2]
+        request = {"model": "house-writer", "messages": [{"role": "user", "content": "Hi"}]}
+        for own, expected in [({}, [0.2, 77, None]), ({"temperature": 1, "max_completion_tokens": 5}, [1, None, 5])]:
+            assert post(f"{url}/v1/chat/completions", MASTER_KEY, request | own).status == 200
+            sent = world.seen[-1].body
+            assert ([sent.get(name) for name in ("temperature", "max_tokens", "max_completion_tokens")], sent["stop"]) == (
+                expected,
+                ["END"],
+            )
+
+
+def test_prices_come_from_the_price_list_or_from_another_host(world):
+    entry = {"mode": "chat", "input_cost_per_token": 7e-7, "output_cost_per_token": 9e-7, "max_input_tokens": 8000}
+    image = {"mode": "image_generation", "input_cost_per_token": 5e-6, "output_cost_per_image_token": 4e-5}
+    (world.folder / "prices.json").write_text(json.dumps({"groq/retired": entry, "gpt-image-1": image}))
+    result, report = world.imported(
+        """model_list:
+  - {model_name: a, litellm_params: {model: groq/retired}}
+  - {model_name: b, litellm_params: {model: openai/gpt-4o, api_base: "https://reseller.example.com/v1"}}
+  - {model_name: c, litellm_params: {model: openai/Llama-3.3-70B-Instruct, api_base: "https://reseller.example.com/v1"}}
+  - {model_name: d, litellm_params: {model: hosted_vllm/Llama-3.3-70B-Instruct, api_base: "http://gpu:8000/v1"}}
+  - {model_name: e, litellm_params: {model: openai/gpt-image-1}}
+""",
+        more=["--prices", world.folder / "prices.json"],
+    )
+    listed, same, elsewhere, own, drawing = result["endpoints"]
+    assert drawing["prices"]["units"] == {"image_output_tokens": "40"}
+    assert [float(one["prices"]["prompt"]) for one in (listed, same, own)] == [0.7, 2.5, 0]
+    assert float(elsewhere["prices"]["prompt"]) > 0 and "`c` has the prices of `meta-llama/llama-3.3-70b-instruct`" in report
+    assert listed["context_length"] > listed["max_input"] == 8000
+
+
+def test_images_and_audio_keep_their_prices(world):
+    result, _ = world.imported("""model_list:
+  - {model_name: dictate, litellm_params: {model: azure/whisper-1, api_base: "https://acme.openai.azure.com"}}
+  - {model_name: draw, litellm_params: {model: dall-e-3}, model_info: {output_cost_per_image: 0.04}}
+""")
+    assert sorted(model["output_modalities"] for model in result["models"].values()) == [["image"], ["transcription"]]
+    assert [one["prices"]["units"] for one in result["endpoints"]] == [{"input_seconds": "0.0001"}, {"output_images": "0.04"}]
+
+
+def test_a_wildcard_stands_for_the_vendors_with_a_key(world):
+    world.environment |= {"ANTHROPIC_API_KEY": "x", "GROQ_API_KEY": "x"}
+    result, _ = world.imported('model_list:\n  - {model_name: "*", litellm_params: {model: "*"}}\n')
+    assert set(result["providers"]) == {"anthropic", "groq"}
+    assert result["models"]["anthropic/claude-sonnet-4-6"]["aliases"] == ["claude-sonnet-4-6"]
+    assert "groq/openai/gpt-oss-120b" in result["models"]
+
+
+def test_a_bedrock_guardrail_and_a_spent_model_budget_are_not_lost(world):
+    config = MODEL.replace("gpt-4o}", "gpt-4o, extra_body: {guardrailConfig: {guardrailIdentifier: g}}}")
+    result, report = world.imported(config, [row("a", model_max_budget={"chat": 5}, model_spend={"chat": 3.5})])
+    assert "todo: `guardrailConfig`" in report
+    assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "model": "openai/gpt-4o"}]
+
+
 def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(world):
     config = """model_list:
   - model_name: chat
@@ -71,7 +136,7 @@ def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(worl
       api_key: SECRET1
       extra_headers: {x-token: SECRET2}
       invented: SECRET3
-  - {model_name: draw, litellm_params: {model: dall-e-3}}
+  - {model_name: film, litellm_params: {model: openai/sora-2}}
   - {model_name: far, litellm_params: {model: sagemaker/x}}
   - {model_name: password, litellm_params: {model: openai/x, api_base: "https://user:SECRET4@example.org"}}
   - {model_name: unset, litellm_params: {model: azure/x, api_base: os.environ/UNSET}}

@@ -30,7 +30,7 @@ pub struct Cell {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Served as asked.
-    CatalogEndpoint,
+    Served,
     /// Served by the nearest possible request: these fields were changed, and the caller was told.
     Nearest(String),
     /// Refused by the edge, which named the field.
@@ -55,7 +55,7 @@ impl Outcome {
     /// Whether this outcome is allowed.
     #[must_use]
     pub fn is_good(&self) -> bool {
-        matches!(self, Self::CatalogEndpoint | Self::Nearest(_) | Self::Refused | Self::Unknown | Self::PassedOn)
+        matches!(self, Self::Served | Self::Nearest(_) | Self::Refused | Self::Unknown | Self::PassedOn)
     }
 }
 
@@ -130,7 +130,7 @@ fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> Outcome {
     }
     match missing(&ask.kept, seen) {
         Some(missing) => Outcome::Silent(missing),
-        None if is_strict(&served.provider) => Outcome::CatalogEndpoint,
+        None if is_strict(&served.provider) => Outcome::Served,
         None => Outcome::Unknown,
     }
 }

@@ -58,8 +58,9 @@ fn long_context() -> Vec<Feature> {
     };
     vec![
         long("above 100,000 tokens", 101_000, json!({})).only(&["anthropic/claude-haiku-5.5"]),
-        long("above 200,000 tokens", 201_000, json!({})).only(&["google/gemini-3.1-pro-preview", "google/gemini-2.5-pro", "x-ai/grok-4.7"]),
-        long("above 200,000 tokens, priority tier", 201_000, json!({ "service_tier": "priority" })).only(&["google/gemini-2.5-pro"]),
+        long("above 200,000 tokens", 201_000, json!({})).only(&["google/gemini-3.1-pro-preview", "x-ai/grok-4.7"]),
+        long("above 200,000 tokens, priority tier", 201_000, json!({ "service_tier": "priority" }))
+            .only(&["google/gemini-3.1-pro-preview"]),
         long("above 272,000 tokens", 273_000, json!({})).only(&["openai/gpt-6-astra", "openai/gpt-5.4"]).repeated(),
         long("above 272,000 tokens, flex tier", 273_000, json!({ "service_tier": "flex" })).only(&["openai/gpt-6-luna", "openai/gpt-5.5"]),
         long("above 512,000 tokens", 513_000, json!({})).only(&["minimax"]),

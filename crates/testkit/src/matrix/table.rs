@@ -94,7 +94,7 @@ impl Table {
                 Outcome::Withheld(text) => ("withheld", text),
                 Outcome::Unnamed(text) => ("no field named", text),
                 Outcome::Broken(text) => ("broken", text),
-                Outcome::CatalogEndpoint | Outcome::Nearest(_) | Outcome::Refused | Outcome::Unknown | Outcome::PassedOn => continue,
+                Outcome::Served | Outcome::Nearest(_) | Outcome::Refused | Outcome::Unknown | Outcome::PassedOn => continue,
             };
             // The vendor knows the model by the last part of its slug.
             let upstream = cell.served.model.rsplit('/').next().unwrap_or_default();
@@ -107,7 +107,7 @@ impl Table {
 
 fn column(outcome: &Outcome) -> usize {
     match outcome {
-        Outcome::CatalogEndpoint => 0,
+        Outcome::Served => 0,
         Outcome::Nearest(_) => 1,
         Outcome::Refused => 2,
         Outcome::Unknown => 3,

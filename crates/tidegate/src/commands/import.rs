@@ -40,6 +40,9 @@ pub(crate) struct LitellmArgs {
     /// Export of LiteLLM's keys, as JSON lines.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     keys: Option<PathBuf>,
+    /// LiteLLM's `model_prices_and_context_window.json`, for the prices of models that the catalog lacks.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    prices: Option<PathBuf>,
     /// The file to write, or `-` for standard output.
     #[arg(long, short, value_name = "FILE", default_value = "tidegate.yaml", value_hint = ValueHint::FilePath)]
     output: PathBuf,
@@ -77,6 +80,7 @@ fn litellm(args: &LitellmArgs) -> Result<Imported, String> {
         config: &read(&args.file)?,
         include: &|name| read(&args.file.parent().unwrap_or(Path::new("")).join(name)),
         keys: args.keys.as_deref().map(read).transpose()?.as_ref(),
+        prices: args.prices.as_deref().map(read).transpose()?.as_ref(),
         environment: &Environment::of_process(),
         sha256: |text| digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect(),
     })

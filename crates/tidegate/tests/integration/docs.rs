@@ -88,7 +88,8 @@ fn no_example_names_a_retired_model() {
     let folders = ["docs/examples", "docs/deploy", "helm/tidegate", "k8s", "crates/tidegate/src", "crates/console/src"];
     let others = folders.into_iter().flat_map(|folder| files(root().join(folder))).filter(|path| !path.ends_with("tests.rs"));
     let mut found = BTreeSet::new();
-    for path in manual().map(|page| page.path).chain(others) {
+    // The upgrade notes say what became of retired names.
+    for path in manual().map(|page| page.path).filter(|path| !path.ends_with("upgrades.md")).chain(others) {
         let bytes = fs::read(&path).unwrap();
         let text = String::from_utf8_lossy(&bytes);
         // Unit tests may name any model.

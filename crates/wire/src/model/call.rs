@@ -34,7 +34,7 @@ pub(crate) use self::{
     native::{Source, Untranslatable},
     prompt::{Author, FunctionSize, InputSize, Modality, PromptCounter, Proof, QUOTES, digits, escaped_len},
     scanner::{Scanner, Slot, require},
-    tool_names::{ToolAliases, shortened},
+    tool_names::{ToolAliases, is_portable, shortened},
     tools::ROUTER,
     translation::{Scanned, Translation},
 };

@@ -15,7 +15,8 @@ use serde_json::value::RawValue;
 use tidegate_json::{JsonStr, Text};
 
 pub(crate) use message::{
-    CacheControl, CacheLifetime, CachedText, Content, DataUrl, File, Function, Message, Part, ReasoningDetail, Role, ToolCall,
+    CLAUDE_FORMAT, CacheControl, CacheLifetime, CachedText, Content, DataUrl, File, Function, Message, Part, ReasoningDetail, Role,
+    SignedReasoning, ToolCall,
 };
 pub(crate) use output::{NamedSchema, OutputFormat, OutputShape, in_words};
 pub(crate) use parameters::Parameters;

@@ -18,3 +18,9 @@ impl Change {
 
 /// For a system message between turns, at a model that has no such role.
 pub(crate) const SYSTEM_AS_USER: &str = "system messages between turns are sent as text of the user";
+
+/// A turn that an API demands and the conversation lacks, such as the user's before a first message of the assistant.
+pub(crate) const CONTINUED: &str = "(continued)";
+
+/// Sent to a model that does not by itself continue a response that the caller has begun.
+pub(crate) const GO_ON: &str = "Go on with your last message exactly where it ends. Do not repeat any of it.";

@@ -62,10 +62,11 @@ impl Cloud {
 }
 
 impl CloudApi {
-    /// The dialect in which its requests are written, where that is not the provider's. Converse is converted from Messages.
+    /// The dialect in which its requests are written, where that is not the provider's.
     pub fn dialect(self) -> Option<Dialect> {
         match self {
-            Self::BedrockInvoke | Self::BedrockConverse | Self::MantleMessages | Self::VertexClaude => Some(Dialect::AnthropicMessages),
+            Self::BedrockInvoke | Self::MantleMessages | Self::VertexClaude => Some(Dialect::AnthropicMessages),
+            Self::BedrockConverse => Some(Dialect::BedrockConverse),
             Self::VertexOpenModels => Some(Dialect::OpenaiChat),
             Self::None | Self::BedrockTitanEmbeddings | Self::BedrockCohereEmbeddings | Self::VertexEmbeddings => None,
         }

@@ -12,10 +12,12 @@ pub enum Dialect {
     AnthropicMessages,
     /// `models/{model}:generateContent` of Google.
     Gemini,
+    /// Converse and ConverseStream of Amazon Bedrock. It is no provider's own: the model decides, see [`crate::CloudApi`].
+    BedrockConverse,
 }
 
 impl Dialect {
-    /// Every dialect.
+    /// Every dialect that a provider can have as its own.
     pub const ALL: [Self; 4] = [Self::OpenaiChat, Self::AnthropicMessages, Self::Gemini, Self::OpenaiResponses];
 
     /// The name in configuration files, logs and metric labels.
@@ -25,13 +27,14 @@ impl Dialect {
             Self::OpenaiResponses => "openai-responses",
             Self::AnthropicMessages => "anthropic-messages",
             Self::Gemini => "gemini",
+            Self::BedrockConverse => "bedrock-converse",
         }
     }
 
     /// The longest name of a tool, in characters.
     pub(crate) fn max_tool_name(self) -> usize {
         match self {
-            Self::OpenaiChat | Self::OpenaiResponses => 64,
+            Self::OpenaiChat | Self::OpenaiResponses | Self::BedrockConverse => 64,
             Self::AnthropicMessages | Self::Gemini => 128,
         }
     }

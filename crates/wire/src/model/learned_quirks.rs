@@ -92,8 +92,7 @@ impl RefusedFields {
             return None;
         }
         self.suspicions.remove(at);
-        let left_out = HARMLESS.iter().any(|harmless| harmless.name() == field);
-        let refusal = RefusedField { field, left_out, until: now + DAY };
+        let refusal = RefusedField { field, left_out: is_harmless(field), until: now + DAY };
         self.learnt.retain(|old| old.until > now);
         self.learnt.push(refusal);
         Some(refusal)
@@ -114,9 +113,19 @@ pub fn refused_field(call: &RequestFacts, failure: &Failure) -> Option<&'static 
     // A request that was refused here, and not by the vendor, has no raw response.
     let said = failure.raw.as_deref()?;
     let mut named = call.json_fields().iter().filter_map(|field| field.field).map(Field::name).filter(|name| names(said, name));
-    let first = named.next()?;
+    let lower = said.to_ascii_lowercase();
+    let says = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
+    if call.has_tools() && says(&NO_TOOLS) && !says(&ONLY_IN_SOME_CASES) {
+        return Some(Field::Tools.name());
+    }
+    // A mistake in a tool or a schema names the field too, and must not take the endpoint from other callers.
+    let first = named.next().filter(|name| is_harmless(name) || (says(&UNSUPPORTED) && !says(&ONLY_IN_SOME_CASES)))?;
     // A vendor never stops accepting the conversation or the model.
     (named.next().is_none() && !matches!(first, "messages" | "model" | "stream")).then_some(first)
+}
+
+fn is_harmless(field: &str) -> bool {
+    HARMLESS.iter().any(|harmless| harmless.name() == field)
 }
 
 /// Whether `said` names the field `name`: in quotes, or in one of the phrases that vendors use without quotes. Some vendors write `topP` for
@@ -157,6 +166,21 @@ fn in_camel_case(name: &str) -> String {
 const BEFORE_A_NAME: [&str; 2] = ["argument supplied: ", "support parameter "];
 /// Phrases after the name with which Cohere and Anthropic do the same.
 const BEHIND_A_NAME: [&str; 2] = [" is not supported", ": Extra inputs are not permitted"];
+/// Phrases in lower case that say that a field is not supported, as opposed to its value being wrong.
+const UNSUPPORTED: [&str; 8] =
+    ["not support", "n't support", "unsupported", "unrecognized", "unknown name", "unknown parameter", "unknown field", "extra inputs"];
+/// How Bedrock, Ollama, llama.cpp, vLLM and others say that a model has no tools.
+const NO_TOOLS: [&str; 6] = [
+    "n't support tool use",
+    "not support tools",
+    "tools param requires --jinja",
+    "requires --enable-auto-tool-choice",
+    "tool calling is not supported",
+    "function calling is not supported",
+];
+/// Words of a refusal that is about one value, or about a combination of fields.
+const ONLY_IN_SOME_CASES: [&str; 8] =
+    ["stream", "tool_choice", "invalid schema", "keyword", "unsupported value", " with ", " when ", " while "];
 
 #[cfg(test)]
 mod tests {
@@ -187,6 +211,26 @@ mod tests {
             let mut refusals = RefusedFields::default();
             let learnt = (0..KEYS as u64).filter_map(|key| refusals.hear(field, key, 0)).last();
             assert_eq!(learnt.map(|refusal| refusal.left_out), Some(left_out), "{field}");
+        }
+    }
+
+    #[test]
+    fn tools_and_schemas_are_learned_only_from_an_explicit_error() {
+        let body = r#"{"messages":[{"role":"user","content":"x"}],"tools":[{"type":"function","function":{"name":"f"}}],
+            "response_format":{"type":"json_object"}}"#;
+        let call = ChatCall::read(body.into(), &ReadLimits::default()).unwrap();
+        for (message, expected) in [
+            ("This model doesn't support tool use.", Some("tools")),
+            ("registry.ollama.ai/library/gemma:2b does not support tools", Some("tools")),
+            ("Unsupported parameter: 'tools'", Some("tools")),
+            ("'response_format' is not supported by this model", Some("response_format")),
+            ("This model doesn't support tool use in streaming mode.", None),
+            ("'tools' is not supported with reasoning", None),
+            ("Invalid 'tools': array too long", None),
+            ("Invalid schema for 'response_format': unsupported type", None),
+        ] {
+            let failure = classify(400, &http::HeaderMap::new(), format!(r#"{{"error":{{"message":"{message}"}}}}"#).as_bytes(), 0);
+            assert_eq!(refused_field(&call, &failure), expected, "{message}");
         }
     }
 

@@ -144,7 +144,6 @@ impl ProviderInfo {
         // The provider's own quirks describe the API at its base URL.
         let mut quirks = Quirks { cloud_api, ..if cloud_api.dialect().is_some() { Quirks::default() } else { self.quirks.clone() } };
         match cloud_api {
-            CloudApi::BedrockConverse => (quirks.strict_history, quirks.cache_breakpoints) = (true, false),
             CloudApi::BedrockTitanEmbeddings => quirks.max_embedding_batch = NonZeroUsize::new(1),
             CloudApi::BedrockCohereEmbeddings => quirks.max_embedding_batch = NonZeroUsize::new(96),
             // Gemini's embedding models take one text.

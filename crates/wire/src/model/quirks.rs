@@ -172,6 +172,12 @@ quirks! {
     cloud_api: CloudApi = CloudApi::None,
     /// A refusal by the content filter that you configured at the provider ends the request. `false` lets another provider respond.
     final_filter: bool = false,
+    /// It takes tools in a streamed request; otherwise the response is asked for whole, and streamed to the client. For `bedrock-converse`.
+    streams_tools: bool = true,
+    /// It takes nothing else in a turn with tool results. For `bedrock-converse`.
+    results_alone: bool = false,
+    /// Where it takes the client's cache breakpoints. For `bedrock-converse`.
+    cache_points: CachePoints = CachePoints::None,
 }
 
 /// The name of the output limit.
@@ -239,8 +245,24 @@ pub enum ReasoningStyle {
     EnableThinking,
     /// `chat_template_kwargs: {enable_thinking: bool}`, as self-hosted engines take it.
     TemplateKwargs,
+    /// `reasoningConfig: {maxReasoningEffort}`, as Amazon Nova takes it. For `bedrock-converse`.
+    ReasoningConfig,
     /// It cannot be told; the fields are dropped.
     None,
+}
+
+/// Where a model takes cache points in Converse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum CachePoints {
+    /// Nowhere.
+    #[default]
+    None,
+    /// In the system prompt and in messages.
+    Messages,
+    /// Also among the tools.
+    Everywhere,
 }
 
 /// Whether chat completions take function tools from a model that reasons.
@@ -397,7 +419,9 @@ impl Quirks {
         let thinks = match required.thinking {
             Thinking::Unset | Thinking::Budget(_) => true,
             Thinking::Effort(effort) => takes(effort),
-            Thinking::Off if own == Dialect::AnthropicMessages => self.thinking_off != ThinkingOff::Never,
+            Thinking::Off if matches!(own, Dialect::AnthropicMessages | Dialect::BedrockConverse) => {
+                self.thinking_off != ThinkingOff::Never
+            }
             Thinking::Off => self.reasoning != ReasoningStyle::Effort || takes(Effort::None),
         };
         let calls = match self.forced_tools {

@@ -32,6 +32,11 @@ pub(crate) fn hide(text: &str) -> String {
     format!("\"{}\"", URL_SAFE_NO_PAD.encode(text))
 }
 
+/// The text in a signature of the format [`HIDDEN`].
+pub(crate) fn reveal(signature: &str) -> String {
+    String::from_utf8_lossy(&URL_SAFE_NO_PAD.decode(signature).unwrap_or_default()).into_owned()
+}
+
 /// The format with this name. An upstream may forward the reasoning of several vendors.
 pub(crate) fn format_of(name: &str) -> &'static str {
     FORMATS.into_iter().find(|format| *format == name).unwrap_or(UNKNOWN)
@@ -72,7 +77,7 @@ pub(crate) fn give_back(seal: JsonStr<'_>, text: &[JsonStr<'_>], index: usize, j
     if format == HIDDEN {
         json.open_object();
         json.string_at("type", "reasoning.text");
-        json.string_at("text", &String::from_utf8_lossy(&URL_SAFE_NO_PAD.decode(data).unwrap_or_default()));
+        json.string_at("text", &reveal(data));
         end(UNKNOWN, index, json);
         return true;
     }

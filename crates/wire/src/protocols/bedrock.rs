@@ -1,10 +1,14 @@
-//! Amazon Bedrock's own formats, converted to and from those of the Messages API, whose encoder and decoder do the rest.
+//! Amazon Bedrock's Converse and its event streams. Responses are converted to those of the Messages API, whose readers do the rest.
 
+mod content;
 mod frames;
+mod media;
+mod reasoning;
 mod request;
 mod response;
 mod stream;
+mod tools;
 
-pub(crate) use request::to_converse;
-pub(crate) use response::to_message;
+pub(crate) use request::encode;
+pub(crate) use response::{to_message, with_guardrail_reason};
 pub(crate) use stream::EventConverter;

@@ -174,8 +174,7 @@ impl Completion {
 impl ResponseOptions {
     pub(crate) fn by(call: &Call, form: ResponseForm) -> Self {
         let forwards = form.fits && call.api().dialect() == Some(form.dialect) && call.is_as_sent();
-        let returns_signatures = matches!(call.api(), Api::Messages | Api::Gemini);
-        let seals_reasoning = call.hides_reasoning() && returns_signatures && call.has_tools() && form.dialect == Dialect::OpenaiChat;
+        let seals_reasoning = call.hides_reasoning() && call.has_tools() && form.dialect == Dialect::OpenaiChat;
         let reasoning_visibility =
             if call.hides_reasoning() && !seals_reasoning { ReasoningVisibility::Hidden } else { ReasoningVisibility::Shown };
         // A response that is forwarded needs nothing from the translation.
@@ -189,7 +188,7 @@ impl ResponseOptions {
             Call::Chat(_) | Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_) => (None, Vec::new(), None),
         };
         let tool_aliases = match call {
-            _ if !call.has_long_tool_name(form.dialect) => None,
+            _ if !call.may_need_tool_aliases(form.dialect) => None,
             Call::Chat(chat) => Some(chat.tool_aliases(form.dialect)),
             Call::Native(native) => native.translation().ok().map(|translation| translation.chat.tool_aliases(form.dialect)),
             Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_) => None,

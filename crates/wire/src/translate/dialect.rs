@@ -43,28 +43,31 @@ pub fn encode(call: &Call, target: &Target<'_>) -> Result<UpstreamRequest, Reque
 }
 
 /// Adapts what [`encode`] wrote to the cloud's API of `target`. `beta_flags` is the client's `anthropic-beta`, which must not be sent in addition.
-pub fn adapt_to_cloud(
-    request: &mut UpstreamRequest,
-    call: &Call,
-    target: &Target<'_>,
-    beta_flags: Option<&HeaderValue>,
-) -> Result<(), RequestError> {
+pub fn adapt_to_cloud(request: &mut UpstreamRequest, call: &Call, target: &Target<'_>, beta_flags: Option<&HeaderValue>) {
     match target.quirks.cloud_api {
         _ if matches!(call, Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_)) => {}
         CloudApi::BedrockInvoke | CloudApi::MantleMessages | CloudApi::VertexClaude => {
             anthropic::provider::cloud::adapt(request, target, beta_flags);
         }
-        CloudApi::BedrockConverse => return bedrock::to_converse(request, target, call.max_output().is_some()),
         CloudApi::VertexOpenModels => request.path = vertex_path(&target.provider.base_url, "endpoints/openapi/chat/completions"),
-        CloudApi::None | CloudApi::BedrockTitanEmbeddings | CloudApi::BedrockCohereEmbeddings | CloudApi::VertexEmbeddings => {}
+        CloudApi::None
+        | CloudApi::BedrockConverse
+        | CloudApi::BedrockTitanEmbeddings
+        | CloudApi::BedrockCohereEmbeddings
+        | CloudApi::VertexEmbeddings => {}
     }
-    Ok(())
 }
 
 /// Writes a chat request for any dialect. If it is a translation, `lost` is what the original has in addition.
 fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
     if let Some(needed) = lost.and_then(|lost| lost.needed.as_deref()) {
         return Err(needed.clone());
+    }
+    if target.dialect != Dialect::OpenaiChat && call.has_legacy_functions() {
+        return Err(RequestError::invalid(
+            Field::Functions.name(),
+            "this model cannot be given the deprecated `functions`: send them as `tools`",
+        ));
     }
     let takes_custom = target.quirks.custom_tools && call.api() == Api::Chat;
     let with_functions = if takes_custom { None } else { call.with_functions()? };
@@ -104,6 +107,7 @@ fn translate(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, Re
         Dialect::OpenaiResponses => openai_responses::provider::encode(call, target),
         Dialect::AnthropicMessages => anthropic::provider::encode(call, target),
         Dialect::Gemini => gemini::provider::encode(call, target),
+        Dialect::BedrockConverse => bedrock::encode(call, target),
     }
 }
 
@@ -116,12 +120,18 @@ pub fn read_completion(form: impl Into<ResponseForm>, body: Bytes, call: Option<
         Some(Call::Chat(_) | Call::Native(_)) | None => {}
     }
     let form = form.into();
-    let body = if form.cloud_api == CloudApi::BedrockConverse { bedrock::to_message(&body)? } else { body };
+    let body = match (form.dialect, form.cloud_api) {
+        (Dialect::BedrockConverse, _) => bedrock::to_message(&body)?,
+        (_, CloudApi::BedrockInvoke) => bedrock::with_guardrail_reason(body),
+        _ => body,
+    };
     let wanted = call.map(|call| ResponseOptions::by(call, form)).unwrap_or_default();
     match form.dialect {
         Dialect::OpenaiChat => openai_chat::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
         Dialect::OpenaiResponses => openai_responses::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
-        Dialect::AnthropicMessages => anthropic::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
+        Dialect::AnthropicMessages | Dialect::BedrockConverse => {
+            anthropic::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response)
+        }
         Dialect::Gemini => gemini::provider::read_completion(body, stamp, &wanted, ResponseOptions::write_response),
     }
 }

@@ -86,7 +86,8 @@ impl StreamReader {
 
     fn wanted(wanted: &ResponseOptions, ResponseForm { dialect, cloud_api, .. }: ResponseForm, stamp: Stamp, expect_usage: bool) -> Self {
         let decoder = match dialect {
-            _ if matches!(cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse) => Decoder::Bedrock(Box::default()),
+            Dialect::BedrockConverse => Decoder::Bedrock(Box::default()),
+            _ if cloud_api == CloudApi::BedrockInvoke => Decoder::Bedrock(Box::default()),
             Dialect::OpenaiChat => Decoder::OpenaiChat(Box::default()),
             Dialect::OpenaiResponses => Decoder::OpenaiResponses(Box::default()),
             Dialect::AnthropicMessages => Decoder::AnthropicMessages(Box::default()),
@@ -236,7 +237,11 @@ impl Decoder {
             Self::AnthropicMessages(decoder) => decoder.finish(at),
             Self::Gemini(decoder) => decoder.finish(at),
             Self::Media(stream) => stream.finish(at.stamp, at.facts, at.out),
-            Self::Bedrock(decoder) => decoder.1.finish(at),
+            Self::Bedrock(decoder) => {
+                let mut events = BytesMut::new();
+                let converted = decoder.0.finish(&mut events);
+                decoder.1.push(&events, at).and(converted)
+            }
         }
     }
 

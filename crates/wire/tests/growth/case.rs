@@ -132,6 +132,7 @@ impl Upstream {
             Dialect::OpenaiChat => ("mistral", "mistral-large"),
             Dialect::OpenaiResponses => ("openai", "gpt-5.5"),
             Dialect::AnthropicMessages => ("anthropic", "claude-sonnet-4-5"),
+            Dialect::BedrockConverse => ("amazon-bedrock", "us.amazon.nova-2-lite-v1:0"),
             Dialect::Gemini => ("google-ai-studio", "gemini-3.5-flash"),
         };
         let provider = ProviderCatalog::shipped().get(provider).unwrap();

@@ -479,6 +479,7 @@ fn calling(dialect: Dialect, arguments: &str, length: usize) -> String {
     };
     let chunk = |delta: Value, finish: Value| event(json!({ "choices": [{ "index": 0, "delta": delta, "finish_reason": finish }] }));
     let events: Vec<String> = match dialect {
+        Dialect::BedrockConverse => unreachable!("its streams are not server-sent events"),
         Dialect::OpenaiChat => {
             let call = json!({ "index": 0, "id": "call_1", "type": "function", "function": { "name": "patch", "arguments": "" } });
             let begin = chunk(json!({ "role": "assistant", "tool_calls": [call] }), Value::Null);

@@ -1,7 +1,7 @@
-//! Tests the conversion of Messages API requests to Bedrock's Converse.
+//! Tests the bodies that Bedrock's Converse gets. The `clouds` suite checks each family's against botocore's service model.
 
 use serde_json::{Value, json};
-use tidegate_wire::{Api, CloudApi, Dialect, ModelName, ProviderCatalog, ReadLimits, Target, adapt_to_cloud, encode};
+use tidegate_wire::{Api, Cloud, Dialect, ModelName, ProviderCatalog, ProviderInfo, ReadLimits, Target, adapt_to_cloud, encode};
 
 #[test]
 fn turns_are_joined_and_blocks_are_converted() {
@@ -26,7 +26,10 @@ fn turns_are_joined_and_blocks_are_converted() {
         "messages": [
             { "role": "user", "content": [{ "text": "a" }, { "text": "b" }, { "cachePoint": { "type": "default" } }] },
             { "role": "assistant", "content": [{ "toolUse": { "toolUseId": "c", "name": "f", "input": { "a": [0] } } }] },
-            { "role": "user", "content": [{ "toolResult": { "toolUseId": "c", "content": [{ "text": "b" }], "status": "error" } }] },
+            { "role": "user", "content": [
+                { "toolResult": { "toolUseId": "c", "content": [{ "text": "The tool failed:" }, { "text": "b" }] } },
+                { "cachePoint": { "type": "default" } },
+            ] },
         ],
     });
     assert_eq!(tidegate_json::from_slice::<Value>(&converted(request.to_string())).ok(), Some(expected));
@@ -37,18 +40,19 @@ fn tool_arguments_do_not_become_a_tree() {
     let call = format!(r#"{{"type":"tool_use","id":"c","name":"f","input":{{"a":[{}0]}}}}"#, "0,".repeat(100_000));
     let request = format!(r#"{{"model":"m","max_tokens":9,"messages":[{{"role":"assistant","content":[{call}]}}]}}"#);
     let peak = allocation_counter::measure(|| assert!(converted(request.clone()).len() > call.len())).bytes_max;
-    assert!(peak < 5 * request.len() as u64, "{peak} bytes");
+    // A tree takes at least 16 times the text.
+    assert!(peak < 7 * request.len() as u64, "{peak} bytes");
 }
 
 #[expect(clippy::unwrap_used, reason = "the requests are valid")]
 fn converted(request: String) -> bytes::Bytes {
-    let (provider, model) = (ProviderCatalog::shipped().get("anthropic").unwrap(), "claude-sonnet-4-5");
-    let mut quirks = provider.quirks_of(ModelName { slug: model, upstream: model });
-    quirks.cloud_api = CloudApi::BedrockConverse;
-    let (dialect, context_length, max_output, user, stream) = (Dialect::AnthropicMessages, None, None, None, false);
+    let shipped = ProviderCatalog::shipped().get("amazon-bedrock").unwrap();
+    let (provider, model) = (&ProviderInfo { cloud: Some(Cloud::Bedrock), ..shipped.clone() }, "us.amazon.nova-pro-v1:0");
+    let quirks = provider.quirks_of(ModelName { slug: "amazon/nova-pro", upstream: model });
+    let (dialect, context_length, max_output, user, stream) = (Dialect::BedrockConverse, None, None, None, false);
     let target = Target { dialect, model, provider, quirks: &quirks, supports: &|_| true, context_length, max_output, user, stream };
     let call = Api::Messages.read(request.into(), &ReadLimits::default()).unwrap();
     let mut request = encode(&call, &target).unwrap();
-    adapt_to_cloud(&mut request, &call, &target, None).unwrap();
+    adapt_to_cloud(&mut request, &call, &target, None);
     request.contiguous_body()
 }

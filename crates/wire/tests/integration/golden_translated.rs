@@ -95,6 +95,7 @@ impl Case {
             Dialect::OpenaiChat => "openai_chat",
             Dialect::AnthropicMessages => "anthropic_messages",
             Dialect::Gemini => "gemini",
+            Dialect::BedrockConverse => unreachable!("`converse.rs` has its cases"),
             Dialect::OpenaiResponses => "openai_responses",
         };
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder);
@@ -158,7 +159,7 @@ impl Case {
 fn encode_for(dialect: Dialect, request: Bytes, target: &Value) -> Result<Value, RequestError> {
     let call = Api::Chat.read(request, &ReadLimits::default())?;
     let model = match dialect {
-        Dialect::AnthropicMessages => "claude-sonnet-4-5",
+        Dialect::AnthropicMessages | Dialect::BedrockConverse => "claude-sonnet-4-5",
         Dialect::Gemini => "gemini-2.5-flash",
         Dialect::OpenaiChat | Dialect::OpenaiResponses => "gpt-5",
     };

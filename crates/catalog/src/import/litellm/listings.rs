@@ -8,7 +8,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use tidegate_ledger::{Rate, UnixMillis};
 
 use super::spelling::{Slugs, Spelling};
-use super::{Entry, entries, inputs, rates};
+use super::{Capabilities, Entry, entries, rates};
 use crate::import::write::{is_per_use, prices_json};
 use crate::import::{ImportError, Number, Override, Prices};
 use crate::rules::{ProviderRules, RULES};
@@ -33,8 +33,10 @@ pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Re
     let in_use = current.lines.iter().map(|line| line.model.as_str()).chain(reviewed.iter().map(|(_, model)| *model));
     let slugs = Slugs::new(in_use, candidates.iter().map(|one| &one.spelling));
     let mut offers: BTreeMap<(&str, &str), Vec<&Candidate<'_>>> = BTreeMap::new();
+    let mut by_model: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
     for candidate in &candidates {
         if let Some(model) = slugs.of(&candidate.spelling) {
+            by_model.entry(model).or_default().push(&candidate.entry);
             offers.entry((candidate.provider, model)).or_default().push(candidate);
         }
     }
@@ -49,7 +51,8 @@ pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Re
             let is_current = line.retires.as_deref().is_none_or(|day| day > today);
             (is_current && !line.off_peak) || reviewed.contains(&(provider, model)) || current.find(line.key()).is_some()
         };
-        let all = offer.iter().flat_map(|one| one.listings(model, facts));
+        let capabilities = Capabilities::of(&offer.iter().rev().map(|one| &one.entry).collect::<Vec<_>>(), &by_model[model]);
+        let all = offer.iter().flat_map(|one| one.listings(model, (facts, &capabilities)));
         lines.extend(all.map(|line| Listing { created: created.clone(), ..line }).filter(is_wanted));
     }
     Ok(Listings::new(today, source, lines))
@@ -59,8 +62,7 @@ fn candidates(entries: &BTreeMap<String, Box<RawValue>>) -> Vec<Candidate<'_>> {
     let mut found = Vec::new();
     for (id, raw) in entries {
         let Ok(entry) = serde_json::from_str::<Entry>(raw.get()) else { continue };
-        let theirs = entry.litellm_provider.as_deref().unwrap_or_default();
-        let id = [theirs, "vertex_ai", "bedrock"].iter().find_map(|list| id.strip_prefix(list)?.strip_prefix('/')).unwrap_or(id);
+        let (theirs, id) = (entry.list(), entry.upstream(id));
         for (provider, rules) in &RULES.providers {
             let Some(list) = rules.lists.iter().position(|list| list == theirs) else { continue };
             if matches!(entry.mode.as_deref(), Some("chat" | "responses" | "embedding" | "rerank")) && RULES.takes(rules, id) {
@@ -83,7 +85,7 @@ impl Candidate<'_> {
     }
 
     /// One listing for each scope. None if its prices cannot be expressed.
-    fn listings(&self, model: &str, facts: &Entry) -> Vec<Listing> {
+    fn listings(&self, model: &str, facts: (&Entry, &Capabilities)) -> Vec<Listing> {
         // Claude's searches are billed one by one, also at Google.
         let biller = if model.starts_with("anthropic/") { "anthropic" } else { self.provider };
         let Ok((mut prices, mut overrides)) = rates(&self.entry, self.raw, biller, &mut Vec::new()) else { return Vec::new() };
@@ -105,7 +107,7 @@ impl Candidate<'_> {
         vec![usual, Listing { scope: "regional".to_owned(), ..self.listing(model, facts, &prices, &overrides) }]
     }
 
-    fn listing(&self, model: &str, facts: &Entry, prices: &Prices, overrides: &[Override]) -> Listing {
+    fn listing(&self, model: &str, (facts, capabilities): (&Entry, &Capabilities), prices: &Prices, overrides: &[Override]) -> Listing {
         let output = match facts.mode.as_deref() {
             Some("embedding") => Some("embeddings"),
             Some("rerank") => Some("rerank"),
@@ -125,13 +127,14 @@ impl Candidate<'_> {
         if let Some(quantization) = self.spelling.quantization {
             settings["quantization"] = quantization.into();
         }
-        if output.is_none() && !inputs(facts).is_empty() {
-            settings["inputs"] = std::iter::once("text").chain(inputs(facts)).collect();
+        if output.is_none() && !capabilities.inputs.is_empty() {
+            settings["inputs"] = std::iter::once("text").chain(capabilities.inputs.iter().copied()).collect();
         }
         if let Some(trains) = self.rules.trains {
             settings["data_policy"] = json!({ "trains": trains });
         }
         settings["prices"] = prices_json(prices, overrides);
+        RULES.correct(&format!("{model}@{}", self.provider), &mut settings);
         Listing {
             provider: self.provider.to_owned(),
             model: model.to_owned(),
@@ -141,23 +144,17 @@ impl Candidate<'_> {
             created: None,
             retires: self.entry.deprecation_date.clone().filter(|day| UnixMillis::parse_date(day).is_some()),
             off_peak: self.entry.off_peak_pricing.is_some(),
-            lacks: if output.is_none() { lacks(facts, prices, overrides) } else { Vec::new() },
+            lacks: if output.is_none() { lacks(capabilities, prices, overrides) } else { Vec::new() },
             settings: to_raw_value(&settings).unwrap_or_default(),
         }
     }
 }
 
 /// The parameters that the list denies, and those that would cost something that it has no price for.
-fn lacks(facts: &Entry, prices: &Prices, overrides: &[Override]) -> Vec<String> {
+fn lacks(capabilities: &Capabilities, prices: &Prices, overrides: &[Override]) -> Vec<String> {
     let depends_on = |option: &str| overrides.iter().any(|entry| entry.when.is_some_and(|(name, _)| name == option));
     let searches = prices.0.iter().any(|(name, _)| name.starts_with("units.web_search")) || depends_on("search_context_size");
-    let groups: [(bool, &[&str]); 6] = [
-        (facts.supports_sampling_params.unwrap_or(true), &["temperature", "top_p"]),
-        (facts.supports_function_calling, &["tools", "functions", "function_call", "tool_choice", "parallel_tool_calls"]),
-        (facts.supports_response_schema, &["response_format", "structured_outputs"]),
-        (facts.supports_reasoning, &["reasoning"]),
-        (depends_on("service_tier"), &["service_tier"]),
-        (searches, &["web_search_options"]),
-    ];
-    groups.into_iter().filter(|(has, _)| !has).flat_map(|(_, names)| names).map(|name| (*name).to_owned()).collect()
+    let priced: [(bool, &[&str]); 2] = [(depends_on("service_tier"), &["service_tier"]), (searches, &["web_search_options"])];
+    let groups = capabilities.groups().into_iter().chain(priced);
+    groups.filter(|(has, _)| !has).flat_map(|(_, names)| names).map(|name| (*name).to_owned()).collect()
 }

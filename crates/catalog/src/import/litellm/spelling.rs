@@ -57,8 +57,10 @@ impl Slugs {
         found.sort_by_cached_key(|slug| (slug.rsplit('/').next().map(str::len), slug.clone()));
         let mut slugs: BTreeMap<String, String> = found.into_iter().map(|slug| (common(&slug), slug)).collect();
         slugs.extend(in_use.map(|slug| (common(slug), slug.to_owned())));
+        slugs.extend(RULES.names.keys().map(|slug| (common(slug), slug.clone())));
+        // Last, because a provider's name of one model may be our slug of another.
         for (slug, others) in &RULES.names {
-            slugs.extend(others.iter().chain([slug]).map(|name| (common(name), slug.clone())));
+            slugs.extend(others.iter().map(|name| (common(name), slug.clone())));
         }
         Slugs(slugs)
     }

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 
 use serde_json::{Value, json};
-use tidegate_catalog::Listings;
+use tidegate_catalog::import::litellm::shipped_model;
+use tidegate_catalog::{Listing, Listings};
 
 use super::providers::Account;
 use tidegate_spec::File;
@@ -26,7 +27,25 @@ pub(super) struct Offer {
 
 impl Catalog {
     pub(super) fn offers(&mut self, account: &Account) -> &[Offer] {
-        self.0.entry((account.vendor, account.region.clone())).or_insert_with(|| load(account))
+        self.offers_of(account.vendor, account.region.as_deref())
+    }
+
+    fn offers_of(&mut self, vendor: &'static str, region: Option<&str>) -> &[Offer] {
+        self.0.entry((vendor, region.map(str::to_owned))).or_insert_with(|| load(vendor, region))
+    }
+
+    /// The same model at another vendor: at OpenAI if it serves the model, or else the offer with the median price.
+    pub(super) fn elsewhere(&mut self, account: &Account, name: &str) -> Option<Offer> {
+        let plain = undated(name.rsplit('/').next().unwrap_or(name));
+        if let Some(offer) = self.offers_of("openai", None).iter().find(|offer| undated(offer.upstream()) == plain) {
+            return Some(offer.clone());
+        }
+        let model = shipped_model(account.vendor, name.trim_end_matches("-latest"))?;
+        let mut listings: Vec<&Listing> = Listings::shipped().lines.iter().filter(|line| line.model == model).collect();
+        listings.dedup_by(|later, first| later.provider == first.provider);
+        let price = |line: &Listing| line.prices()["prompt"].as_str().and_then(|price| price.parse::<f64>().ok()).unwrap_or_default();
+        listings.sort_by(|a, b| price(a).total_cmp(&price(b)));
+        listings.get(listings.len() / 2).map(|line| Offer::of(line))
     }
 
     /// The offer of exactly this model, or else that of another snapshot of it.
@@ -41,6 +60,14 @@ impl Catalog {
 }
 
 impl Offer {
+    fn of(line: &Listing) -> Offer {
+        Offer {
+            endpoint: line.endpoint(&line.provider),
+            output_modalities: line.model_entry()["output_modalities"].take(),
+            zone: line.scope.clone(),
+        }
+    }
+
     pub(super) fn upstream(&self) -> &str {
         self.endpoint["upstream_model"].as_str().unwrap_or_default()
     }
@@ -50,18 +77,11 @@ impl Offer {
     }
 }
 
-fn load(account: &Account) -> Vec<Offer> {
-    let vendor = account.vendor;
+fn load(vendor: &str, region: Option<&str>) -> Vec<Offer> {
     if [AZURE, FOUNDRY].contains(&vendor) {
-        let listings = Listings::shipped().lines.iter().filter(|line| line.provider == vendor);
-        let offers = listings.map(|line| Offer {
-            endpoint: line.endpoint(vendor),
-            output_modalities: line.model_entry()["output_modalities"].take(),
-            zone: line.scope.clone(),
-        });
-        return offers.collect();
+        return Listings::shipped().lines.iter().filter(|line| line.provider == vendor).map(Offer::of).collect();
     }
-    let file = json!({ "providers": { vendor: { "region": account.region, "global_profiles": vendor == BEDROCK } } });
+    let file = json!({ "providers": { vendor: { "region": region, "global_profiles": vendor == BEDROCK } } });
     let file: File = serde_json::from_value(file).unwrap_or_default();
     let Selection { models, endpoints, .. } = Selection::of(&file, &[vendor], None, false);
     let standard = endpoints.into_iter().filter(|endpoint| endpoint["tier"].as_str().is_none_or(|tier| tier == "default"));

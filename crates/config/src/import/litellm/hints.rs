@@ -5,6 +5,10 @@ use crate::import::Outcome;
 pub(super) fn of(key: &str) -> (Outcome, &'static str) {
     let advice = match key {
         "guardrails"
+        | "guardrailConfig"
+        | "guardrailIdentifier"
+        | "safety_settings"
+        | "inference_geo"
         | "policies"
         | "policy_attachments"
         | "allowed_ips"
@@ -47,9 +51,7 @@ pub(super) fn of(key: &str) -> (Outcome, &'static str) {
         "context_window_fallbacks" | "content_policy_fallbacks" => {
             "a model has one list of `fallbacks`; add these to it if they suit every failure"
         }
-        "temperature" | "top_p" | "max_tokens" | "seed" | "stop" | "reasoning_effort" | "thinking" | "extra_body" => {
-            "a model has no default request fields; use `presets`"
-        }
+        "thinking" | "response_format" | "tools" => "a model's `default_parameters` cannot hold this field; use `presets`",
         "extra_headers" | "headers" => "headers may hold secrets; copy those that do not to the provider's `headers`",
         "success_callback" | "failure_callback" | "callbacks" | "service_callbacks" | "callback_settings" => {
             "there are no callbacks; see `telemetry`, `ledger` and `access_log`"

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use tidegate_runtime::api_key::parse_imported_digest;
 
 use super::guardrails::Guardrails;
-use super::limits::{Limits, embedded};
+use super::limits::{Limits, embedded, spend};
 use super::models::Models;
 use super::{Context, is_unset, numbered, without_empty};
 use crate::import::source::Source;
@@ -112,17 +112,17 @@ impl<'a> Keys<'a> {
 
     fn key(&mut self, row: &Value, shares: &Shares, problems: &mut Vec<String>) -> Value {
         let (key, team, user) = (&row["key"], &row["team"], &row["user"]);
-        let mut limits = self.limits(row, &["key", "key_budget"], spend(key), problems);
+        let mut limits = self.limits(row, &["key", "key_budget"], key, problems);
         let [all_of_user, in_team] = Shares::ids(row).map(|id| shares.0.get(&id).copied().unwrap_or(1));
-        let mut shared = |whose: &str, row: &Value, spent: f64, keys: usize| {
+        let mut shared = |whose: &str, row: &Value, owner: &Value, keys: usize| {
             let mut own = Limits::default();
-            let added = if keys == 1 { &mut limits } else { &mut own }.add_all(row, spent, self.models);
+            let added = if keys == 1 { &mut limits } else { &mut own }.add_all(row, owner, self.models);
             problems.extend(added.err().map(|problem| format!("{whose}: {problem}")));
             problems.extend((!own.is_empty()).then(|| format!("{whose} has limits that {keys} keys share")));
         };
         let is_personal = team.is_null();
         if !is_personal {
-            shared("its team member", &row["member_budget"], spend(&row["member"]), in_team);
+            shared("its team member", &row["member_budget"], &row["member"], in_team);
         }
         // Personal keys share the workspace of their user. Rates also count the user's keys in teams; the budget usually does not.
         if !is_personal || in_team < all_of_user {
@@ -130,7 +130,7 @@ impl<'a> Keys<'a> {
             if !self.user_budget_covers_teams && user.is_object() {
                 (user["max_budget"], user["model_max_budget"]) = (Value::Null, Value::Null);
             }
-            shared("its user", &user, spend(&user), all_of_user);
+            shared("its user", &user, &user, all_of_user);
         }
         if limits.admits_nothing() {
             problems.push("it has a spent budget or a limit of 0".to_owned());
@@ -172,10 +172,10 @@ impl<'a> Keys<'a> {
         }))
     }
 
-    fn limits(&self, row: &Value, tables: &[&str], spent: f64, problems: &mut Vec<String>) -> Limits {
+    fn limits(&self, row: &Value, tables: &[&str], owner: &Value, problems: &mut Vec<String>) -> Limits {
         let mut limits = Limits::default();
         for table in tables {
-            problems.extend(limits.add_all(&row[table], spent, self.models).err().map(|problem| format!("`{table}`: {problem}")));
+            problems.extend(limits.add_all(&row[table], owner, self.models).err().map(|problem| format!("`{table}`: {problem}")));
         }
         if limits.admits_nothing() && tables[0] != "key" {
             problems.push(format!("`{}` has a spent budget or a limit of 0", tables[0]));
@@ -193,7 +193,7 @@ impl<'a> Keys<'a> {
         if own.is_null() {
             return self.default_organisation();
         }
-        let limits = self.limits(row, &["organization_budget", "organization"], spend(own), problems);
+        let limits = self.limits(row, &["organization_budget", "organization"], own, problems);
         let name = self.owners.entry(("organization", text(&own["organization_id"]).to_owned())).or_insert_with(|| {
             let name = label(own, &["organization_alias", "organization_id"]).unwrap_or_else(|| "organization".to_owned());
             numbered(&name, |name| name == DEFAULT_ORGANISATION || self.organisations.contains_key(name))
@@ -205,7 +205,7 @@ impl<'a> Keys<'a> {
     /// A team is a workspace, and so is a user who has limits. `None` if there is none in this organization.
     fn workspace(&mut self, row: &Value, organisation: &str, problems: &mut Vec<String>) -> Option<String> {
         let (table, labels) = if row["team"].is_null() { ("user", ["user_alias", "user_id"]) } else { ("team", ["team_alias", "team_id"]) };
-        let limits = self.limits(row, &[table], spend(&row[table]), problems);
+        let limits = self.limits(row, &[table], &row[table], problems);
         if table == "user" && limits.is_empty() {
             return None;
         }
@@ -303,10 +303,6 @@ fn label(row: &Value, columns: &[&str]) -> Option<String> {
     Some(name[..name.floor_char_boundary(80)].replace(|letter: char| letter.is_control() || letter.is_whitespace(), "-"))
 }
 
-fn spend(row: &Value) -> f64 {
-    row["spend"].as_f64().or_else(|| row["spend"].as_str()?.parse().ok()).unwrap_or(0.0)
-}
-
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
@@ -320,9 +316,9 @@ const TABLES: [&str; 8] = ["key", "key_budget", "team", "member", "member_budget
 /// Columns that are carried over, and then those that restrict no call of a model.
 const KNOWN_COLUMNS: &str = "token key_alias expires blocked models allowed_models spend max_budget budget_duration budget_limits model_max_budget \
     rpm_limit tpm_limit max_parallel_requests metadata user_id user_alias team_id team_alias organization_id organization_alias budget_id \
-    object_permission_id model_rpm_limit model_tpm_limit \
+    object_permission_id model_rpm_limit model_tpm_limit model_spend \
     key_id name cap_policy budget_reset_count rollover_max_budget rollover_credit lens_self_opted_out lens_admin_excluded \
-    key_name key_type soft_budget soft_budget_cooldown total_spend model_spend budget_reset_at budget_fallbacks permissions allowed_cache_controls \
+    key_name key_type soft_budget soft_budget_cooldown total_spend budget_reset_at budget_fallbacks permissions allowed_cache_controls \
     router_settings created_at created_by updated_at updated_by settings_updated_at last_active rotation_count auto_rotate rotation_interval \
     last_rotation_at key_rotation_at admins members members_with_roles team_member_permissions default_team_member_models \
     allow_team_guardrail_config temp_budget_increase temp_budget_expiry sso_user_id teams user_role user_email password_reset_required \

@@ -12,9 +12,10 @@ use super::{is_unset, without_empty};
 pub(super) struct Limits(BTreeMap<(&'static str, Option<String>), u64>);
 
 impl Limits {
-    /// Adds the limits of a key, team, user or budget, of which `spent` dollars are used. The error names one that has no counterpart.
-    pub(super) fn add_all(&mut self, row: &Value, spent: f64, models: &Models) -> Result<(), String> {
-        self.add_row(row, None, spent)?;
+    /// Adds the limits of a key, team, user or budget. `owner` is the row that has what was spent. The error names a limit that has no
+    /// counterpart.
+    pub(super) fn add_all(&mut self, row: &Value, owner: &Value, models: &Models) -> Result<(), String> {
+        self.add_row(row, None, spend(owner))?;
         let windows = embedded(&row["budget_limits"]);
         if !windows.is_array() && !is_unset(&windows) {
             return Err("`budget_limits` is not a list".to_owned());
@@ -29,7 +30,9 @@ impl Limits {
                     budget[usual] = budget[theirs].take();
                 }
             }
-            self.add_row(&budget, Some(slug), 0.0)?;
+            let by_name = embedded(&owner["model_spend"]);
+            let of_model = by_name.as_object().into_iter().flatten().filter(|(name, _)| slug_of(name, models) == Some(slug));
+            self.add_row(&budget, Some(slug), of_model.filter_map(|(_, spent)| spent.as_f64()).sum())?;
         }
         let metadata = embedded(&row["metadata"]);
         for (theirs, ours) in MODEL_RATES {
@@ -54,6 +57,8 @@ impl Limits {
             row["budget_duration"].as_str().map_or_else(|| row["budget_duration"].to_string(), |text| text.trim().to_lowercase());
         let (name, amount) = match &*duration {
             // Tidegate counts from 0, so only the rest of a lifetime budget is granted.
+            // A model's spent budget leaves a micro-dollar, because a limit of 0 would disable the key for all models.
+            "null" | "" if model.is_some() && amount > 0.0 => ("spend_total", (amount - spent).max(1e-6)),
             "null" | "" => ("spend_total", (amount - spent).max(0.0)),
             "1d" | "24h" | "daily" => ("spend_per_day", amount),
             "7d" | "1w" | "weekly" => ("spend_per_week", amount),
@@ -100,10 +105,18 @@ fn by_model<'v, 'm>(values: &'v Value, models: &'m Models) -> Result<Vec<(&'m st
         return Err("its limits per model are not an object".to_owned());
     }
     let each = values.as_object().into_iter().flatten().map(|(name, value)| {
-        let slug = models.slug(name).or_else(|| models.slug(name.split_once('/')?.1));
-        Ok((slug.ok_or_else(|| format!("it has a limit for `{name}`, which is not an imported model"))?, value))
+        Ok((slug_of(name, models).ok_or_else(|| format!("it has a limit for `{name}`, which is not an imported model"))?, value))
     });
     each.collect()
+}
+
+/// LiteLLM also accepts a model's name with its provider in front.
+fn slug_of<'m>(name: &str, models: &'m Models) -> Option<&'m str> {
+    models.slug(name).or_else(|| models.slug(name.split_once('/')?.1))
+}
+
+pub(super) fn spend(row: &Value) -> f64 {
+    row["spend"].as_f64().or_else(|| row["spend"].as_str()?.parse().ok()).unwrap_or(0.0)
 }
 
 fn number(value: &Value, name: &str) -> Result<f64, String> {

@@ -2,17 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use serde_json::{Map, Value, json};
-use tidegate_ledger::Rate;
+use serde_json::{Map, Number, Value, json};
 use tidegate_quota::matches_pattern;
 
 use super::catalog::{Catalog, Offer};
-use super::providers::{Account, Params, Providers};
+use super::endpoint::{Known, UNKNOWN};
+use super::providers::{Account, Params, Providers, prefix_of};
 use super::{Context, has, hints, numbered, without_empty};
 use crate::import::Outcome;
 use tidegate_spec::catalog::model_of;
 use tidegate_spec::document::Node;
-use tidegate_spec::resource::provider::cloud::{AZURE, FOUNDRY};
 
 /// The models of the result.
 #[derive(Default)]
@@ -31,18 +30,19 @@ pub(super) struct Group {
     pub(super) fallbacks: Vec<String>,
     /// Null for a chat model.
     pub(super) output_modalities: Value,
+    default_parameters: Value,
     /// Until the slug is chosen, their `model` is the catalog's, if it has one.
     endpoints: Vec<Value>,
     access_groups: BTreeSet<String>,
 }
 
 /// An item of `model_list`.
-struct Deployment<'c, 'a> {
-    cx: &'c Context<'a>,
+pub(super) struct Deployment<'c, 'a> {
+    pub(super) cx: &'c Context<'a>,
     node: &'a Node,
     name: &'a str,
-    params: Params<'c, 'a>,
-    info: Option<&'a Node>,
+    pub(super) params: Params<'c, 'a>,
+    pub(super) info: Option<&'a Node>,
 }
 
 impl Models {
@@ -100,10 +100,18 @@ impl Models {
 
     /// The section `models`.
     pub(super) fn entries(&self) -> Map<String, Value> {
-        let entries = self.groups.iter().map(|(name, Group { slug, fallbacks, output_modalities, .. })| {
+        let entries = self.groups.iter().map(|(name, Group { slug, fallbacks, output_modalities, default_parameters, .. })| {
             let others = self.aliases.iter().filter(|(_, meant)| *meant == name).map(|(alias, _)| alias);
-            let aliases: Vec<&String> = std::iter::once(name).chain(others).filter(|alias| *alias != slug && is_alias(alias)).collect();
-            (slug.clone(), without_empty(json!({ "aliases": aliases, "fallbacks": fallbacks, "output_modalities": output_modalities })))
+            let names: Vec<&String> = std::iter::once(name).chain(others).map(|name| if is_alias(name) { name } else { slug }).collect();
+            let aliases: Vec<&&String> = names.iter().filter(|alias| **alias != slug).collect();
+            let entry = json!({
+                "aliases": aliases,
+                "listed_as": (!aliases.is_empty()).then_some(&names),
+                "fallbacks": fallbacks,
+                "output_modalities": output_modalities,
+                "default_parameters": default_parameters,
+            });
+            (slug.clone(), without_empty(entry))
         });
         entries.collect()
     }
@@ -160,37 +168,55 @@ impl<'c, 'a> Deployment<'c, 'a> {
         catalog: &mut Catalog,
     ) -> Result<(), String> {
         let source = self.cx.source;
-        let mut account = self.params.account()?;
-        if account.vendor == "fireworks" && !account.upstream.starts_with("accounts/") {
+        let default_parameters = self.default_parameters().unwrap_or_else(|problem| {
+            self.note(Outcome::Todo, &format!("has default parameters that were left out: {problem}"));
+            json!({})
+        });
+        let mut accounts = self.params.accounts()?;
+        for account in accounts.iter_mut().filter(|account| account.vendor == "fireworks" && !account.upstream.starts_with("accounts/")) {
             account.upstream.insert_str(0, "accounts/fireworks/models/");
         }
-        let served = if self.name.contains('*') {
-            let mut served = self.expand(&account, catalog)?;
-            served.retain(|(name, ..)| *owners.entry(name.clone()).or_insert(self.name) == self.name);
+        let mut served = Vec::new();
+        for account in &accounts {
+            if self.name.contains('*') {
+                served.extend(self.expand(account, catalog)?.into_iter().map(|(name, offer)| (account, name, Known::listed(offer))));
+            } else {
+                served.push((account, self.name.to_owned(), self.known(account, catalog)?));
+            }
+        }
+        if self.name.contains('*') {
+            served.retain(|(_, name, _)| *owners.entry(name.clone()).or_insert(self.name) == self.name);
             let message =
                 format!("`{}` became the {} models of the catalog that match it; other names are rejected", self.name, served.len());
             source.note(self.node, Outcome::Changed, message);
-            served
-        } else {
-            vec![(self.name.to_owned(), account.upstream.clone(), self.offer(&account, catalog)?)]
-        };
+        }
         let mut endpoints = Vec::new();
-        for (name, upstream, offer) in served {
-            let output = self.output(&upstream, offer.as_ref())?;
+        for (account, name, known) in served {
+            let output = self.output(account, &known)?;
             if models.groups.get(&name).is_some_and(|group| group.output_modalities != output) {
                 return Err("it is another kind of model than the first deployment of this name".to_owned());
             }
-            let is_listed = offer.is_some();
-            let needed: &[&str] = if output.is_null() { &["prompt", "completion"] } else { &["prompt"] };
-            endpoints.push((name, output, is_listed, self.endpoint(&account, &upstream, offer, needed)?));
+            let endpoint = self.endpoint(account, &known, &output)?;
+            endpoints.push((account, name, output, known, endpoint));
         }
         let access_groups = self.info.map_or(&[][..], |info| source.list(info, "access_groups"));
-        for (name, output_modalities, is_listed, mut endpoint) in endpoints {
-            let provider = providers.of(&account)?;
-            if is_listed {
+        for (account, name, output_modalities, known, mut endpoint) in endpoints {
+            let provider = providers.of(account)?;
+            if known.has_catalog_prices() {
                 providers.date_prices(&provider);
             }
-            let group = models.groups.entry(name).or_insert_with(|| Group { output_modalities, ..Group::default() });
+            // Under `*`, LiteLLM also serves the names from which it can tell the vendor.
+            let bare = self.name.replacen('*', &known.upstream, 1);
+            if account.wildcard_prefix.is_some() && account.wildcard_prefix == prefix_of(&known.upstream) && !owners.contains_key(&bare) {
+                owners.insert(bare.clone(), self.name);
+                models.aliases.insert(bare, name.clone());
+            }
+            let defaults = if output_modalities.is_null() { default_parameters.clone() } else { json!({}) };
+            let new = || Group { output_modalities, default_parameters: defaults.clone(), ..Group::default() };
+            let group = models.groups.entry(name).or_insert_with(new);
+            if group.default_parameters != default_parameters && !(self.name.contains('*') && defaults != default_parameters) {
+                self.note(Outcome::Changed, "has default parameters that do not apply: a chat model has those of its first deployment");
+            }
             let siblings = group.endpoints.iter().filter(|other| other["provider"] == *provider).count();
             if siblings > 0 {
                 endpoint["tag"] = format!("{provider}/{}", siblings + 1).into();
@@ -199,6 +225,8 @@ impl<'c, 'a> Deployment<'c, 'a> {
             group.endpoints.push(endpoint);
             group.access_groups.extend(access_groups.iter().filter_map(Node::text).map(str::to_owned));
         }
+        // Providers take restrictions such as `guardrailConfig` here too, so each field is reported by its name.
+        self.params.take("extra_body").inspect(|fields| source.drop_rest(fields, hints::of));
         // Unsupported fields are always dropped, and an id means nothing outside LiteLLM.
         self.params.take("drop_params");
         self.info.and_then(|info| source.take(info, "id"));
@@ -206,12 +234,13 @@ impl<'c, 'a> Deployment<'c, 'a> {
         Ok(())
     }
 
-    /// The names, upstream models and offers that a pattern stands for.
-    fn expand(&self, account: &Account, catalog: &mut Catalog) -> Result<Vec<(String, String, Option<Offer>)>, String> {
+    /// The names and offers that a pattern stands for.
+    fn expand(&self, account: &Account, catalog: &mut Catalog) -> Result<Vec<(String, Offer)>, String> {
         let (start, end) = account.upstream.split_once('*').ok_or("a pattern needs a `*` in `model` too")?;
         let offers = catalog.offers(account).iter().filter(|offer| offer.is_global()).filter_map(|offer| {
             let middle = offer.upstream().strip_prefix(start)?.strip_suffix(end)?;
-            Some((self.name.replacen('*', middle, 1), offer.upstream().to_owned(), Some(offer.clone())))
+            let middle = account.wildcard_prefix.map_or_else(|| middle.to_owned(), |prefix| format!("{prefix}/{middle}"));
+            Some((self.name.replacen('*', &middle, 1), offer.clone()))
         });
         let offers: Vec<_> = offers.filter(|(name, ..)| is_alias(name) && !name.contains('*')).collect();
         if offers.is_empty() {
@@ -220,107 +249,29 @@ impl<'c, 'a> Deployment<'c, 'a> {
         Ok(offers)
     }
 
-    fn offer(&self, account: &Account, catalog: &mut Catalog) -> Result<Option<Offer>, String> {
-        let base = self.setting("base_model").map(|node| self.cx.text(node)).transpose()?;
-        let prefixes = ["azure/", "azure_ai/", "openai/", "anthropic/", "bedrock/", "vertex_ai/", "gemini/"];
-        let name = base.map_or(&*account.upstream, |base| prefixes.iter().find_map(|prefix| base.strip_prefix(prefix)).unwrap_or(base));
-        let Some(offer) = catalog.find(account, name) else { return Ok(None) };
-        let listed = offer.upstream();
-        let is_priced = self.setting("input_cost_per_token").is_some();
-        if !is_priced && !name.ends_with(listed) {
-            self.note(Outcome::Changed, &format!("has the catalog's prices of `{listed}`, which may be another snapshot"));
-        } else if !is_priced && base.is_none() && [AZURE, FOUNDRY].contains(&account.vendor) {
-            self.note(Outcome::Changed, &format!("is priced as a Global deployment of `{listed}`, going by its name"));
+    /// The request fields in `litellm_params` that a model can have as defaults.
+    fn default_parameters(&self) -> Result<Value, String> {
+        let mut fields = json!({});
+        for (theirs, ours) in DEFAULT_PARAMETERS {
+            let Some(node) = self.params.take(theirs) else { continue };
+            fields[ours] = match (ours, node.text()) {
+                ("stop", None) => node.items().iter().filter_map(Node::text).collect(),
+                ("stop", Some(text)) => json!([text]),
+                ("reasoning_effort", _) => self.cx.text(node)?.into(),
+                _ => serde_json::from_str::<Number>(self.cx.text(node)?).map_err(|_| format!("`{theirs}` is not a number"))?.into(),
+            };
         }
-        Ok(Some(offer))
-    }
-
-    fn output(&self, upstream: &str, offer: Option<&Offer>) -> Result<Value, String> {
-        let words = ["dall-e", "gpt-image", "whisper", "tts", "realtime", "moderation", "transcribe", "imagen", "sora", "embed", "rerank"];
-        let by_name = || words.into_iter().find(|word| upstream.split('/').any(|part| format!("-{part}").contains(&format!("-{word}"))));
-        match (self.setting("mode").map(|node| self.cx.text(node)).transpose()?, offer) {
-            (None, Some(offer)) => Ok(offer.output_modalities.clone()),
-            (mode, _) => match mode.or_else(by_name) {
-                None | Some("chat" | "responses") => Ok(Value::Null),
-                Some("embedding" | "embed") => Ok(json!(["embeddings"])),
-                Some("rerank") => Ok(json!(["rerank"])),
-                Some(other) => Err(format!("Tidegate serves chat, embedding and rerank models, and this one is `{other}`")),
-            },
-        }
-    }
-
-    /// `needed` are the prices that this kind of model has.
-    fn endpoint(&self, account: &Account, upstream: &str, offer: Option<Offer>, needed: &[&str]) -> Result<Value, String> {
-        if upstream.is_empty() || upstream.contains('*') {
-            return Err("its `model` is not the name of one model".to_owned());
-        }
-        let is_listed = offer.is_some();
-        let mut endpoint = json!({ "provider": account.vendor, "model": UNKNOWN, "upstream_model": upstream });
-        let listed = offer.map_or_else(|| json!({ "inputs": ["text", "image", "file"] }), |offer| offer.endpoint);
-        for (key, value) in listed.as_object().into_iter().flatten() {
-            let is_of_vendor = account.is_foreign && ["data_policy", "region"].contains(&key.as_str());
-            if !is_of_vendor && !["tag", "name", "upstream_model"].contains(&key.as_str()) {
-                endpoint[key] = value.clone();
-            }
-        }
-        self.price(&mut endpoint, needed)?;
-        let whole = |node: Option<&'a Node>| node.map(|node| self.cx.number(node).map(|number| number as u32)).transpose();
-        let of_info = |key: &str| whole(self.info.and_then(|info| self.cx.source.take(info, key)));
-        let (input, output, either) = (of_info("max_input_tokens")?, of_info("max_output_tokens")?, of_info("max_tokens")?);
-        if !is_listed || input.is_some() {
-            let output = output.or(either.filter(|_| input.is_some()));
-            let context = input.map(|input| input.saturating_add(output.unwrap_or(0))).or(either);
-            endpoint["context_length"] = context.unwrap_or(UNKNOWN_CONTEXT).into();
-            (endpoint["max_input"], endpoint["max_output"]) = (input.into(), output.into());
-        } else if let Some(output) = output {
-            endpoint["max_output"] = output.into();
-        }
-        endpoint["max_concurrency"] = whole(self.params.take("max_parallel_requests"))?.into();
-        if let Some(fields) = endpoint.as_object_mut() {
-            fields.retain(|_, value| !value.is_null());
-        }
-        tidegate_spec::catalog::validate(&json!({ "models": { model_of(&endpoint): {} }, "endpoints": [endpoint] }).to_string())?;
-        Ok(endpoint)
-    }
-
-    fn price(&self, endpoint: &mut Value, needed: &[&str]) -> Result<(), String> {
-        let mut own = Map::new();
-        for (theirs, ours) in PRICES {
-            let Some(node) = self.setting(theirs) else { continue };
-            let rate = Rate::per_unit_usd(self.cx.text(node)?).map_err(|error| format!("`{theirs}`: {error}"))?;
-            own.insert(ours.to_owned(), rate.usd_per_million().into());
-        }
-        // The list's other prices and conditions do not fit a price of one's own.
-        let mut prices = endpoint["prices"].take();
-        if own.contains_key("prompt") || own.contains_key("completion") {
-            if prices.get("cache_read").is_some() && !own.contains_key("cache_read") {
-                self.note(
-                    Outcome::Changed,
-                    "has prices of its own, so cached tokens cost as much as others: add `cache_read` if they do not",
-                );
-            }
-            prices = without_empty(json!({ "prompt": prices["prompt"], "completion": prices["completion"] }));
-        }
-        own.into_iter().for_each(|(name, price)| prices[name] = price);
-        if needed.iter().any(|name| prices[name].is_null()) {
-            self.note(Outcome::Todo, "lacks a price, so these tokens count as free in budgets: set its `prices` and `context_length`");
-        }
-        for name in ["prompt", "completion"] {
-            if prices[name].is_null() {
-                prices[name] = "0".into();
-            }
-        }
-        endpoint["prices"] = prices;
-        Ok(())
+        let model = json!({ "models": { UNKNOWN: { "default_parameters": fields } } });
+        tidegate_spec::catalog::validate(&model.to_string()).map(|()| fields)
     }
 
     /// LiteLLM reads these in `litellm_params` and in `model_info`.
-    fn setting(&self, key: &str) -> Option<&'a Node> {
+    pub(super) fn setting(&self, key: &str) -> Option<&'a Node> {
         let of_info = self.info.and_then(|info| self.cx.source.take(info, key));
         self.params.take(key).or(of_info)
     }
 
-    fn note(&self, outcome: Outcome, text: &str) {
+    pub(super) fn note(&self, outcome: Outcome, text: &str) {
         self.cx.source.note(self.node, outcome, format!("`{}` {text}", self.name));
     }
 }
@@ -333,16 +284,16 @@ fn is_alias(name: &str) -> bool {
     !name.is_empty() && !name.contains(|letter: char| letter.is_whitespace() || letter.is_control() || letter == '@')
 }
 
-const PRICES: [(&str, &str); 7] = [
-    ("input_cost_per_token", "prompt"),
-    ("output_cost_per_token", "completion"),
-    ("cache_read_input_token_cost", "cache_read"),
-    ("cache_creation_input_token_cost", "cache_write"),
-    ("cache_creation_input_token_cost_above_1hr", "cache_write_1h"),
-    ("output_cost_per_reasoning_token", "reasoning"),
-    ("input_cost_per_audio_token", "audio"),
+/// LiteLLM's name of a request field, and ours.
+const DEFAULT_PARAMETERS: [(&str, &str); 10] = [
+    ("temperature", "temperature"),
+    ("top_p", "top_p"),
+    ("top_k", "top_k"),
+    ("frequency_penalty", "frequency_penalty"),
+    ("presence_penalty", "presence_penalty"),
+    ("max_tokens", "max_tokens"),
+    ("max_completion_tokens", "max_tokens"),
+    ("seed", "seed"),
+    ("stop", "stop"),
+    ("reasoning_effort", "reasoning_effort"),
 ];
-/// The model of an endpoint that the catalog does not have.
-const UNKNOWN: &str = "litellm/unknown";
-/// So large that the provider decides what is too long, as it does behind LiteLLM.
-const UNKNOWN_CONTEXT: u32 = 1_000_000;

@@ -29,6 +29,10 @@ pub(super) struct Account {
     pub(super) upstream: String,
     /// The address is not the vendor's, so nothing is known of its data policy.
     pub(super) is_foreign: bool,
+    /// The model as LiteLLM's price list names it.
+    pub(super) listed_name: String,
+    /// For `model: "*"`, what clients write in front of this vendor's models.
+    pub(super) wildcard_prefix: Option<&'static str>,
     name: String,
     settings: Value,
 }
@@ -38,6 +42,12 @@ pub(super) struct Params<'c, 'a> {
     cx: &'c Context<'a>,
     own: &'a Node,
     shared: Option<&'a Node>,
+}
+
+impl Account {
+    pub(super) fn is_own_server(&self) -> bool {
+        ["ollama", "vllm", "llama.cpp"].contains(&self.vendor)
+    }
 }
 
 impl Providers {
@@ -104,8 +114,23 @@ impl<'c, 'a> Params<'c, 'a> {
         self.take(key).map(|node| self.cx.secret(node)).transpose()
     }
 
-    pub(super) fn account(&self) -> Result<Account, String> {
+    /// One account, except for `model: "*"`. That stands for every vendor whose API key is in the environment, or else for OpenAI's API.
+    pub(super) fn accounts(&self) -> Result<Vec<Account>, String> {
         let model = self.text("model", &[])?.ok_or("it has no `model`")?;
+        let is_set = |key| self.layers().any(|layer| has(layer, key));
+        if model != "*" || is_set("custom_llm_provider") {
+            return Ok(vec![self.account(model)?]);
+        }
+        let has_key = |prefix: &&str| self.cx.variable(&format!("{}_API_KEY", prefix.to_ascii_uppercase())).is_some();
+        let mut prefixes: Vec<&str> = BY_API_KEY.split(' ').filter(has_key).collect();
+        // One key or address cannot be that of several vendors.
+        if prefixes.is_empty() || is_set("api_key") || is_set("api_base") {
+            prefixes = vec!["openai"];
+        }
+        prefixes.into_iter().map(|prefix| Ok(Account { wildcard_prefix: Some(prefix), ..self.account(&format!("{prefix}/*"))? })).collect()
+    }
+
+    fn account(&self, model: &str) -> Result<Account, String> {
         let (prefix, upstream) = match (self.text("custom_llm_provider", &[])?, model.split_once('/')) {
             (Some(prefix), Some((written, rest))) if written == prefix => (prefix, rest),
             (Some(prefix), _) => (prefix, model),
@@ -122,6 +147,8 @@ impl<'c, 'a> Params<'c, 'a> {
             region: None,
             upstream: upstream.to_owned(),
             is_foreign: false,
+            listed_name: format!("{prefix}/{upstream}"),
+            wildcard_prefix: None,
             name: vendor.to_owned(),
             settings: Value::Null,
         };
@@ -143,7 +170,6 @@ impl<'c, 'a> Params<'c, 'a> {
         if base.is_none() && vendor == "openai" && prefix != vendor {
             return Err("it has no `api_base`".to_owned());
         }
-        let is_own_server = ["ollama", "vllm", "llama.cpp"].contains(&vendor);
         if let Some(base) = base.or((vendor == "ollama").then_some("http://localhost:11434")) {
             let base = base.trim_end_matches('/');
             let base = ["/chat/completions", "/v1/messages", "/api/chat"].iter().find_map(|path| base.strip_suffix(path)).unwrap_or(base);
@@ -157,7 +183,7 @@ impl<'c, 'a> Params<'c, 'a> {
             }
         }
         let usual_key = match self.cx.variable(&format!("{stem}_API_KEY")) {
-            None if is_own_server => Some("none".to_owned()),
+            None if account.is_own_server() => Some("none".to_owned()),
             None if !settings["inherits"].is_null() => None,
             _ => Some(format!("env:{stem}_API_KEY")),
         };
@@ -300,11 +326,31 @@ fn vendor_of(prefix: &str, upstream: &str) -> Option<&'static str> {
 }
 
 /// The prefix that LiteLLM infers for a model without one.
-fn prefix_of(model: &str) -> Option<&'static str> {
+pub(super) fn prefix_of(model: &str) -> Option<&'static str> {
     let families: [(&str, &[&str]); 3] = [
-        ("openai", &["gpt-", "chatgpt-", "o1", "o3", "o4", "ft:gpt-", "text-embedding-3", "text-embedding-ada"]),
+        (
+            "openai",
+            &[
+                "gpt-",
+                "chatgpt-",
+                "o1",
+                "o3",
+                "o4",
+                "ft:gpt-",
+                "text-embedding-3",
+                "text-embedding-ada",
+                "dall-e",
+                "whisper-1",
+                "tts-1",
+                "omni-moderation",
+            ],
+        ),
         ("anthropic", &["claude-"]),
         ("cohere", &["command-"]),
     ];
     families.into_iter().find(|(_, starts)| starts.iter().any(|start| model.starts_with(start))).map(|(prefix, _)| prefix)
 }
+
+/// The prefixes of the vendors that need nothing but the API key in `PREFIX_API_KEY`.
+const BY_API_KEY: &str =
+    "openai anthropic gemini xai mistral deepseek groq cerebras sambanova together_ai fireworks_ai deepinfra cohere perplexity";

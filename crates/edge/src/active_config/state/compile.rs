@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tidegate_routing::{Health, Snapshot};
+use tidegate_routing::{Health, ModelIndex, Snapshot};
 use tidegate_spec::StateProblem;
 use tidegate_wire::Quirks;
 
@@ -49,6 +49,8 @@ impl RoutingState {
         }
         let health = Health::new(&snapshot, previous.map(|previous| &previous.health));
         let presets = config.presets.iter().map(|preset| (preset.slug.clone(), preset.clone())).collect();
+        let indexed = (0u32..).map(ModelIndex::new).zip(&models);
+        let default_parameters = indexed.filter_map(|(index, model)| Some((index, model.config.default_parameters.to_json()?))).collect();
         let bare_names = BareNames::of(&models, declared_models);
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let servers = providers.into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
@@ -68,6 +70,7 @@ impl RoutingState {
             models,
             origins,
             presets,
+            default_parameters,
             bare_names,
         })
     }

@@ -34,7 +34,7 @@ pub(crate) struct Target {
     /// Chooses the responses whose tool calls are judged.
     pub(crate) tool_sample: Sample,
     /// The service tier that `prices` are for.
-    tier: Tier,
+    pub(super) tier: Tier,
     /// Longest prompt, tokens.
     pub(crate) max_input: u32,
     /// When the circuit breaker's last logged opening ends, in microseconds.

@@ -29,7 +29,7 @@ pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&json!({ "data": { "count": admitted(reading)?.len() } })).public())
+    Ok(json_response(&json!({ "data": { "count": by_listed_name(admitted(reading)?).len() } })).public())
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
@@ -53,7 +53,7 @@ pub(super) fn model_data(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 fn one(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     let (state, slug) = (reading.state, reading.model_name());
     match state.named(&slug) {
-        Some(index) => Ok(describe(state, index, state.model(index))),
+        Some(index) => Ok(describe_as(state, shown_as(state, index, &slug))),
         None => Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug }),
     }
 }
@@ -74,6 +74,7 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
 fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Value {
     let (state, query) = (reading.state, &reading.query);
     sort(&mut found, query.get("sort").as_deref(), state, reading.now());
+    let found = by_listed_name(found);
     let total = found.len();
     let number = |name| query.get(name).and_then(|text| text.parse::<usize>().ok());
     let (offset, limit) = (number("offset"), number("limit"));
@@ -84,7 +85,7 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
         .iter()
         .skip(if paged { offset } else { 0 })
         .take(if paged { limit } else { total })
-        .map(|(index, model)| describe(state, *index, model))
+        .map(|shown| describe_as(state, *shown))
         .collect();
     let mut response = json!({ "object": "list", "data": data, "total_count": total, "links": { "next": null } });
     if paged && offset.saturating_add(limit) < total {
@@ -94,7 +95,31 @@ fn list(reading: &Reading<'_>, mut found: Vec<(ModelIndex, &ModelFacts)>) -> Val
     response
 }
 
-/// One model, as lists show it.
+/// A model under one of its listed names.
+pub(super) type Shown<'m> = (ModelIndex, &'m ModelFacts, &'m str);
+
+pub(super) fn by_listed_name(found: Vec<(ModelIndex, &ModelFacts)>) -> Vec<Shown<'_>> {
+    found.into_iter().flat_map(|(index, model)| model.config.listed_names().iter().map(move |name| (index, model, name.as_str()))).collect()
+}
+
+/// Under the name that was `asked` for if that is listed, or else under its slug.
+pub(super) fn shown_as<'m>(state: &'m RoutingState, index: ModelIndex, asked: &str) -> Shown<'m> {
+    let model = state.model(index);
+    (index, model, model.config.listed_as.iter().find(|name| *name == asked).unwrap_or(&model.config.slug))
+}
+
+fn describe_as(state: &RoutingState, (index, model, name): Shown<'_>) -> Value {
+    let mut described = describe(state, index, model);
+    (described["id"], described["name"]) = (name.into(), display_name(model, name).into());
+    described
+}
+
+/// Chat interfaces show this, so a model without a name of its own has the listed one.
+pub(super) fn display_name<'m>(model: &'m ModelFacts, listed: &'m str) -> &'m str {
+    if model.config.name == model.config.slug { listed } else { &model.config.name }
+}
+
+/// One model under its slug.
 pub(super) fn describe(state: &RoutingState, index: ModelIndex, model: &ModelFacts) -> Value {
     let endpoints = state.snapshot.endpoints_of(index);
     let of = |endpoint: &tidegate_routing::EndpointIndex| state.endpoint(*endpoint);

@@ -5,14 +5,12 @@ use tidegate_ledger::UnixMillis;
 use tidegate_routing::{ModelIndex, ParameterSet};
 use tidegate_wire::Api;
 
+use super::catalog::{Shown, by_listed_name, display_name, shown_as};
 use super::{Reading, catalog, json_response};
-use crate::active_config::state::{ModelFacts, RoutingState};
+use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::net::reply::Reply;
 use crate::pipeline::model_name::similar;
-
-/// A model that is to be shown.
-type Shown<'m> = (ModelIndex, &'m ModelFacts);
 
 /// Every model, a page at a time where the SDK turns pages.
 pub(super) fn list(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
@@ -39,12 +37,12 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
     let Some(index) = state.named(&slug) else {
         return Err(EdgeError::NoSuchModel { similar: similar(state, &slug), model: slug });
     };
-    Ok(json_response(&show(reading, (index, state.model(index)))).public())
+    Ok(json_response(&show(reading, shown_as(state, index, &slug))).public())
 }
 
 /// The models that can be called; the catalog also has retired ones.
 fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
-    Ok(catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect())
+    Ok(by_listed_name(catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect()))
 }
 
 fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
@@ -65,13 +63,13 @@ fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     Ok(response)
 }
 
-fn googles(reading: &Reading<'_>, (index, model): Shown<'_>) -> Value {
+fn googles(reading: &Reading<'_>, (index, model, name): Shown<'_>) -> Value {
     let state = reading.state;
     let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     let reasons = ParameterSet::from_name("reasoning");
     json!({
-        "name": format!("models/{}", model.slug),
-        "displayName": model.config.name,
+        "name": format!("models/{name}"),
+        "displayName": display_name(model, name),
         "description": model.config.description,
         "inputTokenLimit": max_input(state, index),
         "outputTokenLimit": endpoints().filter_map(|endpoint| endpoint.max_output).max(),
@@ -86,7 +84,7 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     let place = |name| {
         let id = reading.query.get(name);
         id.map(|id| {
-            let place = found.iter().position(|(_, model)| *model.slug == *id);
+            let place = found.iter().position(|(_, _, name)| **name == *id);
             place.ok_or(EdgeError::BadParameter { name, reason: "there is no such model" })
         })
     };
@@ -98,7 +96,7 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     };
     let page = found.get(start..end).unwrap_or_default();
     let has_more = if after.is_none() && before.is_some() { start > 0 } else { end < found.len() };
-    let id = |model: Option<&Shown<'_>>| model.map(|(_, model)| model.slug.to_string());
+    let id = |model: Option<&Shown<'_>>| model.map(|(_, _, name)| (*name).to_owned());
     Ok(json!({
         "data": page.iter().map(|model| anthropics(reading, *model)).collect::<Vec<_>>(),
         "has_more": has_more,
@@ -107,13 +105,13 @@ fn anthropics_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {
     }))
 }
 
-fn anthropics(reading: &Reading<'_>, (index, model): Shown<'_>) -> Value {
+fn anthropics(reading: &Reading<'_>, (index, model, name): Shown<'_>) -> Value {
     let state = reading.state;
     let endpoints = || state.snapshot.endpoints_of(index).iter().map(|endpoint| state.endpoint(*endpoint));
     json!({
         "type": "model",
-        "id": model.slug.as_ref(),
-        "display_name": model.config.name,
+        "id": name,
+        "display_name": display_name(model, name),
         "created_at": UnixMillis(model.config.created.saturating_mul(1000)).to_string(),
         "lifecycle": if model.is_retired { "retired" } else { "active" },
         "max_input_tokens": max_input(state, index),

@@ -79,7 +79,7 @@ pub(super) fn version(dialect: Dialect) -> &'static str {
     match dialect {
         Dialect::OpenaiChat | Dialect::OpenaiResponses => "/v1",
         Dialect::Gemini => "/v1beta",
-        Dialect::AnthropicMessages => "",
+        Dialect::AnthropicMessages | Dialect::BedrockConverse => "",
     }
 }
 

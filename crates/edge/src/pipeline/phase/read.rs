@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use tidegate_wire::{Api, Call, MediaCall};
+use tidegate_wire::{Api, Call, MediaCall, Task};
 
 use super::ModelRequest;
 use super::filter::ResponseFilter;
@@ -70,6 +70,7 @@ pub(crate) async fn run<'a>(
     let call = call.map_err(|error| rejected(error.into()))?;
     let requested = hints.metadata_field.and_then(|_| requested(&call));
     let (call, preset) = if purpose == Purpose::Generate { with_preset(call, &state).map_err(rejected)? } else { (call, None) };
+    let call = if purpose == Purpose::Generate { with_default_parameters(call, &state).map_err(rejected)? } else { call };
     let mut policy = EffectivePolicy::of(&account);
     call.provider().map(|provider| policy.narrow_by_json(provider)).transpose().map_err(rejected)?;
     Ok(ModelRequest {
@@ -119,4 +120,13 @@ fn with_preset(call: Call, state: &RoutingState) -> Result<(Call, Option<Arc<str
     let Some(preset) = state.preset(slug) else { return Err(EdgeError::UnknownPreset { preset: slug.to_owned() }) };
     let id: Arc<str> = slug.into();
     Ok((call.with_preset(&preset.fields)?, Some(id)))
+}
+
+/// The call with the `default_parameters` of its first model, which neither the request nor its preset has set.
+fn with_default_parameters(call: Call, state: &RoutingState) -> Result<Call, EdgeError> {
+    let name = || call.model().or_else(|| call.models().first().map(String::as_str)).map(|name| ModelName::parse(name).slug);
+    match state.default_parameters(name) {
+        Some(fields) if call.api().task() == Task::Converse => Ok(call.with_preset(fields)?),
+        _ => Ok(call),
+    }
 }

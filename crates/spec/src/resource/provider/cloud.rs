@@ -38,6 +38,17 @@ impl Validator<'_> {
             }
             info.base_url = info.base_url.replace("{location}", "{region}").replace(&format!("{{{key}}}"), value);
         }
+        // AWS has other domains in China and in the European Sovereign Cloud.
+        for (partition, usual, own) in [
+            ("cn-", ".amazonaws.com/", ".amazonaws.com.cn/"),
+            ("cn-", ".api.aws/", ".api.amazonwebservices.com.cn/"),
+            ("eusc-", ".amazonaws.com/", ".amazonaws.eu/"),
+            ("eusc-", ".api.aws/", ".api.amazonwebservices.eu/"),
+        ] {
+            if raw.region.as_ref().is_some_and(|region| region.starts_with(partition)) {
+                info.base_url = info.base_url.replace(usual, own);
+            }
+        }
         // Only a single region is the first word of Google's host.
         for (written, host) in
             [("global-aiplatform", "aiplatform"), ("eu-aiplatform", "aiplatform.eu.rep"), ("us-aiplatform", "aiplatform.us.rep")]
@@ -105,6 +116,12 @@ mod tests {
     fn region_project_and_resource_complete_the_address() {
         let vertex = |host: &str, region: &str| format!("https://{host}.googleapis.com/v1/projects/x/locations/{region}/publishers/google");
         for (provider, url) in [
+            ("amazon-bedrock, region: eusc-de-east-1", "https://bedrock-runtime.eusc-de-east-1.amazonaws.eu/openai/v1".to_owned()),
+            ("amazon-bedrock, region: cn-north-1", "https://bedrock-runtime.cn-north-1.amazonaws.com.cn/openai/v1".to_owned()),
+            (
+                "amazon-bedrock-mantle, region: eusc-de-east-1",
+                "https://bedrock-mantle.eusc-de-east-1.api.amazonwebservices.eu/openai/v1".to_owned(),
+            ),
             ("amazon-bedrock, region: eu-north-1", "https://bedrock-runtime.eu-north-1.amazonaws.com/openai/v1".to_owned()),
             ("azure-foundry, resource: r", "https://r.services.ai.azure.com/anthropic".to_owned()),
             ("google-vertex, project: x, region: europe-west4", vertex("europe-west4-aiplatform", "europe-west4")),

@@ -6,7 +6,7 @@ use tidegate_testkit::{ProviderDraft, chat};
 use super::{costs, no, plain, served_by, simple};
 
 #[tokio::test]
-async fn tools_go_to_those_who_know_them_and_are_left_out_if_nobody_does() {
+async fn tools_go_to_those_who_know_them_and_are_rejected_if_nobody_does() {
     let without = |p: &mut ProviderDraft| p.endpoint = Box::new(|endpoint| endpoint.parameters = no("tools"));
     let mut request = chat("m", "what is the weather?");
     request["tools"] = json!([{ "type": "function", "function": { "name": "weather", "parameters": { "type": "object" } } }]);
@@ -15,8 +15,9 @@ async fn tools_go_to_those_who_know_them_and_are_left_out_if_nobody_does() {
         assert_eq!(served_by(&mesh, &request).await, "b");
     }
     let mesh = simple().provider("a", without).start().await;
-    assert_eq!(served_by(&mesh, &request).await, "a");
-    assert!(mesh.sim("a").last_request().expect("a request").json().get("tools").is_none());
+    let response = mesh.caller().post("/v1/chat/completions", &request).await;
+    assert!(response.status == 400 && response.text().contains("`tools`"), "{}", response.text());
+    assert!(mesh.sim("a").last_request().is_none());
 }
 
 #[tokio::test]

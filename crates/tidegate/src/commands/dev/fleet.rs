@@ -169,7 +169,7 @@ impl Vendor {
 
     fn provider(&self, address: SocketAddr) -> Value {
         let (path, auth, rate_limits) = match self.dialect {
-            Dialect::OpenaiChat | Dialect::OpenaiResponses => ("/v1", "bearer", "openai"),
+            Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::BedrockConverse => ("/v1", "bearer", "openai"),
             Dialect::AnthropicMessages => ("", "header:x-api-key", "anthropic"),
             Dialect::Gemini => ("/v1beta", "header:x-goog-api-key", "none"),
         };

@@ -50,9 +50,9 @@ async fn one_case_of_each_kind() {
     let stage = Stage::set();
     let asks = asks();
     for (provider, model, name, wanted) in [
-        ("openai", "openai/gpt-4.1", "tools", Outcome::CatalogEndpoint),
-        ("anthropic", "anthropic/claude-haiku-4.5", "tools", Outcome::CatalogEndpoint),
-        ("google-ai-studio", "google/gemini-3.8-flash", "text", Outcome::CatalogEndpoint),
+        ("openai", "openai/gpt-4.1", "tools", Outcome::Served),
+        ("anthropic", "anthropic/claude-haiku-4.5", "tools", Outcome::Served),
+        ("google-ai-studio", "google/gemini-3.8-flash", "text", Outcome::Served),
         ("anthropic", "anthropic/claude-haiku-4.5", "audio", Outcome::Refused),
         ("anthropic", "anthropic/claude-haiku-4.5", "inference in the US", Outcome::PassedOn),
         ("nebius", "z-ai/glm-5.3", "text", Outcome::Unknown),
@@ -89,8 +89,8 @@ async fn one_case_of_each_kind_of_charge() {
         ("anthropic", "anthropic/claude-haiku-5.5", "an advisor", "advisor"),
         ("google-ai-studio", "google/gemini-3.8-flash", "priority tier by Gemini, with reasoning", "priority"),
         ("google-ai-studio", "google/gemini-3.8-flash", "web search by Gemini", "web_search"),
-        ("google-ai-studio", "google/gemini-2.5-flash", "web search", "grounded_prompt"),
-        ("google-ai-studio", "google/gemini-2.5-flash", "audio", "input_audio"),
+        ("google-ai-studio", "google/gemini-2.5-flash-lite", "web search", "grounded_prompt"),
+        ("google-ai-studio", "google/gemini-2.5-flash-lite", "audio", "input_audio"),
         ("deepseek", "deepseek/deepseek-v4-pro", "a conversation, twice", "cache_read"),
         ("perplexity", "perplexity/sonar", "a large search context", "request"),
         ("xai", "x-ai/grok-4.7", "effort high", "reported_cost"),

@@ -166,6 +166,7 @@ impl RequestFacts {
                 (Field::MaxTokens | Field::MaxCompletionTokens, _) => Some("max_tokens"),
                 (Field::ReasoningEffort, _) => Some("reasoning"),
                 (Field::Tools | Field::ToolChoice | Field::ParallelToolCalls, _) if !self.has_tools() => None,
+                (Field::Functions, _) if self.has_legacy_functions() => Some("tools"),
                 (_, Treatment::Parameter | Treatment::Reasoning) => Some(field.name()),
                 _ => None,
             }
@@ -181,6 +182,11 @@ impl RequestFacts {
     /// Whether `tools` is given and not empty.
     pub fn has_tools(&self) -> bool {
         self.settings.tools.count > 0
+    }
+
+    /// Whether `functions`, the predecessor of `tools`, is given and not empty.
+    pub(crate) fn has_legacy_functions(&self) -> bool {
+        self.raw(Field::Functions).is_some_and(|functions| functions.contains('{'))
     }
 
     /// The size of `tools` in bytes.

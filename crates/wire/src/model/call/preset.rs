@@ -64,6 +64,8 @@ impl ChatCall {
             let given = match name.as_str() {
                 SYSTEM_PROMPT | "messages" | "preset" => true,
                 "model" if preset_model => false,
+                "max_tokens" | "max_completion_tokens" => self.field("max_tokens").or(self.field("max_completion_tokens")).is_some(),
+                "reasoning_effort" => self.field("reasoning_effort").or(self.field("reasoning")).is_some(),
                 name => self.field(name).is_some(),
             };
             if !given && *kind != Kind::Null {

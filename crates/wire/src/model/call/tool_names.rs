@@ -17,12 +17,21 @@ use crate::model::{
     limits::{MAX_REPEATED_NAME, PORTABLE_NAME},
 };
 
-/// A name of [`PORTABLE_NAME`] characters for a longer one. It depends only on `name`, so it is the same in every turn.
+/// Whether every provider takes a name, as it is written in JSON.
+pub(crate) fn is_portable(name: &str) -> bool {
+    name.len() <= PORTABLE_NAME && name.chars().all(is_portable_letter)
+}
+
+fn is_portable_letter(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || letter == '_' || letter == '-'
+}
+
+/// A portable name for another one. It depends only on `name`, so it is the same in every turn.
 pub(crate) fn shortened(name: &str) -> String {
     // The end distinguishes the tools of one server, and the hash all others. Gemini needs a letter first.
     let hash = format!("t{:07x}_", fold(name.as_bytes()) & 0xfff_ffff);
     let start = name.char_indices().rev().nth(PORTABLE_NAME - hash.len() - 1).map_or(0, |(at, _)| at);
-    hash + &name[start..]
+    hash + &name[start..].replace(|letter| !is_portable_letter(letter), "_")
 }
 
 /// The client's tool names as JSON strings, by their shortened names.
@@ -41,20 +50,23 @@ impl ToolAliases {
 }
 
 impl RequestFacts {
-    /// Whether `dialect` rejects the name of a tool.
-    pub(crate) fn has_long_tool_name(&self, dialect: Dialect) -> bool {
-        self.settings.tools.longest_name > dialect.max_tool_name()
+    /// Whether `dialect` may reject the name of a tool. Converse also rejects characters that clients of the other APIs use.
+    pub(crate) fn may_need_tool_aliases(&self, dialect: Dialect) -> bool {
+        self.settings.tools.longest_name > dialect.max_tool_name() || (dialect == Dialect::BedrockConverse && self.has_tools())
     }
 }
 
 impl ChatCall {
     /// The request with names that `dialect` accepts; `None` if it accepts them all.
     pub(crate) fn with_short_tool_names(&self, dialect: Dialect) -> Result<Option<Self>, RequestError> {
-        if !self.has_long_tool_name(dialect) {
+        if !self.may_need_tool_aliases(dialect) {
             return Ok(None);
         }
         let mut names = self.long_names_in_tools(dialect).map_err(not_json)?;
         self.add_long_names_in_use(dialect, &mut names).map_err(not_json)?;
+        if names.is_empty() {
+            return Ok(None);
+        }
         let mut edits = Edits::default();
         names.into_iter().for_each(|(span, short)| edits.replace(span, quoted(&short)));
         self.with_body(edits.apply(&self.body).concat().into()).map(Some)
@@ -62,7 +74,7 @@ impl ChatCall {
 
     /// The names that [`ChatCall::with_short_tool_names`] replaces.
     pub(crate) fn tool_aliases(&self, dialect: Dialect) -> ToolAliases {
-        let names = if self.has_long_tool_name(dialect) { self.long_names_in_tools(dialect).unwrap_or_default() } else { Vec::new() };
+        let names = if self.may_need_tool_aliases(dialect) { self.long_names_in_tools(dialect).unwrap_or_default() } else { Vec::new() };
         ToolAliases(names.into_iter().map(|(span, short)| (short, span.text(&self.body).to_owned())).collect())
     }
 
@@ -92,10 +104,14 @@ impl ChatCall {
     }
 }
 
-/// The name in the tool, call or choice at `at`, with its replacement, if it is too long.
+/// The name in the tool, call or choice at `at`, with its replacement, if `dialect` rejects it.
 fn long_name(body: &Body, at: usize, dialect: Dialect) -> Result<Option<(Span, String)>, ScanError> {
     let Some(span) = body.tool_name(at)? else { return Ok(None) };
     // A response repeats the restored name with each call, so its length is bounded.
-    let is_long = (dialect.max_tool_name() + 1..=MAX_REPEATED_NAME).contains(&span.unquoted().len());
-    Ok(JsonStr::of(span.text(body)).filter(|_| is_long).map(|name| (span, shortened(&name.decode()))))
+    let is_rejected = |name: &JsonStr<'_>| {
+        let name = name.inner();
+        name.len() <= MAX_REPEATED_NAME
+            && (name.len() > dialect.max_tool_name() || (dialect == Dialect::BedrockConverse && !is_portable(name)))
+    };
+    Ok(JsonStr::of(span.text(body)).filter(is_rejected).map(|name| (span, shortened(&name.decode()))))
 }

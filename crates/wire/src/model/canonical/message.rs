@@ -66,6 +66,38 @@ impl<'a> Message<'a> {
     pub(crate) fn reasoning_details(&self) -> &[ReasoningDetail<'a>] {
         self.reasoning_details.as_deref().unwrap_or_default()
     }
+
+    /// Visits the thinking blocks that Claude has signed. A caller who streams may return a block in the deltas in which it came; deltas with
+    /// the same index are joined, up to the signature that ends the block.
+    pub(crate) fn each_signed_reasoning(&self, mut visit: impl FnMut(SignedReasoning<'_, 'a>)) {
+        let (mut chunks, mut index) = (Vec::new(), None);
+        for detail in self.reasoning_details().iter().filter(|detail| detail.is_of(CLAUDE_FORMAT)) {
+            match detail.kind.as_deref() {
+                Some("reasoning.text") => {
+                    if std::mem::replace(&mut index, detail.index) != detail.index {
+                        chunks.clear();
+                    }
+                    chunks.extend(detail.text);
+                    if let Some(signature) = detail.signature.filter(|signature| !signature.is_empty()) {
+                        visit(SignedReasoning::Text { chunks: &chunks, signature });
+                        chunks.clear();
+                    }
+                }
+                Some("reasoning.encrypted") => detail.data.into_iter().for_each(|data| visit(SignedReasoning::Redacted(data))),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Marks Claude's reasoning blocks, so that they are never sent to another model.
+pub(crate) const CLAUDE_FORMAT: &str = "anthropic-claude-v1";
+
+/// A thinking block that Claude takes back.
+#[derive(Clone, Copy)]
+pub(crate) enum SignedReasoning<'c, 'a> {
+    Text { chunks: &'c [JsonStr<'a>], signature: JsonStr<'a> },
+    Redacted(JsonStr<'a>),
 }
 
 /// A text with its own cache marker.

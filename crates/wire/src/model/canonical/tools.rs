@@ -71,6 +71,15 @@ pub(crate) enum ToolChoice<'a> {
 }
 
 impl<'a> ToolChoice<'a> {
+    /// An instruction to call a tool, for a model that cannot be forced to. `None` if no call is required.
+    pub(crate) fn in_words(&self) -> Option<String> {
+        match self {
+            ToolChoice::Auto | ToolChoice::None => None,
+            ToolChoice::Required => Some("Answer with a call of one of the tools.".to_owned()),
+            ToolChoice::Named(name) => Some(format!("Answer with a call of the tool `{}`.", name.decode())),
+        }
+    }
+
     /// Reads the word or the object.
     pub(crate) fn parse(raw: &'a RawValue) -> Result<ToolChoice<'a>, RequestError> {
         #[derive(Deserialize)]

@@ -46,7 +46,9 @@ impl Entry {
     /// Whether the entry holds for `model` at the provider that ships as `vendor`, or at a [`CUSTOM`] one.
     pub(crate) fn is_of(&self, vendor: &str, dialect: Dialect, model: ModelName<'_>) -> bool {
         let listed = |names: &Vec<String>| names.iter().any(|name| name == vendor);
-        self.dialect.is_none_or(|only| only == dialect) && self.providers.as_ref().is_none_or(listed) && model.is_any_of(&self.names)
+        // Claude has the same limits in Converse as in its own API.
+        let is_in = |only| only == dialect || (only == Dialect::AnthropicMessages && dialect == Dialect::BedrockConverse);
+        self.dialect.is_none_or(is_in) && self.providers.as_ref().is_none_or(listed) && model.is_any_of(&self.names)
     }
 }
 

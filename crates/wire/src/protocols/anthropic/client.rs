@@ -4,6 +4,7 @@
 //! else. For every other upstream, the request is rewritten as a chat completion ([`request`]), and the response is written as blocks ([`stream`],
 //! [`response`]).
 
+mod beta_fields;
 mod content;
 mod error;
 mod facts;

@@ -1,290 +1,176 @@
-//! Converts a Messages API request to a Converse request. Texts, schemas and tool arguments are copied verbatim.
+//! Writes the body of Converse and ConverseStream. What each family of models takes is in `models.toml`.
 
-use serde_json::json;
+use http::{HeaderValue, header::ACCEPT};
+use serde_json::{Map, Value, json};
 use smallvec::{SmallVec, smallvec};
-use tidegate_json::{Json, JsonStr, scan::Checked};
+use tidegate_json::Json;
 
+use super::{
+    content::{Conversation, write_cache_point, write_own_text, write_text},
+    reasoning::Reasoning,
+};
 use crate::model::{
-    call::Body,
-    change::Change,
+    call::ChatCall,
+    canonical::{Parameters, Request, Tool, ToolChoice},
     cloud::bedrock_path,
     error::RequestError,
+    paid::nonstandard_tier,
+    quirks::{CachePoints, ForcedTools, ReasoningStyle},
+    structured::Output,
     target::{Target, UpstreamRequest},
 };
 
-/// Converts `request`. `has_limit` says whether the client set an output limit: Bedrock reserves quota for any that is sent.
-pub(crate) fn to_converse(request: &mut UpstreamRequest, target: &Target<'_>, has_limit: bool) -> Result<(), RequestError> {
-    // Tool arguments that were a string in the client's body are JSON here, and may be nested too deeply.
-    let body = Body::check(request.contiguous_body()).map_err(|error| RequestError::invalid("messages", error.to_string()))?;
-    request.body.clear();
-    // Other models reject cache points, and reasoning that is sent back.
-    let is_claude = target.model.contains("claude");
-    let mut out = Vec::with_capacity(body.len() + 512);
-    let caches = is_claude || target.model.contains("nova");
-    let mut writer = Writer { json: Json::new(&mut out), is_claude, caches, has_calls: false, documents: 0 };
-    let _ = body.checked().each_field(|name, value| match &*name {
-        "thinking" if is_claude || is(value.pick(["type"])[0], "disabled") => {}
-        name if CONVERTED.contains(&name) || ["model", "stream", "metadata"].contains(&name) => {}
-        other => request.dropped.push(DROPPED.into_iter().find(|known| *known == other).unwrap_or("unknown fields")),
-    });
-    let [system, messages, tools, choice, max_tokens, temperature, top_p, stops, output] = body.checked().pick(CONVERTED);
-
-    writer.json.open_object();
-    if system != "null" {
-        writer.json.array_at("system");
-        writer.blocks(system, Place::Message)?;
-        writer.json.close_array();
+/// Translates the client's request.
+pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
+    let request = Request::parse(call)?;
+    let mut body = call.outlined().room_for_translation();
+    let mut encoder = Encoder::new(&request, target)?;
+    let has_tools = encoder.write(&mut Json::new(&mut body))?;
+    let (streams, mut headers) = (target.stream && (target.quirks.streams_tools || !has_tools), SmallVec::new());
+    if target.stream && !streams {
+        encoder.parameters.change("stream", "the response comes in one piece, because this model streams no tool calls");
+        headers.push((ACCEPT, HeaderValue::from_static("application/json")));
     }
-    writer.messages(messages)?;
-    let inference = [("temperature", temperature), ("topP", top_p), ("stopSequences", stops)];
-    let inference = has_limit.then_some(("maxTokens", max_tokens)).into_iter().chain(inference);
-    writer.optional_object("inferenceConfig", inference);
-    writer.optional_object("additionalModelRequestFields", is_claude.then(|| ("thinking", body.checked().pick(["thinking"])[0])));
-    writer.output_config(output);
-
-    let [choice, chosen, is_serial] = choice.pick(["type", "name", "disable_parallel_tool_use"]);
-    let before_tools = writer.json.buffer().len();
-    writer.json.object_at("toolConfig");
-    writer.tools(tools)?;
-    match choice.text().as_deref() {
-        Some("any") => writer.json.raw_at("toolChoice", br#"{"any":{}}"#),
-        Some("tool") => writer.json.copy("toolChoice", &format!(r#"{{"tool":{{"name":{}}}}}"#, chosen.get())),
-        _ => {}
-    }
-    writer.json.close_object();
-    // Converse has no choice `none`, and needs the tools of earlier calls.
-    if tools.items().next().is_none() || (is(choice, "none") && !writer.has_calls) {
-        writer.json.buffer().truncate(before_tools);
-    } else if is(choice, "none") {
-        request.changed.push(Change { field: "tool_choice", instead: "the model may call a tool: Converse has no `none`" });
-    }
-    if is_serial == "true" {
-        request.dropped.push("parallel_tool_calls");
-    }
-    // InvokeModel takes the guardrail from these headers, and Converse would ignore them.
-    let header = |name: &str| target.provider.extra_headers.get(&format!("x-amzn-bedrock-guardrail{name}"));
-    if let Some(guardrail) = header("identifier") {
-        let config = json!({ "guardrailIdentifier": guardrail, "guardrailVersion": header("version") });
-        writer.json.copy("guardrailConfig", &config.to_string());
-    }
-    writer.json.close_object();
-    request.path = bedrock_path(target.model, if target.stream { "converse-stream" } else { "converse" });
-    (request.body, request.headers) = (smallvec![out.into()], SmallVec::new());
-    Ok(())
+    let path = bedrock_path(target.model, if streams { "converse-stream" } else { "converse" });
+    let (dropped, changed) = encoder.parameters.into_notes();
+    Ok(UpstreamRequest { path, body: smallvec![body.freeze()], headers, dropped, changed, response_fits: false })
 }
 
-struct Writer<'b> {
-    json: Json<'b, Vec<u8>>,
-    is_claude: bool,
-    caches: bool,
-    has_calls: bool,
-    documents: usize,
+/// One request that is being written.
+pub(super) struct Encoder<'r, 'a> {
+    pub(super) request: &'r Request<'a>,
+    pub(super) target: &'r Target<'r>,
+    pub(super) parameters: Parameters<'r>,
+    pub(super) tools: &'r [Tool<'a>],
+    pub(super) tool_choice: Option<ToolChoice<'a>>,
+    pub(super) output: Output<'r, 'a>,
+    /// An instruction to call a tool, for a model that cannot be forced to.
+    demand: Option<String>,
+    reasoning: Reasoning,
 }
 
-/// Where blocks stand. A tool result cannot hold a cache point.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
-    Message,
-    ToolResult,
-}
-
-impl Writer<'_> {
-    /// Roles must alternate, so messages of one role in a row are joined, and messages without blocks are left out.
-    fn messages(&mut self, messages: Checked<'_>) -> Result<(), RequestError> {
-        self.json.array_at("messages");
-        let mut open = None;
-        for message in messages.items() {
-            let ([role, content], before) = (message.pick(["role", "content"]), self.json.buffer().len());
-            if open != Some(role.text()) {
-                self.json.buffer().extend(if open.is_some() { "]}" } else { "" }.bytes());
-                self.json.open_object();
-                self.json.copy("role", &role);
-                self.json.array_at("content");
-            }
-            let start = self.json.buffer().len();
-            self.blocks(content, Place::Message)?;
-            if self.json.buffer().len() == start { self.json.buffer().truncate(before) } else { open = Some(role.text()) }
+impl<'r, 'a> Encoder<'r, 'a> {
+    fn new(request: &'r Request<'a>, target: &'r Target<'r>) -> Result<Self, RequestError> {
+        let (mut parameters, quirks) = (Parameters::new(target, request.thinking()?), target.quirks);
+        let tools = parameters.take("tools", request.tools.as_deref()).unwrap_or_default();
+        let mut tool_choice = parameters.take("tool_choice", request.tool_choice()?.filter(|_| !tools.is_empty()));
+        let demand = tool_choice.as_ref().and_then(ToolChoice::in_words).filter(|_| quirks.forced_tools == ForcedTools::Never);
+        if demand.is_some() {
+            parameters.change("tool_choice", "the model is asked in words to call a tool");
+            tool_choice = None;
         }
-        self.json.buffer().extend(if open.is_some() { "]}" } else { "" }.bytes());
-        self.json.close_array();
+        let is_forced = matches!(tool_choice, Some(ToolChoice::Required | ToolChoice::Named(_)));
+        let reasoning = Reasoning::of(request, target, is_forced, &mut parameters)?;
+        let names_tools = matches!(quirks.forced_tools, ForcedTools::Always | ForcedTools::WithoutThinking) && parameters.supports("tools");
+        let output = Output::choose(request, &mut parameters, quirks, tools.is_empty() && !reasoning.is_on && names_tools)?;
+        Ok(Self { request, target, parameters, tools, tool_choice, output, demand, reasoning })
+    }
+
+    /// Returns whether the request has tools.
+    fn write(&mut self, json: &mut Json<'_>) -> Result<bool, RequestError> {
+        json.open_object();
+        self.write_system(json)?;
+        json.array_at("messages");
+        Conversation::new(json, self.target.quirks, &mut self.parameters).write(self.request, self.demand.as_deref())?;
+        json.close_array();
+        let has_tools = self.write_tools(json)?;
+        for (name, settings) in self.settings()?.into_iter().filter(|(_, settings)| settings.as_object().is_some_and(|all| !all.is_empty()))
+        {
+            json.raw_at(name, settings.to_string().as_bytes());
+        }
+        json.close_object();
+        self.note_unsupported();
+        Ok(has_tools)
+    }
+
+    fn write_system(&self, json: &mut Json<'_>) -> Result<(), RequestError> {
+        let instruction = self.output.instruction();
+        if instruction.is_none() && !self.request.has_system() {
+            return Ok(());
+        }
+        let caches = self.target.quirks.cache_points != CachePoints::None;
+        json.array_at("system");
+        for (index, message) in self.request.system() {
+            let (mut name, texts) = (message.name, message.system_texts(index)?);
+            for (at, (text, own)) in texts.iter().enumerate() {
+                write_text(name.take(), *text, json);
+                write_cache_point(own.or(message.cache_control.as_ref().filter(|_| at + 1 == texts.len())).filter(|_| caches), json)?;
+            }
+        }
+        instruction.into_iter().for_each(|instruction| write_own_text(&instruction, json));
+        json.close_array();
         Ok(())
     }
 
-    fn blocks(&mut self, content: Checked<'_>, place: Place) -> Result<(), RequestError> {
-        self.text(content);
-        for block in content.items() {
-            let [kind, cache_control] = block.pick(["type", "cache_control"]);
-            self.block(&kind.text().unwrap_or_default(), block)?;
-            if place == Place::Message {
-                self.cache_point(cache_control);
+    /// The short objects at the end of the body.
+    fn settings(&mut self) -> Result<[(&'static str, Value); 4], RequestError> {
+        let (inference, mut own) = (self.inference()?, std::mem::take(&mut self.reasoning.fields));
+        let lacks_top_k = self.target.quirks.reasoning != ReasoningStyle::Thinking || self.reasoning.excludes_sampling;
+        own.extend(self.parameters.take_unless(lacks_top_k, "top_k", self.request.top_k).map(|top_k| ("top_k".to_owned(), top_k.into())));
+        let output = match &self.output {
+            Output::Native(schema) => {
+                json!({ "textFormat": { "type": "json_schema", "structure": { "jsonSchema": { "name": "response", "schema": schema } } } })
             }
-        }
-        Ok(())
-    }
-
-    fn block(&mut self, kind: &str, block: Checked<'_>) -> Result<(), RequestError> {
-        match kind {
-            "text" => self.text(block.pick(["text"])[0]),
-            "image" => {
-                self.open("image");
-                self.media(block)?;
-                self.close();
-            }
-            "document" => {
-                self.open("document");
-                self.media(block)?;
-                self.documents += 1;
-                // Names must be unique, and the model would read one as part of the prompt.
-                self.json.string_at("name", &format!("Document {}", self.documents));
-                self.close();
-            }
-            "tool_use" => {
-                let [id, name, input] = block.pick(["id", "name", "input"]);
-                self.has_calls = true;
-                self.open("toolUse");
-                self.call_id(id);
-                self.json.copy("name", &name);
-                self.json.copy("input", &input);
-                self.close();
-            }
-            "tool_result" => {
-                let [id, content, is_error] = block.pick(["tool_use_id", "content", "is_error"]);
-                self.open("toolResult");
-                self.call_id(id);
-                self.json.array_at("content");
-                self.blocks(content, Place::ToolResult)?;
-                self.json.close_array();
-                self.json.optional_string_at("status", (is_error == "true").then_some("error"));
-                self.close();
-            }
-            "thinking" | "redacted_thinking" if !self.is_claude => {}
-            "thinking" => {
-                let [text, signature] = block.pick(["thinking", "signature"]);
-                self.open("reasoningContent");
-                self.json.object_at("reasoningText");
-                self.json.copy("text", &text);
-                self.json.copy("signature", &signature);
-                self.json.close_object();
-                self.close();
-            }
-            "redacted_thinking" => {
-                self.open("reasoningContent");
-                self.json.copy("redactedContent", &block.pick(["data"])[0]);
-                self.close();
-            }
-            _ => {
-                let message = "Bedrock's Converse takes text, images, documents, tool calls and their results";
-                return Err(RequestError::invalid("messages", message));
-            }
-        }
-        Ok(())
-    }
-
-    /// A block, if `text` is a string that is not blank.
-    fn text(&mut self, text: Checked<'_>) {
-        if text.text().is_some_and(|text| !text.trim().is_empty()) {
-            self.json.open_object();
-            self.json.copy("text", &text);
-            self.json.close_object();
-        }
-    }
-
-    fn media(&mut self, block: Checked<'_>) -> Result<(), RequestError> {
-        let [kind, media_type, data] = block.pick(["source"])[0].pick(["type", "media_type", "data"]);
-        let format = media_type.text().and_then(|name| Some(name.split_once('/')?.1.replace("plain", "txt")));
-        let (field, format) = match (kind.text().as_deref(), format) {
-            (Some("base64"), Some(format)) => ("bytes", format),
-            (Some("text"), Some(format)) => ("text", format),
-            _ => return Err(RequestError::invalid("messages", "Bedrock's Converse takes images and files as data, not by URL or id")),
+            Output::Free | Output::Tool(_) | Output::Instruction(_) => Value::Null,
         };
-        self.json.string_at("format", &format);
-        self.json.object_at("source");
-        self.json.copy(field, &data);
-        self.json.close_object();
-        Ok(())
+        // InvokeModel takes the guardrail from these headers, and Converse would ignore them.
+        let header = |name: &str| {
+            let (mut headers, name) = (self.target.provider.extra_headers.iter(), format!("x-amzn-bedrock-guardrail{name}"));
+            headers.find(|(own, _)| own.eq_ignore_ascii_case(&name)).map(|(_, value)| value)
+        };
+        let guardrail = header("identifier").map(|id| json!({ "guardrailIdentifier": id, "guardrailVersion": header("version") }));
+        Ok([
+            ("inferenceConfig", inference.into()),
+            ("additionalModelRequestFields", own.into()),
+            ("outputConfig", output),
+            ("guardrailConfig", guardrail.unwrap_or_default()),
+        ])
     }
 
-    /// At most 64 characters. A longer one becomes its hash, which is the same for the call and its result.
-    fn call_id(&mut self, id: Checked<'_>) {
-        match id.text().filter(|id| id.len() > 64) {
-            Some(long) => self.json.string_at("toolUseId", &blake3::hash(long.as_bytes()).to_hex()),
-            None => self.json.copy("toolUseId", &id),
+    fn inference(&mut self) -> Result<Map<String, Value>, RequestError> {
+        let (request, parameters, is_excluded) = (self.request, &mut self.parameters, self.reasoning.excludes_sampling);
+        // Bedrock reserves quota for any limit that is sent, so none is sent unasked.
+        let limit = request.max_output.map(|limit| parameters.output_limit(limit, self.target.max_output)).or(self.reasoning.max_tokens);
+        let temperature = parameters.take_unless(is_excluded, "temperature", request.temperature);
+        if temperature.is_some_and(|temperature| temperature > 1.0) {
+            parameters.change("temperature", "lowered to 1, the highest that this model takes");
         }
+        let top_p =
+            parameters.take_unless(is_excluded || (self.target.quirks.one_sampler && temperature.is_some()), "top_p", request.top_p);
+        let stops: Vec<_> = request.stop()?.into_iter().filter(|stop| !stop.is_empty()).map(|stop| stop.decode()).collect();
+        let fields = [
+            ("maxTokens", json!(limit)),
+            ("temperature", json!(temperature.map(|temperature| temperature.min(1.0)))),
+            ("topP", json!(top_p)),
+            ("stopSequences", json!(parameters.take("stop", (!stops.is_empty()).then_some(stops)))),
+        ];
+        Ok(fields.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name.to_owned(), value)).collect())
     }
 
-    fn tools(&mut self, tools: Checked<'_>) -> Result<(), RequestError> {
-        self.json.array_at("tools");
-        for tool in tools.items() {
-            let [name, schema, description, strict, cache_control] =
-                tool.pick(["name", "input_schema", "description", "strict", "cache_control"]);
-            if schema == "null" {
-                return Err(RequestError::invalid("tools", "Bedrock's Converse takes only tools with an input schema"));
-            }
-            self.open("toolSpec");
-            self.json.copy("name", &name);
-            self.optional_object("inputSchema", [("json", schema)]);
-            if JsonStr::of(&description).is_some_and(|text| !text.is_empty()) {
-                self.json.copy("description", &description);
-            }
-            if strict == "true" {
-                self.json.copy("strict", &strict);
-            }
-            self.close();
-            if self.is_claude {
-                self.cache_point(cache_control);
-            }
+    fn note_unsupported(&mut self) {
+        let (request, parameters) = (self.request, &mut self.parameters);
+        let is_not_zero = |penalty: &f64| *penalty != 0.0;
+        for (name, is_given) in [
+            ("min_p", request.min_p.is_some()),
+            ("top_a", request.top_a.is_some()),
+            ("frequency_penalty", request.frequency_penalty.as_ref().is_some_and(is_not_zero)),
+            ("presence_penalty", request.presence_penalty.as_ref().is_some_and(is_not_zero)),
+            ("repetition_penalty", request.repetition_penalty.is_some()),
+            ("seed", request.seed.is_some()),
+            ("logit_bias", request.logit_bias.is_some()),
+            ("logprobs", request.logprobs == Some(true)),
+            ("top_logprobs", request.top_logprobs.is_some()),
+            ("prediction", request.prediction.is_some()),
+            ("verbosity", request.verbosity.is_some()),
+            ("image_config", request.image_config.is_some()),
+            ("web_search_options", request.web_search_options.is_some()),
+            ("cache_control", request.cache_control.is_some()),
+            ("n", request.n.is_some_and(|n| n > 1)),
+            ("modalities", request.modalities.iter().flatten().any(|modality| &**modality != "text")),
+            ("service_tier", request.service_tier.as_deref().and_then(nonstandard_tier).is_some()),
+            ("parallel_tool_calls", request.parallel_tool_calls == Some(false) && !self.tools.is_empty()),
+        ] {
+            parameters.drop_given(name, &is_given.then_some(()));
         }
-        self.json.close_array();
-        Ok(())
-    }
-
-    fn output_config(&mut self, config: Checked<'_>) {
-        let [format, effort] = config.pick(["format", "effort"]);
-        let [schema] = format.pick(["schema"]);
-        let format = (schema != "null").then(|| {
-            json!({ "type": "json_schema", "structure": { "jsonSchema": { "name": "response", "schema": schema.get() } } }).to_string()
-        });
-        self.optional_object("outputConfig", [("textFormat", Checked::alone(format.as_deref().unwrap_or("null"))), ("effort", effort)]);
-    }
-
-    fn cache_point(&mut self, control: Checked<'_>) {
-        if self.caches && control.starts_with('{') {
-            self.open("cachePoint");
-            self.json.string_at("type", "default");
-            self.json.optional_string_at("ttl", is(control.pick(["ttl"])[0], "1h").then_some("1h"));
-            self.close();
-        }
-    }
-
-    /// An object of the fields that are not null, if there are any.
-    fn optional_object<'a>(&mut self, name: &'static str, fields: impl IntoIterator<Item = (&'static str, Checked<'a>)>) {
-        let mut fields = fields.into_iter().filter(|(_, value)| *value != "null").peekable();
-        if fields.peek().is_some() {
-            self.json.object_at(name);
-            fields.for_each(|(name, value)| self.json.copy(name, &value));
-            self.json.close_object();
-        }
-    }
-
-    /// Converse writes a block as an object whose only field names its kind.
-    fn open(&mut self, kind: &'static str) {
-        self.json.open_object();
-        self.json.object_at(kind);
-    }
-
-    fn close(&mut self) {
-        self.json.close_object();
-        self.json.close_object();
     }
 }
-
-fn is(value: Checked<'_>, text: &str) -> bool {
-    value.text().is_some_and(|value| value == text)
-}
-
-/// Fields of Messages that have a counterpart for every model.
-const CONVERTED: [&str; 9] =
-    ["system", "messages", "tools", "tool_choice", "max_tokens", "temperature", "top_p", "stop_sequences", "output_config"];
-/// Fields of Messages without a counterpart.
-const DROPPED: [&str; 9] =
-    ["thinking", "top_k", "cache_control", "context_management", "service_tier", "speed", "inference_geo", "mcp_servers", "container"];

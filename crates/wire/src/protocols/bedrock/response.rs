@@ -1,8 +1,11 @@
-//! Converts a Converse response to a Messages API response.
+//! Converts Bedrock's whole responses to those of the Messages API.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use tidegate_json::{Json, scan::Checked};
+use tidegate_json::{
+    Edits, Json,
+    scan::{Checked, Kind},
+};
 
 use crate::model::{
     call::Body,
@@ -26,6 +29,25 @@ pub(crate) fn to_message(body: &Bytes) -> Result<Bytes, Failure> {
     json.copy("usage", &usage(counts).to_string());
     json.close_object();
     Ok(out.into())
+}
+
+/// A response of InvokeModel. Beside a guardrail's block, its stop reason is `end_turn`.
+pub(crate) fn with_guardrail_reason(body: Bytes) -> Bytes {
+    if !is_blocked(&body) {
+        return body;
+    }
+    let reason = Body::check(body.clone()).and_then(|checked| checked.field(0, "stop_reason", Kind::String)).ok().flatten();
+    let mut edits = Edits::default();
+    reason.into_iter().for_each(|reason| edits.replace(reason, *b"\"refusal\""));
+    edits.apply(&body).concat().into()
+}
+
+/// Whether a response or an event of InvokeModel says that a guardrail has intervened.
+pub(super) fn is_blocked(json: &[u8]) -> bool {
+    const ACTION: &str = "amazon-bedrock-guardrailAction";
+    let says_so =
+        |text: &str| tidegate_json::scan::check(json).is_ok() && Checked::alone(text.trim()).pick([ACTION])[0] == "\"INTERVENED\"";
+    memchr::memmem::find(json, ACTION.as_bytes()).is_some() && str::from_utf8(json).is_ok_and(says_so)
 }
 
 fn write_block(block: Checked<'_>, json: &mut Json<'_, Vec<u8>>) {

@@ -10,17 +10,30 @@ use tidegate_json::{
 
 use super::{
     frames::{Frame, Frames},
-    response::{stop_reason, usage},
+    response::{is_blocked, stop_reason, usage},
 };
 use crate::model::{
     event,
     failure::{self, Failure, FailureKind},
+    limits::MAX_BUFFERED_OUTPUT,
 };
 
 #[derive(Debug, Default)]
 pub(crate) struct EventConverter {
     frames: Frames,
+    invoke: Invoke,
     converse: Converse,
+    has_begun: bool,
+    /// The response so far, if it is one of Converse and no stream: some models stream no tool calls.
+    whole: Option<Vec<u8>>,
+}
+
+/// InvokeModel has the events of the Messages API, but may report a guardrail's block after the stop reason.
+#[derive(Debug, Default)]
+struct Invoke {
+    is_blocked: bool,
+    /// The event with the stop reason, which waits for the next.
+    held: Option<Vec<u8>>,
 }
 
 /// Converse announces only blocks of tool calls, and reports usage after the stop reason.
@@ -35,6 +48,15 @@ struct Converse {
 impl EventConverter {
     /// Appends the events that the chunk completes. After an error, `out` has those before it.
     pub(crate) fn push(&mut self, chunk: &[u8], out: &mut BytesMut) -> Result<(), Failure> {
+        // A frame begins with its length, which is far below what this byte would make it.
+        if !chunk.is_empty() && !std::mem::replace(&mut self.has_begun, true) && chunk[0] == b'{' {
+            self.whole = Some(Vec::new());
+        }
+        if let Some(whole) = &mut self.whole {
+            whole.extend_from_slice(chunk);
+            let too_long = || Failure::seen(FailureKind::Malformed, format!("the response has more than {MAX_BUFFERED_OUTPUT} bytes"));
+            return if whole.len() as u64 > MAX_BUFFERED_OUTPUT { Err(too_long()) } else { Ok(()) };
+        }
         self.frames.push(chunk, |Frame { event, error, payload }| {
             let payload = Checked::alone(scan::check(payload).map_or("null", |value| value.text(payload)));
             match event {
@@ -45,17 +67,74 @@ impl EventConverter {
                     let data = payload.pick(["bytes"])[0].text().and_then(|bytes| STANDARD.decode(&*bytes).ok());
                     let data =
                         data.ok_or_else(|| Failure::seen(FailureKind::Malformed, "a chunk of the provider's stream is not base64"))?;
-                    // The event has its name in `type`.
-                    [b"data: ".as_slice(), &on_one_line(&data), b"\n\n"].into_iter().for_each(|part| out.extend_from_slice(part));
+                    self.invoke.push(data, out);
                     Ok(())
                 }
                 _ => self.converse.push(event, payload, out),
             }
         })
     }
+
+    /// Appends the events that waited for the end of the body.
+    pub(crate) fn finish(&mut self, out: &mut BytesMut) -> Result<(), Failure> {
+        self.invoke.flush(out);
+        let Some(whole) = self.whole.take() else { return Ok(()) };
+        let body = scan::check(&whole).map_err(|_| Failure::seen(FailureKind::Malformed, "the provider's response is not JSON"))?;
+        self.converse.whole(Checked::alone(body.text(&whole)), out)
+    }
+}
+
+impl Invoke {
+    fn push(&mut self, event: Vec<u8>, out: &mut BytesMut) {
+        self.is_blocked |= is_blocked(&event);
+        self.flush(out);
+        if memchr::memmem::find(&event, b"\"message_delta\"").is_some() { self.held = Some(event) } else { Self::write(&event, out) }
+    }
+
+    fn flush(&mut self, out: &mut BytesMut) {
+        let Some(mut event) = self.held.take() else { return };
+        if self.is_blocked
+            && let Ok(mut parsed) = tidegate_json::from_slice::<Value>(&event)
+            && let Some(reason) = parsed.pointer_mut("/delta/stop_reason")
+        {
+            *reason = "refusal".into();
+            event = parsed.to_string().into_bytes();
+        }
+        Self::write(&event, out);
+    }
+
+    /// The event has its name in `type`.
+    fn write(event: &[u8], out: &mut BytesMut) {
+        [b"data: ".as_slice(), &on_one_line(event), b"\n\n"].into_iter().for_each(|part| out.extend_from_slice(part));
+    }
 }
 
 impl Converse {
+    /// Writes a whole response as if it were streamed.
+    fn whole(&mut self, body: Checked<'_>, out: &mut BytesMut) -> Result<(), Failure> {
+        let not_converse = |_| Failure::seen(FailureKind::Malformed, "the provider's response is not one of Converse");
+        let blocks = body.pick(["output"])[0].pick(["message"])[0].pick(["content"])[0].elements().map_err(not_converse)?;
+        self.push("messageStart", body, out)?;
+        for block in blocks {
+            let [call, reasoning] = block.pick(["toolUse", "reasoningContent"]);
+            let delta = if call.starts_with('{') {
+                self.start_call(call, out);
+                Some(json!({ "toolUse": { "input": call.pick(["input"])[0].get() } }))
+            } else {
+                reasoning.pick(["reasoningText"])[0].pick(["text"])[0].text().map(|text| json!({ "reasoningContent": { "text": text } }))
+            };
+            let delta = delta.map(|delta| delta.to_string());
+            self.delta(delta.as_deref().map_or(block, Checked::alone), out);
+            self.stop(out);
+        }
+        ["messageStop", "metadata"].into_iter().try_for_each(|event| self.push(event, body, out))
+    }
+
+    fn start_call(&mut self, call: Checked<'_>, out: &mut BytesMut) {
+        let [id, name] = call.pick(["toolUseId", "name"]).map(Checked::text);
+        self.start(json!({ "type": "tool_use", "id": id, "name": name, "input": {} }), out);
+    }
+
     fn push(&mut self, event: &str, payload: Checked<'_>, out: &mut BytesMut) -> Result<(), Failure> {
         match event {
             "messageStart" => {
@@ -67,8 +146,7 @@ impl Converse {
                 if let [call] = payload.pick(["start"])[0].pick(["toolUse"])
                     && call.starts_with('{') =>
             {
-                let [id, name] = call.pick(["toolUseId", "name"]).map(Checked::text);
-                self.start(json!({ "type": "tool_use", "id": id, "name": name, "input": {} }), out);
+                self.start_call(call, out);
             }
             "contentBlockDelta" => self.delta(payload.pick(["delta"])[0], out),
             "contentBlockStop" => self.stop(out),

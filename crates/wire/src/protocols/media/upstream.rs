@@ -40,7 +40,7 @@ impl MediaCall {
         match target.dialect {
             Dialect::OpenaiChat | Dialect::OpenaiResponses => {}
             Dialect::Gemini if self.kind.task() == Task::Draw => return gemini::encode(self, target),
-            Dialect::Gemini | Dialect::AnthropicMessages => {
+            Dialect::Gemini | Dialect::AnthropicMessages | Dialect::BedrockConverse => {
                 return Err(RequestError::invalid("model", format!("the API of this provider has no {}", self.kind.path())));
             }
         }

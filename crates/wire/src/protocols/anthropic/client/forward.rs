@@ -12,7 +12,7 @@ use tidegate_json::{
 };
 
 use super::{
-    History,
+    History, beta_fields,
     history::{self, LateSystem},
     stream::stop,
     usage,
@@ -30,6 +30,7 @@ use crate::{
         field::{Field, Treatment},
         quirks::ThinkingStyle,
         target::{Target, UpstreamRequest},
+        thinking_plan::Room,
         usage::RawUsage,
     },
     protocols::anthropic::provider,
@@ -114,6 +115,10 @@ pub(crate) fn encode(
             _ => {}
         }
     }
+    if beta_fields::applies_to(target) {
+        let left_out = beta_fields::drop((body, &source.fields), target, (&mut removed, &mut edits));
+        changed.extend(left_out.map_err(|error| RequestError::invalid("messages", error.to_string()))?);
+    }
     remove(&source.fields, &removed, &mut edits);
     let mut appended = Vec::new();
     let mut fields = Json::continuing(&mut appended);
@@ -123,7 +128,7 @@ pub(crate) fn encode(
     }
     if !source.has("max_tokens") {
         // The API demands `max_tokens`.
-        fields.raw_at("max_tokens", target.max_output.unwrap_or(provider::DEFAULT_MAX_TOKENS).to_string().as_bytes());
+        fields.raw_at("max_tokens", Room::of(target, None).unasked(call.thinking()).to_string().as_bytes());
     }
     if let (Some(last), false) = (source.fields.last(), appended.is_empty()) {
         edits.insert(last.value.end, appended);

@@ -8,13 +8,11 @@ use tidegate_json::{
     scan::{Kind, ScanError, Span},
 };
 
-use crate::{
-    model::{
-        call::{Body, JsonField},
-        quirks::Quirks,
-        seal,
-    },
-    protocols::anthropic::provider::CallNames,
+use crate::model::{
+    call::{Body, JsonField},
+    call_ids::CallNames,
+    quirks::Quirks,
+    seal,
 };
 
 /// What was done with the system messages between turns.

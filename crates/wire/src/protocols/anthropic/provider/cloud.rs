@@ -75,7 +75,7 @@ fn take_flags(request: &mut UpstreamRequest, cloud_api: CloudApi, client_flags: 
 }
 
 /// An unknown flag gets a 400. From the table of LiteLLM 1.114.2.
-fn accepted(cloud_api: CloudApi) -> impl Iterator<Item = &'static str> {
+pub(crate) fn accepted(cloud_api: CloudApi) -> impl Iterator<Item = &'static str> {
     let own: &[&[&str]] = match cloud_api {
         CloudApi::BedrockInvoke => &[&["compact-2026-09-04"], INVOKE_AND_VERTEX],
         CloudApi::VertexClaude => &[VERTEX, INVOKE_AND_VERTEX, MANTLE_AND_VERTEX],

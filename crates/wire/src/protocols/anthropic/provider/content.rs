@@ -2,18 +2,14 @@
 
 use tidegate_json::{Json, JsonStr};
 
-use super::{REASONING_FORMAT, ids::CallNames, media};
+use super::media;
 use crate::model::{
-    canonical::{CacheControl, CacheLifetime, CachedText, Content, Message, Part, ReasoningDetail, Request, Role, ToolCall},
+    call_ids::CallNames,
+    canonical::{CacheControl, CacheLifetime, CachedText, Content, Message, Part, Request, Role, SignedReasoning, ToolCall},
+    change::{CONTINUED, GO_ON},
     error::{ErrorType, RequestError},
     quirks::Quirks,
 };
-
-/// The first message if a conversation begins with the assistant; the API demands that the user speaks first.
-const OPENING: &str = "(continued)";
-
-/// Sent to a model that does not by itself continue a response that the caller has begun.
-const GO_ON: &str = "Go on with your last message exactly where it ends. Do not repeat any of it.";
 
 /// Writes the conversation, and remembers what else the request needs because of it.
 pub(super) struct Conversation<'j, 'b> {
@@ -173,7 +169,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
 
     /// Thinking blocks first, then text, then calls: the order in which the API produces them.
     fn assistant(&mut self, index: usize, message: &Message<'_>, is_last: bool) -> Result<(), RequestError> {
-        self.write_thinking_blocks(message.reasoning_details());
+        message.each_signed_reasoning(|block| self.write_thinking_block(block));
         let calls = message.tool_calls();
         if !calls.is_empty() {
             self.calls.begin();
@@ -214,40 +210,21 @@ impl<'j, 'b> Conversation<'j, 'b> {
         }
     }
 
-    /// Sends back the thinking blocks that this API has signed. A caller who streams may return a block in the deltas in which it came;
-    /// deltas with the same index are joined, up to the signature that ends the block.
-    fn write_thinking_blocks(&mut self, details: &[ReasoningDetail<'_>]) {
-        let mut chunks: Vec<JsonStr<'_>> = Vec::new();
-        let mut index = None;
-        for detail in details.iter().filter(|detail| detail.is_of(REASONING_FORMAT)) {
-            match detail.kind.as_deref() {
-                Some("reasoning.text") => {
-                    if detail.index != index {
-                        chunks.clear();
-                        index = detail.index;
-                    }
-                    chunks.extend(detail.text);
-                    let Some(signature) = detail.signature.filter(|signature| !signature.is_empty()) else {
-                        continue;
-                    };
-                    self.open_block(Speaker::Assistant);
-                    self.json.string_at("type", "thinking");
-                    self.json.key("thinking");
-                    self.json.joined(&chunks);
-                    self.json.literal_at("signature", signature);
-                    self.json.close_object();
-                    chunks.clear();
-                }
-                Some("reasoning.encrypted") => {
-                    let Some(data) = detail.data else { continue };
-                    self.open_block(Speaker::Assistant);
-                    self.json.string_at("type", "redacted_thinking");
-                    self.json.literal_at("data", data);
-                    self.json.close_object();
-                }
-                _ => {}
+    fn write_thinking_block(&mut self, block: SignedReasoning<'_, '_>) {
+        self.open_block(Speaker::Assistant);
+        match block {
+            SignedReasoning::Text { chunks, signature } => {
+                self.json.string_at("type", "thinking");
+                self.json.key("thinking");
+                self.json.joined(chunks);
+                self.json.literal_at("signature", signature);
+            }
+            SignedReasoning::Redacted(data) => {
+                self.json.string_at("type", "redacted_thinking");
+                self.json.literal_at("data", data);
             }
         }
+        self.json.close_object();
     }
 
     /// Opens a `tool_use` block and leaves it open.
@@ -327,7 +304,7 @@ impl<'j, 'b> Conversation<'j, 'b> {
             }
             None => {
                 if speaker == Speaker::Assistant {
-                    self.say(OPENING);
+                    self.say(CONTINUED);
                     return self.open_block(speaker);
                 }
                 self.open_turn(speaker);

@@ -7,9 +7,7 @@ use tidegate_json::{Json, JsonStr};
 use super::{
     breakpoints,
     content::{self, Conversation},
-    structured::Output,
     system,
-    thinking::{Mode, Plan, Room, has_signed_reasoning},
 };
 use crate::model::{
     api::Api,
@@ -19,7 +17,9 @@ use crate::model::{
     error::RequestError,
     quirks::{ForcedTools, ReasoningStyle, ThinkingStyle},
     reasoning::Effort,
+    structured::Output,
     target::{Target, UpstreamRequest},
+    thinking_plan::{Mode, Plan, Room, has_signed_reasoning},
 };
 
 /// Version of the API, unless the provider's fixed headers name one. It is the oldest version that every host understands.
@@ -91,14 +91,6 @@ pub(super) struct Encoder<'r, 'a> {
     pub(super) output: Output<'r, 'a>,
 }
 
-fn demand_of(choice: &ToolChoice<'_>) -> Option<String> {
-    match choice {
-        ToolChoice::Auto | ToolChoice::None => None,
-        ToolChoice::Required => Some("Answer with a call of one of the tools.".to_owned()),
-        ToolChoice::Named(name) => Some(format!("Answer with a call of the tool `{}`.", name.decode())),
-    }
-}
-
 impl<'r, 'a> Encoder<'r, 'a> {
     fn new(request: &'r Request<'a>, target: &'r Target<'r>, call: &ChatCall) -> Result<Encoder<'r, 'a>, RequestError> {
         let mut parameters = Parameters::new(target, request.thinking()?);
@@ -110,7 +102,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         let can_be_forced = quirks.forced_tools != ForcedTools::Never;
         let mut demand = None;
         if forced && !can_be_forced {
-            demand = tool_choice.as_ref().and_then(demand_of);
+            demand = tool_choice.as_ref().and_then(ToolChoice::in_words);
             parameters.change("tool_choice", "the model is asked in words to call a tool");
             (tool_choice, forced) = (None, false);
         }
@@ -119,7 +111,7 @@ impl<'r, 'a> Encoder<'r, 'a> {
         let context = target.context_length.filter(|_| quirks.shared_context);
         // Even if a prompt is too long by our estimate it may fit, and only the API knows that exactly.
         let left = context.and_then(|context| context.checked_sub(call.prompt_tokens_estimate())).filter(|left| *left > 0);
-        let room = Room { most: target.max_output, left };
+        let room = Room::of(target, left);
         let plan = Plan::new(request, request.thinking()?, quirks, room, able, forced);
         if plan.dropped {
             parameters.drop("reasoning");

@@ -5,12 +5,13 @@ use std::collections::HashSet;
 use serde::de::IgnoredAny;
 use tidegate_json::{Json, JsonStr};
 
-use super::{OUTPUT_TOOL, content, request::Encoder, structured::Output};
+use super::{OUTPUT_TOOL, content, request::Encoder};
 use crate::model::{
     canonical::{NamedSchema, ToolChoice},
     error::RequestError,
     schema::TooComplex,
     schema::{Closed, closed, without_choice},
+    structured::Output,
 };
 
 impl<'a> Encoder<'_, 'a> {

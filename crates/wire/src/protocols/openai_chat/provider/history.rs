@@ -19,6 +19,7 @@ use crate::model::{
     limits::SHORT_CALL_ID,
     quirks::{CallIds, Quirks, ReasoningField, ResultMedia},
     schema::without_choice,
+    seal,
 };
 
 const CACHE_MARK: &str = "cache_control";
@@ -372,9 +373,17 @@ fn reasoning_of(details: &[u8]) -> Option<String> {
         text: Option<String>,
         #[serde(default)]
         summary: Option<String>,
+        #[serde(default)]
+        signature: Option<String>,
+        #[serde(default)]
+        format: Option<String>,
     }
 
     let details: Vec<Detail> = tidegate_json::from_slice(details).ok()?;
-    let thoughts: String = details.into_iter().filter_map(|detail| detail.text.or(detail.summary)).collect();
+    let text = |detail: Detail| match (detail.format.as_deref(), &detail.signature) {
+        (Some(seal::HIDDEN), Some(signature)) => Some(seal::reveal(signature)),
+        _ => detail.text.or(detail.summary),
+    };
+    let thoughts: String = details.into_iter().filter_map(text).collect();
     (!thoughts.is_empty()).then_some(thoughts)
 }

@@ -24,7 +24,7 @@ pub(super) enum Keep {
 
 pub(super) fn keep(call: &ChatCall, field: Field, quirks: &Quirks) -> Keep {
     match quirks.reasoning {
-        ReasoningStyle::None => Keep::Unknown,
+        ReasoningStyle::None | ReasoningStyle::ReasoningConfig => Keep::Unknown,
         ReasoningStyle::Object => Keep::AsSent,
         ReasoningStyle::Effort if field == Field::ReasoningEffort && call.raw(Field::Reasoning).is_none() => {
             let taken = |effort| quirks.efforts.is_empty() || quirks.efforts.contains(&effort);
@@ -81,7 +81,7 @@ pub(super) fn translate(call: &ChatCall, thinking: Thinking, quirks: &Quirks) ->
             }
         }
         ReasoningStyle::TemplateKwargs => fields.push(("chat_template_kwargs", format!("{{\"enable_thinking\":{on}}}"))),
-        ReasoningStyle::Object | ReasoningStyle::None => {}
+        ReasoningStyle::Object | ReasoningStyle::ReasoningConfig | ReasoningStyle::None => {}
     }
     // If the caller already uses the vendor's own spelling, that one stays: the caller knows better, and no field may come twice.
     fields.retain(|field| field.0 == "reasoning_effort" || call.field(field.0).is_none());

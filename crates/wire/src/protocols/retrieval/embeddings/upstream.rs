@@ -29,7 +29,9 @@ pub(crate) fn encode(call: &EmbeddingsCall, target: &Target<'_>) -> Result<Upstr
         _ if target.quirks.cloud_api == CloudApi::BedrockCohereEmbeddings => for_cohere(call, target),
         _ if target.quirks.cloud_api == CloudApi::VertexEmbeddings => for_vertex(call, target),
         (Dialect::Gemini, _) => for_gemini(call, target),
-        (Dialect::AnthropicMessages, _) => Err(RequestError::invalid("model", "the API of this provider has no embeddings")),
+        (Dialect::AnthropicMessages | Dialect::BedrockConverse, _) => {
+            Err(RequestError::invalid("model", "the API of this provider has no embeddings"))
+        }
         (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Cohere) => for_cohere(call, target),
         (Dialect::OpenaiChat | Dialect::OpenaiResponses, EmbeddingsApi::Openai) => for_openai(call, target),
     }

@@ -1,4 +1,8 @@
-//! Chooses how structured output is obtained. The documentation of the parent module gives the reasons.
+//! Chooses how structured output is obtained from Messages and Converse.
+//!
+//! There are three ways: the API's own constraint, if the endpoint declares `structured_outputs`, with the schema rewritten into the form that
+//! the API accepts; a single forced tool with a reserved name, whose arguments the readers turn back into text, so that they need not know the
+//! request; or an instruction, if a forced tool is not allowed.
 
 use std::borrow::Cow;
 
@@ -10,8 +14,11 @@ use crate::model::{
     schema::{Closed, closed},
 };
 
+/// The tool that is used for structured output; its arguments are the response.
+pub(crate) const OUTPUT_TOOL: &str = "tidegate_json_answer";
+
 /// How the response is obtained in the wanted format.
-pub(super) enum Output<'r, 'a> {
+pub(crate) enum Output<'r, 'a> {
     /// No format was asked for.
     Free,
     /// The API's own constraint, with a schema that it accepts.
@@ -25,7 +32,7 @@ pub(super) enum Output<'r, 'a> {
 impl<'r, 'a> Output<'r, 'a> {
     /// `can_force` is true if a tool may be forced: the caller has no tools of its own that would be hidden, and the model does not think, which
     /// excludes forced tools.
-    pub(super) fn choose(
+    pub(crate) fn choose(
         request: &'r Request<'a>,
         parameters: &mut Parameters<'_>,
         quirks: &Quirks,
@@ -77,7 +84,7 @@ impl<'r, 'a> Output<'r, 'a> {
     }
 
     /// The sentence to add to the system prompt, if the response is obtained like that.
-    pub(super) fn instruction(&self) -> Option<String> {
+    pub(crate) fn instruction(&self) -> Option<String> {
         match self {
             Output::Instruction(schema) => Some(in_words(*schema)),
             Output::Free | Output::Native(_) | Output::Tool(_) => None,

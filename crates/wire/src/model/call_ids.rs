@@ -1,4 +1,4 @@
-//! Ids of calls in the form that this API accepts: letters, digits, `_` and `-`, and no id twice in a conversation.
+//! Ids of calls in the form that Messages and Converse accept: letters, digits, `_` and `-`, and no id twice in a conversation.
 //!
 //! Ids of other vendors contain other characters, some servers begin to count at zero in every response, and some leave the id empty. A call and its
 //! result always get the same new id.

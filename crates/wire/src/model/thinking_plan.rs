@@ -1,42 +1,71 @@
-//! Translates the caller's settings for reasoning into `thinking`, `output_config.effort` and a suitable output limit.
+//! Translates the caller's settings for reasoning into Claude's `thinking`, `output_config.effort` and a suitable output limit.
 
-use super::REASONING_FORMAT;
 use crate::model::{
-    canonical::{Message, Request, Role},
+    canonical::{CLAUDE_FORMAT, Message, Request, Role},
+    cloud::CloudApi,
     quirks::{Quirks, ThinkingOff, ThinkingStyle},
     reasoning::{Bounds, Effort, Thinking},
+    target::Target,
 };
 
 /// The budgets that the API accepts; the output limit must be larger than the budget.
 const BUDGET: Bounds = Bounds { least: 1024, most: 128_000 };
 
 /// Output limit if neither the caller nor the catalog gives one; the API demands a number. Every model since 3.5 can write this much.
-pub(crate) const DEFAULT_MAX_TOKENS: u32 = 8192;
+const DEFAULT_MAX_TOKENS: u32 = 8192;
+
+/// Output limit at Bedrock if the caller gives none, not counting thinking. Bedrock reserves the whole limit from the account's quota, so a
+/// model's own 128,000 would throttle after a few requests.
+const RESERVED_OUTPUT: u32 = 16_384;
 
 /// What to write.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Plan {
-    pub(super) mode: Mode,
-    pub(super) max_tokens: u32,
-    pub(super) effort: Option<Effort>,
+pub(crate) struct Plan {
+    pub(crate) mode: Mode,
+    pub(crate) max_tokens: u32,
+    pub(crate) effort: Option<Effort>,
     /// Whether the caller asked for reasoning and gets none.
-    pub(super) dropped: bool,
+    pub(crate) dropped: bool,
     /// Whether the model thinks more or less than the caller asked for.
-    pub(super) changed: bool,
+    pub(crate) changed: bool,
 }
 
 /// How many tokens there are for a response.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Room {
+pub(crate) struct Room {
     /// Most tokens that the endpoint writes.
-    pub(super) most: Option<u32>,
+    pub(crate) most: Option<u32>,
     /// Tokens that the prompt leaves in the context, if prompt and response must fit into it together.
-    pub(super) left: Option<u32>,
+    pub(crate) left: Option<u32>,
+    /// The provider reserves quota for the whole output limit.
+    pub(crate) is_reserved: bool,
+}
+
+impl Room {
+    pub(crate) fn of(target: &Target<'_>, left: Option<u32>) -> Self {
+        let is_reserved = matches!(target.quirks.cloud_api, CloudApi::BedrockInvoke | CloudApi::BedrockConverse | CloudApi::MantleMessages);
+        Self { most: target.max_output, left, is_reserved }
+    }
+
+    /// The output limit of a request that has none.
+    pub(crate) fn unasked(self, thinking: Thinking) -> u32 {
+        self.cap(None, thinking).unwrap_or(DEFAULT_MAX_TOKENS)
+    }
+
+    fn cap(self, asked: Option<u32>, thinking: Thinking) -> Option<u32> {
+        let reserved = RESERVED_OUTPUT.saturating_add(match thinking {
+            Thinking::Unset | Thinking::Off => 0,
+            Thinking::Effort(_) => RESERVED_OUTPUT,
+            Thinking::Budget(tokens) => tokens,
+        });
+        let most = self.most.map(|most| if self.is_reserved && asked.is_none() { most.min(reserved) } else { most });
+        most.into_iter().chain(self.left).min()
+    }
 }
 
 /// The `thinking` object.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// Not written: the model's default applies. For models with budgets, that is not to think.
     Absent,
     /// `disabled`.
@@ -51,14 +80,14 @@ pub(super) enum Mode {
 
 impl Plan {
     /// Whether the request makes the model think.
-    pub(super) fn thinks(&self) -> bool {
+    pub(crate) fn thinks(&self) -> bool {
         matches!(self.mode, Mode::Enabled { .. } | Mode::Adaptive)
     }
 
     /// Decides how the model thinks. `able` is false if the endpoint does not reason; `forced` is true if a tool must be called. The API does not
     /// allow both, and the forced tool wins, because callers need it for a correct result.
-    pub(super) fn new(request: &Request<'_>, thinking: Thinking, quirks: &Quirks, room: Room, able: bool, forced: bool) -> Plan {
-        let cap = room.most.into_iter().chain(room.left).min();
+    pub(crate) fn new(request: &Request<'_>, thinking: Thinking, quirks: &Quirks, room: Room, able: bool, forced: bool) -> Plan {
+        let cap = room.cap(request.max_output, thinking);
         let stated = request.max_output.map(|stated| stated.min(cap.unwrap_or(u32::MAX)));
         let max_tokens = stated.or(cap).unwrap_or(DEFAULT_MAX_TOKENS);
         let plain = |mode, dropped| Plan { mode, max_tokens, effort: None, dropped, changed: false };
@@ -126,12 +155,12 @@ fn continues_reasoning(request: &Request<'_>) -> bool {
 }
 
 /// Whether the caller sends back a signed thinking block.
-pub(super) fn has_signed_reasoning(request: &Request<'_>) -> bool {
+pub(crate) fn has_signed_reasoning(request: &Request<'_>) -> bool {
     request.messages.iter().any(has_reasoning)
 }
 
 fn has_reasoning(message: &Message<'_>) -> bool {
-    message.reasoning_details().iter().any(|detail| detail.is_of(REASONING_FORMAT) && (detail.signature.is_some() || detail.data.is_some()))
+    message.reasoning_details().iter().any(|detail| detail.is_of(CLAUDE_FORMAT) && (detail.signature.is_some() || detail.data.is_some()))
 }
 
 /// Whether the caller has already begun the assistant's response.
@@ -155,7 +184,7 @@ mod tests {
         let thinking = request.thinking().unwrap();
         let info = ProviderInfo::new("a", "A", "https://a.example", Dialect::AnthropicMessages);
         let quirks = info.quirks_of(ModelName { slug: model, upstream: model });
-        Plan::new(&request, thinking, &quirks, Room { most: cap, left: None }, true, false)
+        Plan::new(&request, thinking, &quirks, Room { most: cap, ..Room::default() }, true, false)
     }
 
     #[test]
