@@ -390,7 +390,11 @@ fn no_route(why: &NoRoute, models: &[String]) -> Fault {
             ErrorType::ContextLengthExceeded,
             format!("The prompt is too long: {detail}. Shorten it, or use a model with a longer context."),
         ),
-        Some(Exclusion::Inputs | Exclusion::Capability) => Fault::of(ErrorType::InvalidRequest, message),
+        Some(Exclusion::Inputs) => Fault::of(ErrorType::InvalidRequest, message),
+        Some(Exclusion::Capability) => {
+            let param = why.constraint.as_ref().map(|constraint| constraint.field.to_owned());
+            Fault { param, ..Fault::of(ErrorType::InvalidRequest, message) }
+        }
         _ => Fault { status: why.code.status(), ..Fault::of(ErrorType::NotFound, message) },
     };
     fault.available(why.code.as_str(), models.to_vec()).adjust(|availability| {

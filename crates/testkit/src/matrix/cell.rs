@@ -117,7 +117,8 @@ fn judge(ask: &Feature, served: &CatalogEndpoint, seen: &Seen<'_>) -> Outcome {
     if let Some(error) = &reply.error {
         let text = error.to_string();
         return match reply.status {
-            400..500 if text.contains(ask.field) => Outcome::Refused,
+            // A model without tools rejects `tools`, whatever else the request has.
+            400..500 if text.contains(ask.field) || text.contains("supports tools") => Outcome::Refused,
             400..500 => Outcome::Unnamed(text),
             _ => Outcome::Broken(text),
         };
