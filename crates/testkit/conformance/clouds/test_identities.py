@@ -103,3 +103,10 @@ def test_a_wrong_proxy_password_is_named_in_the_log(world):
     edge = world.start({"anthropic": KEY})
     assert world.chat().status == 503
     assert "407" in edge.process.log.read_text()
+
+
+def test_googles_quota_project_is_sent(world):
+    world.environment["GOOGLE_CLOUD_QUOTA_PROJECT"] = "billing"
+    world.start({"google-vertex": {"identity": {"type": "google-metadata"}}})
+    assert world.chat().status == 200
+    assert world.network.requests[-1].headers["x-goog-user-project"] == "billing"
