@@ -1,0 +1,102 @@
+//! The token buckets that enforce a lease.
+//!
+//! A request passes while its bucket has no debt, whatever it costs. It is charged to the bucket of its class and to those of the classes below.
+//! So a class never waits for the debt of a lower one, and gets what the higher ones leave.
+
+use std::collections::BTreeMap;
+
+use crate::amounts::Amounts;
+use crate::{Flow, Lease, Priority};
+
+#[derive(Debug, Default)]
+pub(crate) struct Buckets {
+    classes: [Bucket; 3],
+    /// With the weight of each, by class and workspace.
+    reserved: BTreeMap<(Priority, u64), (Bucket, f64)>,
+}
+
+#[derive(Debug, Default)]
+struct Bucket {
+    rate: f64,
+    level: Amounts,
+}
+
+impl Buckets {
+    pub(crate) fn set(&mut self, lease: &Lease) {
+        self.classes.iter_mut().zip(lease.rates).for_each(|(bucket, rate)| bucket.rate = rate);
+        let earlier = std::mem::take(&mut self.reserved);
+        for grant in &lease.grants {
+            let key = (grant.priority, grant.workspace);
+            let level = earlier.get(&key).map(|(bucket, _)| bucket.level).unwrap_or_default();
+            self.reserved.insert(key, (Bucket { rate: grant.reserved, level }, grant.weight));
+        }
+    }
+
+    /// Adds `seconds` of each rate. `burst` is the most that all classes can have saved together.
+    pub(crate) fn refill(&mut self, seconds: f64, burst: f64) {
+        self.classes.iter_mut().zip(BURST_PARTS).for_each(|(bucket, part)| bucket.refill(seconds, burst * part));
+        // The traffic of a workspace is more uneven at each of several edges than at one.
+        self.reserved.values_mut().for_each(|(bucket, weight)| bucket.refill(seconds, burst / 2.0 / weight.max(0.25)));
+    }
+
+    pub(crate) fn empty(&mut self) {
+        let all = self.classes.iter_mut().chain(self.reserved.values_mut().map(|(bucket, _)| bucket));
+        all.for_each(|bucket| bucket.level = Amounts::default());
+    }
+
+    pub(crate) fn charge(&mut self, flow: Flow, is_reserved: bool, cost: Amounts) {
+        let reserved = self.reserved.get_mut(&(flow.priority, flow.workspace)).filter(|_| is_reserved).map(|(bucket, _)| bucket);
+        for bucket in self.classes[flow.priority as usize..].iter_mut().chain(reserved) {
+            bucket.level = (bucket.level - cost).map(|level| level.max(-MOST_DEBT));
+        }
+    }
+
+    pub(crate) fn rate(&self, priority: Priority) -> f64 {
+        self.classes[priority as usize].rate
+    }
+
+    pub(crate) fn debt(&self, priority: Priority) -> f64 {
+        self.classes[priority as usize].debt()
+    }
+
+    pub(crate) fn weight(&self, flow: Flow) -> f64 {
+        self.reserved.get(&(flow.priority, flow.workspace)).map_or(1.0, |(_, weight)| *weight)
+    }
+
+    pub(crate) fn reserved_rate(&self, flow: Flow) -> f64 {
+        self.reserved.get(&(flow.priority, flow.workspace)).map_or(0.0, |(bucket, _)| bucket.rate)
+    }
+
+    /// Seconds until a reserved rate has no debt.
+    pub(crate) fn reserved_wait(&self, priority: Priority, workspace: u64) -> f64 {
+        self.reserved.get(&(priority, workspace)).map_or(f64::INFINITY, |(bucket, _)| bucket.wait())
+    }
+
+    /// The same for a class.
+    pub(crate) fn class_wait(&self, priority: Priority) -> f64 {
+        self.classes[priority as usize].wait()
+    }
+
+    /// The classes and workspaces that have a reserved rate.
+    pub(crate) fn reservations(&self) -> Vec<(Priority, u64)> {
+        self.reserved.iter().filter(|(_, (bucket, _))| bucket.rate > 0.0).map(|(key, _)| *key).collect()
+    }
+}
+
+impl Bucket {
+    fn refill(&mut self, seconds: f64, burst: f64) {
+        self.level = self.level.map(|level| (level + seconds * self.rate).min(burst * self.rate));
+    }
+
+    fn debt(&self) -> f64 {
+        (self.level * -1.0).dominant()
+    }
+
+    fn wait(&self) -> f64 {
+        if self.rate > 0.0 { self.debt() / self.rate } else { f64::INFINITY }
+    }
+}
+
+const BURST_PARTS: [f64; 3] = [0.5, 0.25, 0.25];
+/// Vendors count per minute.
+pub(crate) const MOST_DEBT: f64 = 60.0;

@@ -1,0 +1,138 @@
+//! What workspaces and users have lately asked for and used, and what a user's next request will probably count.
+
+use std::collections::BTreeMap;
+
+use crate::amounts::Amounts;
+use crate::{Flow, Limits, Priority, Tokens};
+
+#[derive(Debug, Default)]
+pub(crate) struct Meters {
+    workspaces: BTreeMap<u64, Workspace>,
+    /// The requests of all workspaces.
+    offered: Rate,
+    /// What each class has sent.
+    sent: [Rate; 3],
+}
+
+#[derive(Debug, Default)]
+struct Workspace {
+    offered: [Rate; 3],
+    used: Rate,
+    users: BTreeMap<u64, User>,
+}
+
+#[derive(Debug, Default)]
+struct User {
+    offered: Rate,
+    /// Seconds since its last request.
+    idle: f64,
+    /// Sums over its recent responses: responses, estimated input, counted input and output.
+    responses: f64,
+    estimated: f64,
+    counted: f64,
+    output: f64,
+}
+
+/// Amounts per second, as a moving average.
+#[derive(Debug, Default)]
+struct Rate {
+    pending: Amounts,
+    average: Amounts,
+}
+
+impl Rate {
+    fn add(&mut self, amounts: Amounts) {
+        self.pending = self.pending + amounts;
+    }
+
+    fn advance(&mut self, seconds: f64, memory: f64) {
+        let kept = (-seconds / memory).exp();
+        self.average = self.average * kept + std::mem::take(&mut self.pending) * ((1.0 - kept) / seconds);
+    }
+
+    /// With what has not been averaged yet.
+    fn latest(&self) -> Amounts {
+        self.average + self.pending * (1.0 / DEMAND_MEMORY)
+    }
+}
+
+impl Meters {
+    /// Counts a request as demand, and estimates it from its user's recent responses.
+    pub(crate) fn offer(&mut self, flow: Flow, limits: &Limits, input: u32, max_output: Option<u32>) -> Amounts {
+        let workspace = self.workspaces.entry(flow.workspace).or_default();
+        let user = workspace.users.entry(flow.user).or_default();
+        let counted = f64::from(input) * if user.estimated > 0.0 { user.counted / user.estimated } else { 1.0 };
+        let output = if user.responses > 0.0 { user.output / user.responses } else { FIRST_OUTPUT };
+        let amounts = limits.of_request(counted, max_output.map_or(output, |most| output.min(most.into())));
+        user.idle = 0.0;
+        [&mut user.offered, &mut workspace.offered[flow.priority as usize], &mut self.offered]
+            .into_iter()
+            .for_each(|rate| rate.add(amounts));
+        amounts
+    }
+
+    /// Negative amounts take back what was not used.
+    pub(crate) fn sent(&mut self, flow: Flow, amounts: Amounts) {
+        self.sent[flow.priority as usize].add(amounts);
+        self.workspaces.entry(flow.workspace).or_default().used.add(amounts);
+    }
+
+    pub(crate) fn learn(&mut self, flow: Flow, limits: &Limits, estimated_input: u32, used: Tokens) {
+        let user = self.workspaces.entry(flow.workspace).or_default().users.entry(flow.user).or_default();
+        let latest = [1.0, estimated_input.into(), limits.counted_input(used), used.output as f64];
+        for (sum, latest) in [&mut user.responses, &mut user.estimated, &mut user.counted, &mut user.output].into_iter().zip(latest) {
+            *sum = *sum * KEPT_PER_RESPONSE + latest;
+        }
+    }
+
+    pub(crate) fn advance(&mut self, seconds: f64) {
+        self.sent.iter_mut().chain([&mut self.offered]).for_each(|rate| rate.advance(seconds, DEMAND_MEMORY));
+        self.workspaces.retain(|_, workspace| {
+            workspace.offered.iter_mut().for_each(|rate| rate.advance(seconds, DEMAND_MEMORY));
+            workspace.used.advance(seconds, USE_MEMORY);
+            workspace.users.retain(|_, user| {
+                user.offered.advance(seconds, DEMAND_MEMORY);
+                user.idle += seconds;
+                user.idle < USER_MEMORY
+            });
+            !workspace.users.is_empty()
+        });
+    }
+
+    /// Amounts per second, for each workspace and class.
+    pub(crate) fn offered(&self) -> impl Iterator<Item = (u64, Priority, Amounts)> {
+        self.workspaces.iter().flat_map(|(id, one)| Priority::ALL.map(|priority| (*id, priority, one.offered[priority as usize].average)))
+    }
+
+    /// Amounts per second, for each workspace.
+    pub(crate) fn used(&self) -> impl Iterator<Item = (u64, Amounts)> {
+        self.workspaces.iter().map(|(id, workspace)| (*id, workspace.used.average))
+    }
+
+    /// Amounts per second of the classes above this one.
+    pub(crate) fn sent_above(&self, priority: Priority) -> Amounts {
+        self.sent[..priority as usize].iter().fold(Amounts::default(), |sum, rate| sum + rate.average)
+    }
+
+    /// Whether a user asks for clearly less than an equal part of all demand, or its workspace does.
+    pub(crate) fn is_light(&self, flow: Flow) -> bool {
+        let Some(workspace) = self.workspaces.get(&flow.workspace) else { return false };
+        let of_workspace = workspace.offered.iter().fold(Amounts::default(), |sum, rate| sum + rate.latest());
+        let is_small = |part: Amounts, whole: Amounts| part.over(whole).dominant() < LIGHT_PART;
+        let of_user = workspace.users.get(&flow.user).map(|user| user.offered.latest()).unwrap_or_default();
+        let count = |all: usize| all.clamp(2, MOST_COMPARED) as f64;
+        is_small(of_workspace * count(self.workspaces.len()), self.offered.latest())
+            || is_small(of_user * count(workspace.users.len()), of_workspace)
+    }
+}
+
+/// In seconds, as are the next two.
+const DEMAND_MEMORY: f64 = 4.0;
+const USE_MEMORY: f64 = 15.0;
+const USER_MEMORY: f64 = 120.0;
+/// The usual length of a chat response.
+const FIRST_OUTPUT: f64 = 400.0;
+const KEPT_PER_RESPONSE: f64 = 0.95;
+const LIGHT_PART: f64 = 0.75;
+/// Most of many users are idle, so an equal part of all would be too small.
+const MOST_COMPARED: usize = 4;

@@ -1,0 +1,359 @@
+//! One edge's use of one vendor limit: which requests pass, which wait, and for how long.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::amounts::Amounts;
+use crate::backoff::Backoff;
+use crate::buckets::{Buckets, MOST_DEBT};
+use crate::demand::Meters;
+use crate::lease::divide;
+use crate::throttle::Throttle;
+use crate::{Demand, FairQueue, Flow, Lease, Limits, Priority, Ticket, Tokens};
+
+/// A declared vendor limit.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Pool {
+    /// What the vendor allows.
+    pub limits: Limits,
+    /// How much of the limit may be sent at once after a pause.
+    pub burst: Duration,
+    /// Guaranteed shares, by [`Flow::workspace`].
+    pub guarantees: BTreeMap<u64, f64>,
+    /// The most bytes of waiting requests.
+    pub queue_bytes: usize,
+}
+
+impl Default for Pool {
+    fn default() -> Self {
+        Self { limits: Limits::default(), burst: Duration::from_secs(2), guarantees: BTreeMap::new(), queue_bytes: 64 << 20 }
+    }
+}
+
+/// A request's estimated use. Once it has passed, it must be [settled](Limiter::settle).
+#[derive(Debug, Clone, Copy)]
+pub struct Claim {
+    flow: Flow,
+    input: u32,
+    amounts: Amounts,
+    is_reserved: bool,
+}
+
+/// What a limiter has done lately.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Status {
+    /// `None` without a lease.
+    pub share: Option<f64>,
+    /// The part of its share that the vendor's responses leave.
+    pub scale: f64,
+    /// The rate of each workspace, in the limit that this edge uses most.
+    pub used: Vec<(u64, f64)>,
+    /// By class.
+    pub waiting: [usize; 3],
+}
+
+/// `T` is how a waiting request is woken. Without a lease, it keeps to the limit that it learns from 429s, if there are any.
+#[derive(Debug)]
+pub struct Limiter<T> {
+    pool: Pool,
+    source: Source,
+    /// The limit in force, per second.
+    limit: Option<Amounts>,
+    /// What the rates of the lease are multiplied by.
+    scale: f64,
+    buckets: Buckets,
+    backoff: Backoff,
+    throttle: Throttle,
+    meters: Meters,
+    queue: FairQueue<(Claim, usize, T)>,
+    queued_bytes: usize,
+    /// When each class last had nobody waiting.
+    was_empty: [Duration; 3],
+    now: Duration,
+    ticked: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Learned,
+    /// The only edge has the whole pool.
+    Alone,
+    Leader,
+}
+
+impl<T> Limiter<T> {
+    /// One without a lease.
+    #[must_use]
+    pub fn new(pool: Pool, now: Duration) -> Self {
+        let mut buckets = Buckets::default();
+        buckets.set(&Lease { rates: [1.0; 3], grants: Vec::new() });
+        Self {
+            pool,
+            source: Source::Learned,
+            limit: None,
+            scale: 1.0,
+            buckets,
+            backoff: Backoff::default(),
+            throttle: Throttle::default(),
+            meters: Meters::default(),
+            queue: FairQueue::default(),
+            queued_bytes: 0,
+            was_empty: [now; 3],
+            now,
+            ticked: now,
+        }
+    }
+
+    /// The declaration has changed.
+    pub fn configure(&mut self, pool: Pool) {
+        self.pool = pool;
+    }
+
+    /// No other edge uses the pool.
+    pub fn own_whole_pool(&mut self) {
+        self.source = Source::Alone;
+    }
+
+    /// It holds until the next one, however long that takes.
+    pub fn take_lease(&mut self, lease: &Lease, now: Duration) {
+        self.advance(now);
+        self.source = Source::Leader;
+        self.buckets.set(lease);
+    }
+
+    /// Whether it has no lease, and no recent 429 to learn from.
+    #[must_use]
+    pub fn is_idle(&self, now: Duration) -> bool {
+        self.source == Source::Learned && self.throttle.is_over(now) && self.queue.is_empty()
+    }
+
+    /// Counts a request as demand, whatever becomes of it. `input` is the estimate of its prompt.
+    pub fn offer(&mut self, flow: Flow, input: u32, max_output: Option<u32>, now: Duration) -> Claim {
+        self.advance(now);
+        Claim { flow, input, amounts: self.meters.offer(flow, &self.pool.limits, input, max_output), is_reserved: false }
+    }
+
+    /// Lets a request pass if there is room, and nobody waits who would be before it.
+    pub fn try_pass(&mut self, claim: Claim, now: Duration) -> Option<Claim> {
+        self.advance(now);
+        let Flow { priority, workspace, .. } = claim.flow;
+        let is_reserved =
+            self.buckets.reserved_wait(priority, workspace) == 0.0 && self.queue.head_of_workspace(priority, workspace).is_none();
+        if self.limit.is_none() || is_reserved || (self.buckets.class_wait(priority) == 0.0 && self.queue.waiting_in(priority) == 0) {
+            return Some(self.pass(Claim { is_reserved, ..claim }));
+        }
+        self.throttle.held_back();
+        None
+    }
+
+    /// Lets a request pass whether or not there is room.
+    pub fn pass(&mut self, claim: Claim) -> Claim {
+        self.charge(&claim, Amounts::default(), claim.amounts);
+        self.throttle.sent(claim.amounts);
+        claim
+    }
+
+    /// The vendor's `Retry-After` keeps a request away. Returns whether others cause that.
+    pub fn blocked(&mut self, claim: &Claim) -> bool {
+        self.throttle.held_back();
+        self.meters.is_light(claim.flow)
+    }
+
+    /// Queues a request of `bytes`. The waiters that it displaces are dropped.
+    ///
+    /// # Errors
+    /// The time until it could pass, if that is clearly more than `max_wait`, or if the queue is full.
+    pub fn enqueue(&mut self, claim: Claim, bytes: usize, max_wait: Duration, waiter: T, now: Duration) -> Result<Ticket, Duration> {
+        let (wait, flow) = (self.wait_of(&claim, now), claim.flow);
+        // New demand gets a larger lease within seconds, and higher classes may end at any time.
+        let lease_may_grow = self.source == Source::Leader && now < self.was_empty[flow.priority as usize] + LEASE_DELAY;
+        let with_whole_pool = (self.buckets.debt(flow.priority) + self.queue.cost_ahead(flow)) / self.scale;
+        let is_hopeless = wait > max_wait && (!lease_may_grow || with_whole_pool > max_wait.as_secs_f64());
+        if max_wait.is_zero() || (is_hopeless && self.queue.waiting_of(flow) > 0) {
+            return Err(wait);
+        }
+        let bytes = bytes.max(LEAST_BYTES);
+        while self.queued_bytes + bytes > self.pool.queue_bytes && !self.queue.is_empty() {
+            self.leave(self.queue.victim_for(flow).ok_or(wait)?);
+        }
+        self.queued_bytes += bytes;
+        Ok(self.queue.push(flow, self.buckets.weight(flow), self.cost(claim.amounts).dominant(), (claim, bytes, waiter)))
+    }
+
+    /// A waiting request gives up. False if it has passed or was displaced.
+    pub fn leave(&mut self, ticket: Ticket) -> bool {
+        self.queue.remove(ticket).inspect(|(_, bytes, _)| self.queued_bytes -= bytes).is_some()
+    }
+
+    /// The waiting requests that pass now, and when to ask again: `None` if nobody waits.
+    pub fn release(&mut self, now: Duration) -> (Vec<(Claim, T)>, Option<Duration>) {
+        self.advance(now);
+        let (mut passed, mut next) = (Vec::new(), f64::INFINITY);
+        let reserved = self.buckets.reservations().into_iter().map(|(priority, workspace)| (priority, Some(workspace)));
+        for (priority, workspace) in reserved.chain(Priority::ALL.map(|priority| (priority, None))) {
+            while let Some(ticket) =
+                workspace.map_or_else(|| self.queue.head_of_class(priority), |one| self.queue.head_of_workspace(priority, one))
+            {
+                let wait = workspace.map_or_else(|| self.buckets.class_wait(priority), |one| self.buckets.reserved_wait(priority, one));
+                if wait > 0.0 && self.limit.is_some() {
+                    next = next.min(wait / self.scale);
+                    break;
+                }
+                let served = if workspace.is_some() { self.queue.serve_reserved(ticket) } else { self.queue.serve(ticket) };
+                let Some((claim, bytes, waiter)) = served else { break };
+                self.queued_bytes -= bytes;
+                passed.push((self.pass(Claim { is_reserved: workspace.is_some(), ..claim }), waiter));
+            }
+        }
+        (passed, (!self.queue.is_empty()).then(|| Duration::from_secs_f64(next.clamp(SHORTEST_PAUSE, TICK.as_secs_f64()))))
+    }
+
+    /// The time until a request like this would pass, at the present rates.
+    pub fn wait_of(&mut self, claim: &Claim, now: Duration) -> Duration {
+        self.advance(now);
+        let (flow, priority) = (claim.flow, claim.flow.priority);
+        let left = self.buckets.rate(priority) * self.scale - self.cost(self.meters.sent_above(priority)).dominant();
+        let in_class = (self.buckets.debt(priority) + self.queue.cost_ahead(flow)) / left.max(LEAST_RATE);
+        let reserved = (self.buckets.reserved_rate(flow) * self.scale).max(LEAST_RATE);
+        let in_reserve =
+            self.buckets.reserved_wait(priority, flow.workspace) + self.queue.cost_of_workspace(priority, flow.workspace) / reserved;
+        Duration::from_secs_f64(in_class.min(in_reserve).clamp(0.0, LONGEST_WAIT))
+    }
+
+    /// Corrects the estimate of a request that has passed. `None` if the vendor has counted nothing.
+    pub fn settle(&mut self, claim: &Claim, used: Option<Tokens>, now: Duration) {
+        self.advance(now);
+        let limits = self.pool.limits;
+        let counted = used.map(|used| limits.of_request(limits.counted_input(used), used.output as f64));
+        self.charge(claim, claim.amounts, counted.unwrap_or_default());
+        match used {
+            Some(used) => self.meters.learn(claim.flow, &limits, claim.input, used),
+            None => self.throttle.sent(claim.amounts * -1.0),
+        }
+    }
+
+    /// The vendor has responded with 429, and gets no request for the time `block`.
+    pub fn rejected(&mut self, block: Duration, now: Duration) {
+        self.advance(now);
+        if self.source == Source::Learned {
+            self.throttle.rejected(block, now);
+            // Debts are in seconds of the limit, which has just changed.
+            self.buckets.empty();
+        } else {
+            self.backoff.rejected();
+        }
+    }
+
+    /// The vendor's headers say which share of its tightest limit remains, and when that is full again.
+    pub fn headers(&mut self, remaining: f64, reset: Option<Duration>, now: Duration) {
+        self.advance(now);
+        self.backoff.headers(remaining, reset);
+    }
+
+    /// What to report to the leader.
+    pub fn demands(&mut self, now: Duration) -> Vec<Demand> {
+        self.advance(now);
+        self.demands_of(self.pool.limits.per_second())
+    }
+
+    /// What it has done lately.
+    pub fn status(&mut self, now: Duration) -> Status {
+        self.advance(now);
+        let used: Vec<(u64, Amounts)> = self.meters.used().map(|(id, used)| (id, used.over(self.pool.limits.per_second()))).collect();
+        let total = used.iter().fold(Amounts::default(), |sum, (_, used)| sum + *used);
+        let most = (0..total.0.len()).max_by(|a, b| total.0[*a].total_cmp(&total.0[*b])).unwrap_or(0);
+        Status {
+            share: (self.source != Source::Learned).then(|| self.buckets.rate(Priority::Batch)),
+            scale: self.backoff.scale(),
+            used: used.into_iter().map(|(id, used)| (id, used.0[most].max(0.0))).collect(),
+            waiting: Priority::ALL.map(|priority| self.queue.waiting_in(priority)),
+        }
+    }
+
+    /// The largest demands. All others are merged, so that a report has a bounded size.
+    fn demands_of(&self, limit: Amounts) -> Vec<Demand> {
+        let demand = |(workspace, priority, offered): (u64, Priority, Amounts)| {
+            let backlog = self.queue.cost_of_workspace(priority, workspace) / LEASE_DELAY.as_secs_f64();
+            let rate = (offered.over(limit).dominant() + backlog) / self.scale;
+            let is_active = offered.requests() > LEAST_REQUESTS || backlog > 0.0;
+            is_active.then(|| Demand {
+                workspace,
+                priority,
+                rate,
+                guaranteed: self.pool.guarantees.get(&workspace).copied().unwrap_or(0.0),
+            })
+        };
+        let mut all: Vec<Demand> = self.meters.offered().filter_map(demand).collect();
+        all.sort_by(|a, b| (b.guaranteed > 0.0).cmp(&(a.guaranteed > 0.0)).then(b.rate.total_cmp(&a.rate)));
+        let others = all.split_off(all.len().min(MOST_DEMANDS));
+        for priority in Priority::ALL {
+            let rate: f64 = others.iter().filter(|demand| demand.priority == priority).map(|demand| demand.rate).sum();
+            all.extend((rate > 0.0).then_some(Demand { workspace: u64::MAX, priority, rate, guaranteed: 0.0 }));
+        }
+        all
+    }
+
+    /// Seconds of the limit. It is at most the debt that a bucket can have, or a corrected estimate would give back more than was charged.
+    fn cost(&self, amounts: Amounts) -> Amounts {
+        amounts.over(self.limit.unwrap_or_default()).map(|seconds| seconds.min(MOST_DEBT))
+    }
+
+    fn charge(&mut self, claim: &Claim, before: Amounts, after: Amounts) {
+        self.buckets.charge(claim.flow, claim.is_reserved, self.cost(after) - self.cost(before));
+        self.meters.sent(claim.flow, after - before);
+    }
+
+    fn advance(&mut self, now: Duration) {
+        // Threads read the clock before they take their turn.
+        let (seconds, now) = (now.saturating_sub(self.now).as_secs_f64(), now.max(self.now));
+        self.now = now;
+        self.backoff.advance(seconds);
+        (self.limit, self.scale) = match self.source {
+            Source::Learned => self.throttle.limit(now).map_or((None, 1.0), |(limit, scale)| (Some(limit), scale)),
+            Source::Alone | Source::Leader => (Some(self.pool.limits.per_second()), TARGET * self.backoff.scale()),
+        };
+        self.buckets.refill(seconds * self.scale, self.pool.burst.as_secs_f64() * self.scale);
+        for priority in Priority::ALL.into_iter().filter(|priority| self.queue.waiting_in(*priority) == 0) {
+            self.was_empty[priority as usize] = now;
+        }
+        if now < self.ticked + TICK {
+            return;
+        }
+        self.meters.advance(now.saturating_sub(self.ticked).as_secs_f64());
+        self.ticked = now;
+        if let Some(limit) = self.limit.filter(|_| self.source != Source::Leader) {
+            divide(1.0, &[&self.demands_of(limit)]).iter().for_each(|lease| self.buckets.set(lease));
+        }
+    }
+}
+
+/// The part of a limit that is used. The rest refills the vendor's bucket after a burst.
+const TARGET: f64 = 0.98;
+const TICK: Duration = Duration::from_millis(250);
+const LEASE_DELAY: Duration = Duration::from_secs(2);
+const MOST_DEMANDS: usize = 64;
+/// Per second. One request stays above it for about 20 seconds.
+const LEAST_REQUESTS: f64 = 0.002;
+/// What a waiting request needs besides its body. This also bounds the length of the queue.
+const LEAST_BYTES: usize = 16 << 10;
+const LEAST_RATE: f64 = 1e-6;
+/// In seconds, as is the next.
+const SHORTEST_PAUSE: f64 = 0.001;
+const LONGEST_WAIT: f64 = 60.0;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_is_rejected_at_once_beyond_what_the_whole_pool_could_serve() {
+        let pool = Pool { limits: Limits { requests: Some(120), ..Limits::default() }, ..Pool::default() };
+        let (mut limiter, now) = (Limiter::new(pool, Duration::ZERO), Duration::from_secs(1));
+        limiter.take_lease(&Lease { rates: [0.1; 3], grants: Vec::new() }, now);
+        let queued = (0..40).filter(|_| {
+            let claim = limiter.offer(Flow::default(), 1, None, now);
+            limiter.enqueue(claim, 0, Duration::from_secs(10), (), now).is_ok()
+        });
+        assert_eq!(queued.count(), 20);
+    }
+}

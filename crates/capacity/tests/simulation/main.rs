@@ -1,0 +1,140 @@
+//! What a pool promises, under four times the load that its account allows. `--nocapture` prints the figures.
+
+#![expect(clippy::print_stdout, reason = "the figures are printed")]
+
+mod world;
+
+use std::time::Duration;
+
+use tidegate_capacity::Priority::{Batch, Interactive, Standard};
+use tidegate_capacity::{Flow, Limiter, Limits, Pool};
+use world::{Client, Failure, Outcome, Scenario};
+
+const PROMPT: Duration = Duration::from_millis(250);
+
+fn each_seed(name: &str, scenario: &Scenario, check: impl Fn(&Outcome)) {
+    for seed in 0..5 {
+        let outcome = world::run(scenario, seed);
+        let (used, throttled, first) = (outcome.used(), outcome.share_of_429s(), &outcome.clients[0]);
+        let shares: Vec<String> = outcome.clients.iter().take(4).map(|tally| format!("{:.2}", tally.share)).collect();
+        println!(
+            "{name}, seed {seed}: {:.1}% used, {:.2}% 429s, shares {shares:?}; first client: {} served, {} rejected, p99 {:.0?}",
+            used * 100.0,
+            throttled * 100.0,
+            first.served,
+            first.rejected,
+            first.p99()
+        );
+        check(&outcome);
+    }
+}
+
+/// Interactive requests everywhere, and floods in two regions.
+fn overload() -> Scenario {
+    Scenario::of([Client::of(1, Interactive, 0.3), Client::of(2, Standard, 1.7).at(&[0, 1, 2]), Client::of(3, Batch, 2.0).at(&[2, 3])])
+}
+
+#[test]
+fn the_account_is_used_without_429s_and_interactive_requests_do_not_wait() {
+    each_seed("overload", &overload(), |outcome| {
+        assert!(outcome.share_of_429s() < 0.01 && outcome.used() > 0.9);
+        assert!(outcome.clients[0].rejected == 0 && outcome.clients[0].p99() < PROMPT);
+    });
+}
+
+#[test]
+fn every_region_keeps_serving_without_the_control_plane() {
+    for (name, failure) in [("region", Failure::RegionCutOff), ("leader", Failure::LeaderCutOff), ("all", Failure::ControlPlaneGone)] {
+        each_seed(&format!("cut off: {name}"), &Scenario { failure, ..overload() }, |outcome| {
+            assert!(outcome.share_of_429s() < 0.05 && outcome.used() > 0.85);
+            assert!(outcome.clients[0].success() > 0.99);
+        });
+    }
+}
+
+#[test]
+fn an_interactive_flood_leaves_other_workspaces_their_share() {
+    let scenario = Scenario::of([Client::of(1, Interactive, 0.1), Client::of(2, Interactive, 3.9).at(&[0, 1, 2])]);
+    each_seed("interactive flood", &scenario, |outcome| {
+        assert!(outcome.share_of_429s() < 0.01 && outcome.used() > 0.9);
+        assert!(outcome.clients[0].rejected == 0 && outcome.clients[0].p99() < PROMPT);
+    });
+}
+
+#[test]
+fn more_keys_and_more_regions_gain_nothing() {
+    let keys = (0..20).map(|user| Client { flow: Flow { priority: Standard, workspace: 2, user }, ..Client::of(2, Standard, 0.15) });
+    let clients: Vec<Client> = [Client::of(1, Standard, 1.0).at(&[0])].into_iter().chain(keys).collect();
+    each_seed("20 keys", &Scenario::of(clients), |outcome| assert!((0.42..0.55).contains(&outcome.clients[0].share)));
+}
+
+#[test]
+fn a_guaranteed_share_holds_against_a_higher_class_and_is_lent_when_idle() {
+    for (rate, expected) in [(2.0, 0.3), (0.05, 0.05)] {
+        let clients = [Client::of(1, Batch, rate).at(&[0, 4]), Client::of(2, Interactive, 2.0)];
+        each_seed("guarantee", &Scenario { guarantees: [(1, 0.3)].into(), ..Scenario::of(clients) }, |outcome| {
+            assert!((outcome.clients[0].share - expected).abs() < 0.03 && outcome.used() > 0.9);
+        });
+    }
+}
+
+#[test]
+fn the_pool_shrinks_by_what_others_use_of_the_account() {
+    for (has_headers, vendor_seconds, most_429s) in [(true, 60.0, 0.0), (true, 5.0, 0.01), (false, 5.0, 0.05)] {
+        let scenario = Scenario { outsiders: 0.4, has_headers, vendor_seconds, seconds: 300, ..overload() };
+        each_seed(&format!("outsiders, headers: {has_headers}, bucket: {vendor_seconds} s"), &scenario, |outcome| {
+            assert!(outcome.share_of_429s() <= most_429s && outcome.used() > 0.9 * 0.6);
+            assert!(outcome.clients[0].success() > 0.99);
+        });
+    }
+}
+
+#[test]
+fn without_a_pool_a_light_workspace_is_still_served() {
+    for edges in [&[0][..], &[0, 1, 2, 3, 4, 5]] {
+        let clients = [Client::of(1, Standard, 0.2).at(edges), Client::of(2, Standard, 4.0).at(edges)];
+        each_seed(&format!("no pool, {} edges", edges.len()), &Scenario { has_pool: false, ..Scenario::of(clients) }, |outcome| {
+            assert!(outcome.clients[0].success() > 0.9 && outcome.used() > 0.85);
+        });
+    }
+}
+
+#[test]
+fn a_pool_with_room_delays_nobody() {
+    let scenario = Scenario::of([Client::of(1, Standard, 0.2), Client::of(2, Batch, 0.2).at(&[3])]);
+    each_seed("no overload", &scenario, |outcome| {
+        assert!(outcome.clients.iter().all(|tally| tally.rejected == 0 && tally.p99() < PROMPT));
+    });
+}
+
+#[test]
+fn a_retry_at_the_stated_time_passes_and_an_earlier_one_does_not() {
+    let (pool, flow) = (Pool { limits: Limits { requests: Some(600), ..Limits::default() }, ..Pool::default() }, Flow::default());
+    for (part, passes) in [(0.9, false), (1.02, true)] {
+        let (mut limiter, mut now) = (Limiter::new(pool.clone(), Duration::ZERO), Duration::ZERO);
+        limiter.own_whole_pool();
+        let claim = limiter.offer(flow, 10, None, now);
+        let wait = (0..100).find_map(|_| limiter.enqueue(claim, 0, Duration::from_secs(3), (), now).err()).unwrap();
+        while now < wait.mul_f64(part) {
+            limiter.release(now);
+            now += Duration::from_millis(1);
+        }
+        assert_eq!(limiter.try_pass(claim, now).is_some(), passes, "{wait:?}");
+    }
+}
+
+#[test]
+fn scattered_429s_slow_nobody() {
+    let (mut limiter, flow) = (Limiter::<()>::new(Pool::default(), Duration::ZERO), Flow::default());
+    for second in 0..600 {
+        let now = Duration::from_secs(second);
+        // A burst of 50 in each minute.
+        for _ in 0..if second % 60 == 30 { 50 } else { 1 } {
+            let claim = limiter.offer(flow, 10, None, now);
+            assert!(limiter.try_pass(claim, now).is_some(), "at {now:?}");
+        }
+        if second % 20 == 0 {
+            limiter.rejected(Duration::from_secs(1), now);
+        }
+    }
+}
