@@ -1,0 +1,33 @@
+//! Finds unusable responses, decides which endpoints produce too many of them, and compares the variants of an experiment.
+//!
+//! An edge inspects a few responses, and puts the [`Sample`]s and the tallies of its experiments into a [`Report`]. One [`Analysis`]
+//! takes all reports: that of the Raft leader, or that of an edge without one. Its [`Directives`] tell edges what to avoid and which experiments
+//! have stopped. Nothing here does I/O or asks for the time. Times are Unix milliseconds.
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod analysis;
+mod experiment;
+mod finding;
+mod hash;
+mod inspect;
+mod interval;
+mod monitor;
+mod sample;
+mod transcript;
+mod validity;
+
+pub use analysis::{Analysis, Directives, Record, Report};
+pub use experiment::{
+    Assignment, Comparison, Experiment, ExperimentReport, Feedback, Limits, Outcome, Saving, Shadow, Status, Stop, Tally, Unit, Variant,
+    VariantSize, Verdict,
+};
+pub use finding::{Action, Finding};
+pub use hash::mix;
+pub use inspect::{Inspection, Response, inspect};
+pub use interval::Estimate;
+pub use monitor::Monitor;
+pub use sample::{Check, Defect, Inspected, Sample};
+pub use transcript::{Message, Transcript};
+pub use validity::ValidResponses;

@@ -1,0 +1,223 @@
+//! Conversations of very different lengths and sizes, whose errors and latencies cluster.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use tidegate_quality::{Analysis, Experiment, ExperimentReport, Feedback, Limits, Outcome, Report, Shadow, Status, Variant, Verdict};
+
+fn split(share: f64) -> Experiment {
+    Experiment {
+        name: "trial".into(),
+        model: "a/big".into(),
+        candidate: "a/small".into(),
+        provider: None,
+        workspaces: vec!["*".into()],
+        share,
+        limits: Limits { errors: 0.02, invalid: 0.02, latency: 2.0, cost: 1.5 },
+        shadow: None,
+    }
+}
+
+fn shadow(budget: u64) -> Experiment {
+    Experiment { shadow: Some(Shadow { budget, until: 1_000, judge: Some("a/judge".into()) }), ..split(1.0) }
+}
+
+/// The means of a variant.
+#[derive(Clone, Copy)]
+struct Truth {
+    cost: f64,
+    latency: f64,
+    errors: f64,
+    invalid: f64,
+    score: f64,
+}
+
+const BASELINE: Truth = Truth { cost: 0.1, latency: 2.0, errors: 0.03, invalid: 0.05, score: 0.8 };
+const CHEAPER: Truth = Truth { cost: 0.05, latency: 3.0, errors: 0.04, invalid: 0.05, score: 0.7 };
+
+fn normal(rng: &mut Rng) -> f64 {
+    (-2.0 * (1.0 - rng.f64()).ln()).sqrt() * (std::f64::consts::TAU * rng.f64()).cos()
+}
+
+fn traffic(experiment: &Experiment, candidate: Truth, conversations: usize, rng: &mut Rng) -> Report {
+    let mut report = Report::default();
+    let tally = report.tallies.entry(experiment.id()).or_default();
+    for _ in 0..conversations {
+        let assigned = experiment.assign(rng.u64(..));
+        // 4 turns and a size of 1 on average.
+        let (turns, size) = (1 + (0..100).take_while(|_| rng.f64() < 0.75).count(), (0.7 * normal(rng) - 0.245).exp());
+        let variants = if experiment.shadow.is_some() { vec![Variant::Baseline, Variant::Candidate] } else { vec![assigned.variant] };
+        for variant in variants {
+            let (truth, assignment) = (if variant == Variant::Baseline { BASELINE } else { candidate }, assigned.on(variant));
+            let (is_troubled, slowness) = (rng.f64() < 2.0 * truth.errors, normal(rng));
+            for _ in 0..turns {
+                let latency = Some(Duration::from_secs_f64(truth.latency * (0.5 * slowness + 0.5 * normal(rng)).exp()));
+                let cost = truth.cost / 4.0 * size * (0.5 + rng.f64());
+                tally.add(assignment, Outcome { cost, is_error: is_troubled && rng.bool(), latency, first_token: None });
+            }
+            tally.add_inspected(assignment, rng.f64() >= truth.invalid);
+            let (group, score) = (assignment.group(), Some(("solved".to_owned(), f64::from(u8::from(rng.f64() < truth.score)))));
+            report.feedback.push(Feedback {
+                experiment: experiment.id(),
+                variant,
+                group,
+                generation: rng.u64(..).to_string(),
+                score,
+                at_ms: 1,
+            });
+        }
+    }
+    report
+}
+
+fn reported(experiment: &Experiment, report: &Report) -> ExperimentReport {
+    let mut analysis = Analysis::default();
+    analysis.take(report, std::slice::from_ref(experiment), 1);
+    let records = analysis.records();
+    assert!(records.iter().all(|record| record.value.len() < 48_000), "a record must fit into an entry of the log");
+    Analysis::restore(records.iter().map(|record| (&*record.key, &*record.value)), 1).report(experiment, 1)
+}
+
+fn coverage(experiment: &Experiment, conversations: usize, runs: usize) {
+    let truths = [
+        ("cost", CHEAPER.cost, 0.5),
+        ("latency", CHEAPER.latency, 1.5),
+        ("errors", CHEAPER.errors, 0.01),
+        ("invalid", CHEAPER.invalid, 0.0),
+        ("score:solved", CHEAPER.score, -0.1),
+    ];
+    let mut covered = [[0; 2]; 5];
+    for seed in 0..runs {
+        let report = reported(experiment, &traffic(experiment, CHEAPER, conversations, &mut Rng::with_seed(seed as u64)));
+        for ((metric, value, change), covered) in truths.iter().zip(&mut covered) {
+            let found = report.comparisons.iter().find(|one| one.metric == *metric).expect("every metric is there");
+            for (count, (estimate, truth)) in covered.iter_mut().zip([(found.candidate, value), (found.change, change)]) {
+                *count += usize::from(estimate.is_some_and(|estimate| (estimate.low..=estimate.high).contains(truth)));
+            }
+        }
+    }
+    let shares = covered.map(|pair| pair.map(|count| count * 100 / runs));
+    println!("shadow {}, {conversations} conversations: % covered, value and change: {shares:?}", experiment.shadow.is_some());
+    assert!(shares.as_flattened().iter().all(|share| *share >= if runs >= 1_000 { 92 } else { 88 }), "{shares:?}");
+}
+
+#[test]
+fn intervals_cover_the_truth() {
+    coverage(&split(0.5), 200, 150);
+    coverage(&shadow(u64::MAX), 100, 150);
+}
+
+#[test]
+#[ignore = "40 million requests"]
+fn intervals_cover_the_truth_at_every_size() {
+    for conversations in [400, 2_000, 10_000] {
+        coverage(&split(0.2), conversations, 1_000);
+        coverage(&shadow(u64::MAX), conversations / 5, 1_000);
+    }
+}
+
+#[test]
+fn raising_the_share_moves_nobody_back() {
+    let at = |share: f64| (0..10_000).map(move |conversation| split(share).assign(conversation).variant == Variant::Candidate);
+    assert!(at(0.1).zip(at(0.3)).all(|(before, after)| !before || after));
+    assert!((900..1_100).contains(&at(0.1).filter(|is_in| *is_in).count()));
+    assert!(at(1.0).all(|is_in| is_in) && !at(0.0).any(|is_in| is_in));
+}
+
+#[test]
+fn a_split_stops_only_beyond_its_limits() {
+    let cases = [
+        (BASELINE, None),
+        (CHEAPER, None),
+        (Truth { errors: 0.3, ..BASELINE }, Some("errors rose")),
+        (Truth { invalid: 0.3, ..BASELINE }, Some("invalid responses rose")),
+        (Truth { latency: 8.0, ..BASELINE }, Some("the response time")),
+        (Truth { cost: 0.4, ..BASELINE }, Some("the cost per conversation")),
+    ];
+    let experiments = [split(0.3)];
+    for (candidate, expected) in cases {
+        for seed in 0..5 {
+            let (mut analysis, mut rng) = (Analysis::default(), Rng::with_seed(seed));
+            (1..60).for_each(|now_ms| analysis.take(&traffic(&experiments[0], candidate, 20, &mut rng), &experiments, now_ms));
+            let reason = analysis.report(&experiments[0], 0).reason;
+            assert_eq!(reason.as_deref().map(|reason| &reason[..expected.map_or(0, str::len)]), expected, "seed {seed}: {reason:?}");
+
+            let relaxed = Experiment { limits: Limits { errors: 1.0, ..experiments[0].limits }, ..split(0.3) };
+            assert_eq!(analysis.report(&relaxed, 0).status, Status::Running);
+        }
+    }
+}
+
+#[test]
+fn a_split_without_a_baseline_stops_only_for_a_gross_fault() {
+    for (errors, status) in [(0.1, Status::Running), (0.9, Status::Stopped)] {
+        let experiment = split(1.0);
+        let report = traffic(&experiment, Truth { errors, ..BASELINE }, 200, &mut Rng::with_seed(1));
+        assert_eq!(reported(&experiment, &report).status, status);
+    }
+}
+
+#[test]
+fn copies_that_fail_are_no_saving() {
+    let experiment = shadow(u64::MAX);
+    let report = reported(&experiment, &traffic(&experiment, Truth { errors: 0.5, ..CHEAPER }, 1_000, &mut Rng::with_seed(1)));
+    assert!(report.monthly_saving.is_none() && report.notes()[0].contains("copies have failed"), "{report:?}");
+}
+
+#[test]
+fn a_late_fault_stops_a_split_with_much_good_data() {
+    let (experiments, mut analysis, mut rng) = ([split(0.5)], Analysis::default(), Rng::with_seed(1));
+    analysis.take(&traffic(&experiments[0], BASELINE, 8_000, &mut rng), &experiments, 1);
+    analysis.take(&traffic(&experiments[0], Truth { invalid: 0.9, ..BASELINE }, 100, &mut rng), &experiments, 7_200_000);
+    assert_eq!(analysis.report(&experiments[0], 0).status, Status::Stopped);
+}
+
+#[test]
+fn few_conversations_are_not_enough_data_however_many_requests_they_have() {
+    let experiment = split(0.5);
+    let mut report = Report::default();
+    (0..30).for_each(|_| report.merge(traffic(&experiment, CHEAPER, 40, &mut Rng::with_seed(1))));
+    let report = reported(&experiment, &report);
+    assert!(report.baseline.requests > 1_000 && report.baseline.conversations < 30, "{report:?}");
+    assert!(report.comparisons.iter().all(|one| one.verdict == Verdict::NotEnoughData) && report.monthly_saving.is_none());
+}
+
+#[test]
+fn the_saving_is_that_of_all_eligible_traffic_in_30_days() {
+    for experiment in [split(0.3), shadow(u64::MAX)] {
+        let (experiments, mut analysis, mut rng) = ([experiment], Analysis::default(), Rng::with_seed(1));
+        for now_ms in [1, 1 + 86_400_000] {
+            let copied = if experiments[0].shadow.is_some() { 200 } else { 1_000 };
+            let mut report = traffic(&experiments[0], CHEAPER, copied, &mut rng);
+            report.tallies.values_mut().for_each(|tally| tally.eligible = 4_000);
+            analysis.take(&report, &experiments, now_ms);
+        }
+        let saving = analysis.report(&experiments[0], 0).monthly_saving.expect("there is enough data").usd;
+        assert!((saving.low..saving.high).contains(&(2_000.0 * 30.0 * 0.05)), "{saving:?}");
+    }
+}
+
+#[test]
+fn repeated_feedback_replaces_the_earlier_and_a_fifth_name_is_reported() {
+    let experiment = split(0.5);
+    let mut report = traffic(&experiment, CHEAPER, 400, &mut Rng::with_seed(1));
+    let again = |name: &str| {
+        let score = Some((name.to_owned(), 0.25));
+        report.feedback.iter().map(|one| Feedback { score: score.clone(), ..one.clone() }).collect::<Vec<_>>()
+    };
+    let more = ["solved", &"a".repeat(32), &"b".repeat(32), &"c".repeat(32), "fifth"].map(again).concat();
+    let late: Vec<_> = again("solved").into_iter().map(|one| Feedback { score: Some(("solved".into(), 9.0)), at_ms: 0, ..one }).collect();
+    report.feedback.extend([more, late].concat());
+    let report = reported(&experiment, &report);
+    let solved = report.comparisons.iter().find(|one| one.metric == "score:solved").and_then(|one| one.candidate);
+    assert_eq!((solved.map(|estimate| estimate.value), report.ignored_scores), (Some(0.25), 400));
+}
+
+#[test]
+fn shadow_traffic_ends_with_its_budget_or_its_date() {
+    let (experiments, mut analysis, mut report) = ([shadow(1_000_000)], Analysis::default(), Report::default());
+    report.tallies.entry(experiments[0].id()).or_default().spent = 0.6;
+    let statuses = [1, 2].map(|now_ms| (analysis.take(&report, &experiments, now_ms), analysis.report(&experiments[0], now_ms).status).1);
+    assert_eq!(statuses, [Status::Running, Status::Ended]);
+    assert_eq!([3, 1_000_000].map(|now_ms| analysis.report(&shadow(2_000_000), now_ms).status), [Status::Running, Status::Ended]);
+}
